@@ -1,7 +1,7 @@
-//! A disk in memory, for tests and simulations: it can fail, and it can lose what was not synced.
+//! An in-memory disk for tests and simulations, with injectable errors and crashes.
 //!
-//! It is as unkind as a real one may be after a power cut: bytes count from their sync on, the name of a file from the
-//! first sync of that file or a rename in its directory on.
+//! Durability is pessimistic. Bytes survive a crash only after an fsync, and a file name only after
+//! the file's first fsync or a rename in its directory.
 
 use std::collections::BTreeMap;
 
@@ -9,21 +9,21 @@ use bytes::Bytes;
 
 use super::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey};
 
-/// The name of a file's content, whatever the file is called.
+/// Identifies a file's content independently of its name.
 type Inode = u64;
 
 #[derive(Clone, Debug, Default)]
 struct Content {
     bytes: Vec<u8>,
-    /// How many of them are certain to be there after a crash.
+    /// The number of leading bytes that survive a crash.
     synced: usize,
 }
 
-/// See the module.
+/// An in-memory file system that executes [`DiskOperation`]s and can simulate power loss.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
     names: BTreeMap<String, Inode>,
-    /// The names that are certain to be there after a crash.
+    /// The names that survive a crash.
     synced_names: BTreeMap<String, Inode>,
     contents: BTreeMap<Inode, Content>,
     open: BTreeMap<FileKey, (Inode, String)>,
@@ -35,10 +35,10 @@ pub struct MemoryDisk {
 type Outcome = Result<DiskDone, DiskError>;
 
 impl MemoryDisk {
-    /// Carries out an operation.
+    /// Executes an operation.
     ///
     /// # Errors
-    /// What a file system would say, or what [`Self::fail_after`] asked for.
+    /// Fails if the file does not exist or is not open, or as set by [`Self::fail_after`].
     pub fn carry_out(&mut self, operation: DiskOperation) -> Outcome {
         if let Some((left, error)) = &mut self.failure {
             if *left == 0 {
@@ -51,23 +51,23 @@ impl MemoryDisk {
         self.attempt(operation)
     }
 
-    /// Lets the operation fail that comes after so many others.
+    /// Makes one operation fail with `error`, after `operations` others have been executed.
     pub fn fail_after(&mut self, operations: u64, error: DiskError) {
         self.failure = Some((operations, error));
     }
 
-    /// From now on a sync is answered and does nothing: a disk with a cache that does not tell. For tests that must fail.
+    /// Makes every later fsync succeed without effect, to check that tests detect data loss.
     pub const fn lie_about_syncs(&mut self) {
         self.lies = true;
     }
 
-    /// The power goes: what was not synced is gone, and nothing is open.
+    /// Simulates power loss: discards unsynced data and closes all files.
     pub fn crash(&mut self) {
         self.crash_keeping(|_| 0);
     }
 
-    /// As [`Self::crash`], but some of what was not synced had reached the platter: of a file's last bytes, given how
-    /// many they are, the first so many. That is where torn tails come from.
+    /// Like [`Self::crash`], but simulates torn writes. For each file, `kept` receives the number
+    /// of unsynced bytes and returns how many of them survive.
     pub fn crash_keeping(&mut self, mut kept: impl FnMut(usize) -> usize) {
         self.open.clear();
         self.names.clone_from(&self.synced_names);
@@ -80,13 +80,13 @@ impl MemoryDisk {
         self.forget_nameless();
     }
 
-    /// The process ends without the power going: all that was written stays.
+    /// Simulates a process exit: closes all files and keeps all written data.
     pub fn close_all(&mut self) {
         self.open.clear();
         self.forget_nameless();
     }
 
-    /// What a file holds now.
+    /// Returns the current contents of a file, or `None` if it does not exist.
     #[must_use]
     pub fn file(&self, path: &str) -> Option<&[u8]> {
         let inode = self.names.get(path)?;
@@ -95,7 +95,7 @@ impl MemoryDisk {
             .map(|content| content.bytes.as_slice())
     }
 
-    /// Puts a file there that survives a crash.
+    /// Creates or replaces a file, as if it had been written and synced.
     pub fn put(&mut self, path: &str, bytes: &[u8]) {
         let inode = self.make(path);
         if let Some(content) = self.contents.get_mut(&inode) {
@@ -105,7 +105,7 @@ impl MemoryDisk {
         self.synced_names.insert(path.to_owned(), inode);
     }
 
-    /// All names, in order.
+    /// Returns the paths of all files, in sorted order.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.names.keys().map(String::as_str)
     }
@@ -166,7 +166,7 @@ impl MemoryDisk {
                 let len = self.file(&path).ok_or_else(not_found)?.len() as u64;
                 return Ok(DiskDone::Length { len });
             }
-            // There is one directory, and it is there.
+            // Directories are not modeled, so creating one always succeeds.
             _ => {}
         }
         Ok(DiskDone::Done)
@@ -181,7 +181,7 @@ impl MemoryDisk {
         self.opened(inode)
     }
 
-    /// A new, empty file of this name.
+    /// Creates an empty file.
     fn make(&mut self, path: &str) -> Inode {
         let inode = self.next_inode;
         self.next_inode += 1;
@@ -220,7 +220,7 @@ impl MemoryDisk {
         Ok(())
     }
 
-    /// Drops contents that no name leads to any more.
+    /// Frees the contents of files that no longer have a name.
     fn forget_nameless(&mut self) {
         let named: Vec<Inode> = self
             .names
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_takes_what_was_not_synced() {
+    fn crash_discards_unsynced_files() {
         let mut disk = MemoryDisk::default();
         write(&mut disk, "synced", "kept", true);
         write(&mut disk, "cached", "lost", false);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_may_leave_the_beginning_of_what_was_not_synced() {
+    fn crash_can_keep_prefix_of_unsynced_bytes() {
         let mut disk = MemoryDisk::default();
         write(&mut disk, "log", "kept", true);
         let (file, path) = (FileKey(2), "log".to_owned());
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_lies_loses_what_was_synced() {
+    fn crash_with_fake_fsync_loses_synced_data() {
         let mut disk = MemoryDisk::default();
         disk.lie_about_syncs();
         write(&mut disk, "synced", "lost", true);
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rename_without_sync_leaves_an_empty_file_after_a_crash() {
+    fn crash_after_unsynced_rename_leaves_empty_file() {
         let mut disk = MemoryDisk::default();
         write(&mut disk, "temp", "lost", false);
         let (from, to) = ("temp".to_owned(), "file".to_owned());
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn it_fails_when_told_to_and_recovers() {
+    fn injected_error_fails_exactly_one_operation() {
         let mut disk = MemoryDisk::default();
         let full = DiskError {
             kind: DiskErrorKind::Full,

@@ -1,17 +1,19 @@
-//! Files, as the data plane sees them: operations that it asks for, answers that come back.
+//! The data plane's interface to the file system: requests and their results.
 //!
-//! The plane decides what is written where and in which order; the shell (or a simulation) carries it out on another
-//! thread. Every operation is one step of the system, so that a simulated crash can come between any two of them.
+//! The data plane decides what to write and in which order, and the driver or a simulator executes
+//! the operations, usually on another thread. Each operation is a single file system step, so a
+//! simulated crash can occur between any two.
 //!
-//! - Operations of one [`Lane`] are carried out in the order in which they were asked for, those of different lanes
-//!   side by side: an fsync of the log never waits for a snapshot.
-//! - Each operation is answered once, by its ticket, in the order of its lane.
-//! - [`Lane::Now`] is no queue: its operations are done, and answered, before anything more is written to a client.
-//! - Whatever was asked for before a file is closed is still done, in whichever lane.
-//! - Nothing is retried: after an error the plane decides.
-//! - The plane gives whole paths, made of `dir` as it was when it asked; a later `CONFIG SET dir` moves nothing.
-//! - Files are named by [`FileKey`] while they are open, so that what is being read stays the same file whatever takes
-//!   its name.
+//! - Operations in one [`Lane`] run in request order. Lanes run concurrently, so an AOF fsync never
+//!   waits for a snapshot.
+//! - Each operation gets exactly one result, identified by its ticket, in the order of its lane.
+//! - [`Lane::Now`] operations complete, and their results are delivered, before any more output is
+//!   written to a client.
+//! - Operations requested before a file is closed still run, in any lane.
+//! - The driver never retries. The data plane handles errors.
+//! - Paths include `dir` as it was at the time of the request, so a later `CONFIG SET dir` does not
+//!   affect them.
+//! - A [`FileKey`] keeps referring to the same open file, even if another file replaces its path.
 
 mod memory;
 
@@ -21,156 +23,158 @@ use bytes::Bytes;
 
 pub use memory::MemoryDisk;
 
-/// A queue of operations that keep their order.
+/// A queue of disk operations that run in order.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Lane {
-    /// None: this is done at once, on the thread of the plane. For small writes, which the system only copies, and for
-    /// syncs that are quick and that every client waits for.
+    /// Runs inline on the data plane's thread, without queueing. Used for small writes, which only
+    /// reach the page cache, and for fast fsyncs that all clients wait for anyway.
     Now,
-    /// Which append-only files there are, and their syncs.
+    /// AOF fsyncs, and changes to the set of AOF files.
     Log,
-    /// What is appended to the log while it is being synced: the system may make such a write wait for the sync.
+    /// AOF writes that may block, because they are large or an fsync is running.
     Append,
-    /// Snapshots on their way out.
+    /// Snapshots that are being saved or sent to replicas.
     Snapshot,
     /// Files that are being loaded.
     Load,
 }
 
-/// The plane's name for a file that is open.
+/// A handle to an open file, chosen by the data plane.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct FileKey(pub u64);
 
-/// The plane's name for an operation that is under way.
+/// The ID of a pending disk operation, chosen by the data plane.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct DiskTicket(pub u64);
 
-/// An operation and where it belongs.
+/// A disk operation for the driver to execute.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct DiskRequest {
-    /// Its queue.
+    /// The queue in which the operation runs.
     pub lane: Lane,
-    /// To be echoed.
+    /// The ID to return in the [`DiskAnswer`].
     pub ticket: DiskTicket,
-    /// What is to be done.
+    /// The operation to execute.
     pub operation: DiskOperation,
 }
 
-/// One step of the file system.
+/// A single file system operation.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum DiskOperation {
-    /// Makes a file, or empties the one that is there, and opens it for writing.
+    /// Creates or truncates a file, and opens it for writing.
     Create {
-        /// Its name from now on.
+        /// The handle to assign.
         file: FileKey,
-        /// Where it is.
+        /// The path of the file.
         path: String,
     },
-    /// As [`DiskOperation::Create`], for a file that is written aside and will be renamed: it is open to no more users of
-    /// the system than the file whose place it takes.
+    /// Like [`DiskOperation::Create`], for a temporary file that will be renamed over another. Its
+    /// permissions must not be wider than those of the replaced file.
     CreateToReplace {
-        /// Its name from now on.
+        /// The handle to assign.
         file: FileKey,
-        /// Where it is.
+        /// The path of the temporary file.
         path: String,
-        /// The file that it will replace, if that exists.
+        /// The path of the file to be replaced, which may not exist.
         replaced: String,
     },
-    /// Opens a file for writing at its end, making it if it is not there. Answered by [`DiskDone::Opened`].
+    /// Opens a file for appending, and creates it if needed. Returns [`DiskDone::Opened`].
     OpenAppend {
-        /// Its name from now on.
+        /// The handle to assign.
         file: FileKey,
-        /// Where it is.
+        /// The path of the file.
         path: String,
     },
-    /// Writes all of this at the end. After an error any part of it may be there.
+    /// Appends all bytes to a file. After an error, the file may contain part of them.
     Write {
-        /// Where to.
+        /// The open file.
         file: FileKey,
-        /// What.
+        /// The bytes to append.
         bytes: Bytes,
     },
-    /// Waits until everything written is on the disk (`fdatasync`).
+    /// Waits until all written data is durable (`fdatasync`).
     Sync {
-        /// Of this file.
+        /// The open file.
         file: FileKey,
     },
-    /// Cuts an open file to this length.
+    /// Truncates an open file.
     SetLen {
-        /// Which.
+        /// The open file.
         file: FileKey,
-        /// In bytes.
+        /// The new length in bytes.
         len: u64,
     },
-    /// Closes a file. What was not synced may not be on the disk.
+    /// Closes a file without syncing it.
     Close {
-        /// Which.
+        /// The open file.
         file: FileKey,
     },
-    /// Gives a file another name, in the place of what had that name, and syncs the directory of the new name.
+    /// Renames a file, replacing any existing one, and syncs the destination directory.
     Rename {
-        /// The old name.
+        /// The old path.
         from: String,
-        /// The new name.
+        /// The new path.
         to: String,
     },
-    /// Removes a file. It is no error if there is none.
+    /// Removes a file. Succeeds if the file does not exist.
     Remove {
-        /// Which.
+        /// The path of the file.
         path: String,
     },
-    /// Removes a file that is not read or written any more, piece by piece if it is large. It is no error if there is none.
+    /// Removes a file that is no longer in use, incrementally if it is large. Succeeds if the file
+    /// does not exist.
     Discard {
-        /// Where it is.
+        /// The path of the file.
         path: String,
     },
-    /// Makes a directory unless it is there.
+    /// Creates a directory, unless it exists.
     MakeDirectory {
-        /// Which.
+        /// The path of the directory.
         path: String,
     },
-    /// Cuts a file that is not open to this length and syncs it.
+    /// Truncates and syncs a file that is not open.
     Truncate {
-        /// Which.
+        /// The path of the file.
         path: String,
-        /// In bytes.
+        /// The new length in bytes.
         len: u64,
     },
-    /// Opens a file for reading. Answered by [`DiskDone::Opened`].
+    /// Opens a file for reading. Returns [`DiskDone::Opened`].
     OpenRead {
-        /// Its name from now on.
+        /// The handle to assign.
         file: FileKey,
-        /// Where it is.
+        /// The path of the file.
         path: String,
     },
-    /// Reads a part of an open file. Answered as [`DiskOperation::Read`].
+    /// Reads part of an open file, with the same result as [`DiskOperation::Read`].
     ReadAt {
-        /// Which.
+        /// The open file.
         file: FileKey,
-        /// From which byte on.
+        /// The byte offset to start at.
         offset: u64,
-        /// At most so many bytes.
+        /// The maximum number of bytes to read.
         len: usize,
     },
-    /// Reads a part of a file. Answered by [`DiskDone::Read`]; fewer bytes than asked for mean that the file ends there.
+    /// Reads part of a file. Returns [`DiskDone::Read`], which is short only at the end of the
+    /// file.
     Read {
-        /// Which.
+        /// The path of the file.
         path: String,
-        /// From which byte on.
+        /// The byte offset to start at.
         offset: u64,
-        /// At most so many bytes.
+        /// The maximum number of bytes to read.
         len: usize,
     },
-    /// How long a file is. Answered by [`DiskDone::Length`].
+    /// Gets the length of a file. Returns [`DiskDone::Length`].
     Length {
-        /// Which.
+        /// The path of the file.
         path: String,
     },
 }
 
 impl DiskOperation {
-    /// The open file that this is about.
+    /// Returns the handle that the operation uses, if it acts on a file that is already open.
     #[must_use]
     pub const fn open_file(&self) -> Option<FileKey> {
         match self {
@@ -184,56 +188,56 @@ impl DiskOperation {
     }
 }
 
-/// What an operation led to.
+/// The result of a successful disk operation.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum DiskDone {
-    /// It is done.
+    /// The operation has no return value.
     Done,
-    /// The file is open and has this many bytes.
+    /// A file was opened.
     Opened {
-        /// In bytes.
+        /// The length of the file in bytes.
         len: u64,
     },
-    /// What was read.
+    /// The result of a read.
     Read {
-        /// The bytes.
+        /// The bytes read.
         bytes: Bytes,
     },
-    /// The file's length.
+    /// The result of [`DiskOperation::Length`].
     Length {
-        /// In bytes.
+        /// The length of the file in bytes.
         len: u64,
     },
 }
 
-/// What kind of failure it was, as far as the plane treats them differently.
+/// The categories of disk errors that the data plane distinguishes.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum DiskErrorKind {
-    /// There is no such file or directory.
+    /// The file or directory does not exist.
     NotFound,
-    /// The disk, or the quota, is full.
+    /// The disk is full, or the quota is exceeded.
     Full,
-    /// Anything else.
+    /// Any other error.
     Other,
 }
 
-/// Why an operation failed.
+/// The error of a failed disk operation.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{text}")]
 pub struct DiskError {
-    /// For decisions.
+    /// The category of the error.
     pub kind: DiskErrorKind,
-    /// For people, in the system's words: `No space left on device`.
+    /// The operating system's message, such as `No space left on device`.
     pub text: String,
 }
 
-/// The end of an operation.
+/// The completion of a [`DiskRequest`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct DiskAnswer {
-    /// Which operation.
+    /// The ticket of the request.
     pub ticket: DiskTicket,
-    /// What came of it.
+    /// The result of the operation.
     pub result: Result<DiskDone, DiskError>,
-    /// How long the disk took for it, without the time that it waited for others.
+    /// The execution time, excluding the time spent in the queue.
     pub took: Duration,
 }

@@ -121,7 +121,7 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
             host: request.host,
             port: request.port,
             credentials: credentials.clone(),
-            asker,
+            requester,
             node_timeout: cx.config.cluster_node_timeout(),
         };
         cx.migrations.give_slots(order, cx.outbox);

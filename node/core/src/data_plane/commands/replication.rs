@@ -11,7 +11,7 @@ use shoal_replication::{
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_i64};
-use crate::data_plane::persistence::{lost_data::LostData, shutdown::appoint};
+use crate::data_plane::persistence::{lost_data::LostData, shutdown::order_failover};
 use crate::data_plane::replication::handover::{Handover, Patience, Target, synced_replicas};
 use crate::data_plane::replication::slot_changes::SlotReplicator;
 use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
@@ -196,7 +196,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let flow = attach(plane.into(), call, answer);
     if let Some(id) = successor {
         let (stream, primary) = (&mut plane.stream, &mut plane.primary);
-        appoint(id, &name, stream, primary, &mut plane.outbox);
+        order_failover(id, &name, stream, primary, &mut plane.outbox);
     }
     flow
 }

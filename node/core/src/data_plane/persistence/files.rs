@@ -1,12 +1,11 @@
-//! Operations on the disk that are under way, and who waits for them.
+//! Routes the result of each disk operation to the component that requested it.
 //!
-//! The plane asks with a purpose; when the answer comes, the part that has that purpose goes on. Nothing is retried here,
-//! and nothing is forgotten: each operation is answered once.
+//! Every request carries a [`DiskPurpose`] and completes exactly once. Nothing is retried here.
 
 use shoal_config::Config;
 use shoal_slots::Now;
 
-use super::aof::{LogPurpose, Surroundings, Unread};
+use super::aof::{AofPurpose, Surroundings, Unread};
 use super::loading::{FullResync, LoadStep};
 use super::snapshots::{Scheduler, SnapshotStep, TransferStep};
 use crate::data_plane::DataPlane;
@@ -14,49 +13,32 @@ use crate::data_plane::clients::acl::{AclFile, AclStep};
 use crate::disk::{DiskAnswer, DiskDone, DiskError, FileKey};
 use crate::messages::Ticket;
 
-/// What an operation led to.
 pub(crate) type DiskResult = Result<DiskDone, DiskError>;
 
-/// Who asked for an operation, and what for.
+/// Identifies the component and the step that requested a disk operation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum DiskPurpose {
-    /// No part waits: what it does is a matter of tidiness.
+    /// Best-effort cleanup, whose result is ignored.
     Cleanup,
-    /// The append-only log.
-    Log(LogPurpose),
-    /// Data that the start has not read.
+    /// An operation on the AOF.
+    Aof(AofPurpose),
+    /// A check for data files that were not loaded at startup.
     Unread(Unread),
-    /// The ACL file.
+    /// An operation on the ACL file.
     Acl {
-        /// Which step.
         step: AclStep,
-        /// Who waits for it.
+        /// Identifies the waiting client.
         ticket: Ticket,
     },
-    /// A snapshot on its way into a file.
-    Snapshot {
-        /// The file.
-        file: FileKey,
-        /// Which step of it.
-        step: SnapshotStep,
-    },
-    /// A file on its way to replicas.
-    Transfer {
-        /// The file.
-        file: FileKey,
-        /// Which step.
-        step: TransferStep,
-    },
-    /// A file that is being loaded.
-    Load {
-        /// The file.
-        file: FileKey,
-        /// Which step.
-        step: LoadStep,
-    },
+    /// A step in writing a snapshot file.
+    Snapshot { file: FileKey, step: SnapshotStep },
+    /// A step in sending an RDB file to replicas.
+    Transfer { file: FileKey, step: TransferStep },
+    /// A step in loading a file.
+    Load { file: FileKey, step: LoadStep },
 }
 
-/// Where a file of this name is: in this directory.
+/// Joins `directory` and the file name `name`.
 pub(crate) fn path_in(directory: &str, name: &str) -> String {
     match directory {
         "" | "." => name.to_owned(),
@@ -76,7 +58,7 @@ pub(crate) fn rdb_path(config: &Config) -> String {
 }
 
 impl DataPlane {
-    /// The disk did, or could not do, what it was asked for.
+    /// Handles the result of a disk operation that the data plane requested.
     pub fn disk_answered(&mut self, now: Now, answer: DiskAnswer) {
         self.turn(now, |plane| {
             let Some(purpose) = plane.outbox.purpose_of(answer.ticket) else {
@@ -91,11 +73,11 @@ impl DataPlane {
                     let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
                     file.step_done(step, result, &mut plane.access, clients, outbox);
                 }
-                DiskPurpose::Log(purpose) => {
+                DiskPurpose::Aof(purpose) => {
                     let around = Surroundings::new(&plane.snapshots, plane.is_replica());
                     plane
                         .aof
-                        .answered(purpose, result, took, around, &mut plane.outbox);
+                        .handle_result(purpose, result, took, around, &mut plane.outbox);
                 }
                 DiskPurpose::Unread(what) => {
                     let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();

@@ -1,10 +1,11 @@
-//! A primary that starts without its data.
+//! Protects the replicas of a primary that restarts without its data.
 //!
-//! It owns slots and has replicas, says nodes.conf, and there is no file to load: it was restarted without persistence, or
-//! its disk is gone. Replicas that copy from it now lose everything, too. So it serves no client at first and gives no copies.
-//! Replicas that come back say how far they are. The one that has the most may go on in its own history, where the next thing
-//! is the request to take over, as at the end of a primary (`shutdown`). A replica that does not understand that takes over by
-//! itself when this node falls silent.
+//! If nodes.conf lists slots and replicas but there is no file to load, a full resync would erase
+//! the replicas too. The primary therefore refuses clients and full resyncs at first, and collects
+//! the offsets from its replicas' `PSYNC` requests. The most advanced replica is granted a partial
+//! resync and is then ordered to start a failover, as in `SHUTDOWN FAILOVER`. If it does not
+//! support that order, this node stops responding on the cluster bus to trigger an automatic
+//! failover.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -16,14 +17,14 @@ use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::messages::ToControl;
 
-/// Replicas come once a second: by then it is known who has the most.
-const ROLL_CALL: Duration = Duration::from_millis(1500);
-/// A replica that has not asked for so long has gone, or copies from another node.
+/// How long to collect offsets before choosing a replica. Replicas retry once per second.
+const COLLECTION_PERIOD: Duration = Duration::from_millis(1500);
+/// The age at which a replica's offset is dropped, because it is down or has another primary.
 const CLAIM_AGE_MAX: Duration = Duration::from_secs(5);
-/// A replica that was told to take over has been elected by then, or has failed.
+/// How long to wait for the chosen replica to win its election.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
 
-/// Whether this node lost its data, and what is known of the replicas that may have it.
+/// The recovery state of a primary that has lost its data.
 #[derive(Debug, Default)]
 pub(crate) struct LostData {
     loss: Option<Loss>,
@@ -31,50 +32,51 @@ pub(crate) struct LostData {
 
 #[derive(Debug)]
 struct Loss {
-    /// Since the start.
+    /// When the node started.
     since: Instant,
-    /// The replicas that asked for a copy, by address.
+    /// The replicas that have sent `PSYNC`, by address.
     claims: BTreeMap<String, Claim>,
     stage: Stage,
 }
 
-/// What a replica has.
+/// The replication history that a replica has reported.
 #[derive(Clone, Copy, Debug)]
 struct Claim {
     history: Option<History>,
-    /// Known of those that understand the request to take over.
+    /// Present only for replicas that support the failover order.
     id: Option<NodeId>,
-    /// When it last said so.
+    /// When the replica last sent `PSYNC`.
     at: Instant,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Stage {
-    /// Replicas say what they have, since then.
-    Asking(Instant),
-    /// One of them stands for election, at the latest until then.
-    Named(Instant),
-    /// Other nodes look upon this one as failed, so that a replica takes over.
+    /// Collecting offsets since this time.
+    Collecting(Instant),
+    /// A replica was ordered to start an election, with this deadline.
+    Electing(Instant),
+    /// Not responding on the cluster bus, so that a replica fails over automatically.
     Silent,
 }
 
 impl LostData {
-    /// There was no file at the start. If that is a loss, replicas are asked first.
+    /// Starts recovery if this node, which found no data file, is a primary with slots and
+    /// replicas.
     pub(crate) fn note_empty_start(
         &mut self,
         view: &ClusterView,
-        patience: Duration,
+        timeout: Duration,
         outbox: &mut Outbox,
     ) {
         let replicas = view.replicas_of(view.myself()).count();
         let owner = view.my_role() == Role::Primary && !view.my_slots().is_empty();
-        if !owner || replicas == 0 || patience.is_zero() {
+        if !owner || replicas == 0 || timeout.is_zero() {
             return;
         }
         self.loss = Some(Loss {
             since: outbox.now.instant,
             claims: BTreeMap::new(),
-            stage: Stage::Asking(outbox.now.instant),
+            stage: Stage::Collecting(outbox.now.instant),
         });
         outbox.tell_control(ToControl::DataLost(true));
         let text = format!(
@@ -83,12 +85,13 @@ impl LostData {
         outbox.log(LogLevel::Warning, text);
     }
 
-    /// Whether there is nothing to copy here.
+    /// Returns whether recovery is in progress, so that full resyncs must be refused.
     pub(crate) const fn is_lost(&self) -> bool {
         self.loss.is_some()
     }
 
-    /// A replica at this address asks for a copy. Returns its id if it may go on where it is, and is to be told to take over.
+    /// Records a replica's `PSYNC`. Returns its node ID if it is chosen for a partial resync and a
+    /// failover.
     pub(crate) fn hear_claim(
         &mut self,
         replica: ReplicaKey,
@@ -102,7 +105,7 @@ impl LostData {
         let name = format!("{host}:{port}");
         let history = request.replid.zip(request.offset());
         let history = history.map(|(replid, offset)| History { replid, offset });
-        // A node that has just started names a history of its own, of no bytes.
+        // A freshly started replica reports its own replication ID with offset 0.
         let history = history.filter(|history| history.offset.0 > 0);
         let claim = Claim {
             history,
@@ -110,21 +113,22 @@ impl LostData {
             at: now,
         };
         loss.claims.insert(name.clone(), claim);
-        let over = matches!(loss.stage, Stage::Asking(since) if now.since(since) >= ROLL_CALL);
+        let over =
+            matches!(loss.stage, Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD);
         let (best, claim) = loss.best()?;
         if !over || best != name || claim.id.is_none() {
             return None;
         }
-        loss.stage = Stage::Named(now + ELECTION_MAX);
+        loss.stage = Stage::Electing(now + ELECTION_MAX);
         primary.adopt(claim.history?);
         claim.id
     }
 
-    /// Goes on when replicas have had their time.
+    /// Advances recovery after a timeout, or ends it if no replica has the data.
     pub(crate) fn look(
         &mut self,
         view: &ClusterView,
-        patience: Duration,
+        timeout: Duration,
         primary: &mut Primary,
         outbox: &mut Outbox,
     ) {
@@ -137,23 +141,23 @@ impl LostData {
         let best = loss.best().map(|(_, claim)| claim);
         let none_has_any = || loss.claims.len() >= view.replicas_of(view.myself()).count();
         let reason = match loss.stage {
-            _ if patience.is_zero() => "the operator wants it so",
-            Stage::Named(until) if until <= now => {
-                loss.stage = Stage::Asking(now);
+            _ if timeout.is_zero() => "the operator wants it so",
+            Stage::Electing(until) if until <= now => {
+                loss.stage = Stage::Collecting(now);
                 loss.claims.clear();
-                // It is not to copy from here after all.
+                // The replica was not elected, so it must not continue replicating from this node.
                 return primary.adopt_unnamed();
             }
-            Stage::Asking(since) if now.since(since) >= ROLL_CALL => match best {
+            Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
                 Some(Claim { id: None, .. }) => {
-                    // The replica that has the data does not understand what it would be told.
+                    // The replica with the data does not support the failover order.
                     loss.stage = Stage::Silent;
                     outbox.tell_control(ToControl::Starting);
                     let text = "This node falls silent, so that a replica takes over. If none does, tell one: CLUSTER FAILOVER TAKEOVER";
                     return outbox.log(LogLevel::Warning, text);
                 }
                 None if none_has_any() => "the replicas have none either",
-                None if now.since(loss.since) >= patience => "no replica came that has it",
+                None if now.since(loss.since) >= timeout => "no replica came that has it",
                 _ => return,
             },
             _ => return,
@@ -163,12 +167,12 @@ impl LostData {
         self.end(primary, outbox);
     }
 
-    /// Another node has the role now, or none has the data.
+    /// Ends recovery, because another node was promoted or no replica has the data.
     pub(crate) fn end(&mut self, primary: &mut Primary, outbox: &mut Outbox) {
         let Some(loss) = self.loss.take() else {
             return;
         };
-        // A history that was taken over for a replica's sake says nothing about what is here.
+        // A history adopted from a replica does not describe this node's empty dataset.
         primary.adopt_unnamed();
         if loss.stage == Stage::Silent {
             let slots = Box::default();
@@ -179,13 +183,14 @@ impl LostData {
 }
 
 impl Loss {
-    /// The replica that has the most, if any has something; of those that can be told to take over, if there are some.
+    /// Returns the replica with the highest offset, preferring those that support the failover
+    /// order.
     fn best(&self) -> Option<(&str, Claim)> {
-        let having = self.claims.iter().filter_map(|(name, claim)| {
+        let with_data = self.claims.iter().filter_map(|(name, claim)| {
             let offset = claim.history?.offset;
             Some(((claim.id.is_some(), offset), name.as_str(), *claim))
         });
-        let (_, name, claim) = having.max_by_key(|(rank, ..)| *rank)?;
+        let (_, name, claim) = with_data.max_by_key(|(rank, ..)| *rank)?;
         Some((name, claim))
     }
 }

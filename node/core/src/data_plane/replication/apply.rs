@@ -1,4 +1,4 @@
-//! Commands of our primary, or of a file: they are executed as they are, without checks and without a reply.
+//! Applies commands from the primary or the AOF, without client checks or replies.
 
 use bytes::Bytes;
 use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler, attributes};
@@ -13,15 +13,15 @@ use crate::data_plane::clients::pubsub::{Publisher, Topic};
 use crate::data_plane::dataset::scripts;
 use crate::data_plane::execution::call::{is_word, printable};
 use crate::data_plane::execution::routing::is_shard_pubsub;
-use crate::data_plane::persistence::shutdown::is_appointment;
+use crate::data_plane::persistence::shutdown::is_failover_order;
 use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::messages::ToControl;
 
 impl DataPlane {
-    /// Executes a command of our primary (or of a file): no checks, no reply.
+    /// Executes a command from the primary or the AOF, without client checks or a reply.
     ///
     /// # Errors
-    /// What a client would be answered, and what that says about our data.
+    /// Returns the command's error reply, classified by whether the dataset has diverged.
     pub(crate) fn apply(&mut self, db: usize, args: Args<'_>) -> Result<(), Unapplied> {
         self.reconcile_clients();
         let spec = match self.names.resolve(args) {
@@ -34,7 +34,7 @@ impl DataPlane {
             return Err(Unapplied::unknown("ERR DB index is out of range"));
         }
         for executed in [false, true] {
-            // It is shown once, whatever kind it is of.
+            // `MONITOR` shows a command either before or after execution, so it appears once.
             self.show_command(Actor::Primary(db), executed, spec, args);
         }
         let attributes = attributes(spec);
@@ -49,7 +49,7 @@ impl DataPlane {
             return Ok(());
         }
         if attributes.contains(Attributes::STARTS_FAILOVER) {
-            if is_appointment(args, self.view.me().id) {
+            if is_failover_order(args, self.view.me().id) {
                 self.outbox.tell_control(ToControl::Inherit);
             }
             return Ok(());
@@ -94,8 +94,8 @@ impl DataPlane {
         }
     }
 
-    /// Runs a handler of the keyspace as our primary (or a file) wants it. Sub-replicas get the primary's own bytes, so
-    /// effects are not repeated.
+    /// Runs a keyspace command from the primary or the AOF. Its effects are not propagated, because
+    /// sub-replicas receive the primary's stream verbatim.
     pub(crate) fn apply_on_keyspace(
         &mut self,
         db: usize,
@@ -132,8 +132,9 @@ impl DataPlane {
     }
 }
 
-/// `CLUSTER SYNCSLOTS`: a primary of Valkey 9 tells how far a migration of slots to it is. There is nothing to be done: keys that
-/// come, and those that go again if it fails, are in the stream as ordinary commands.
+/// Returns whether the command is `CLUSTER SYNCSLOTS`, with which a Valkey 9 primary reports the
+/// progress of a slot import. It can be ignored, because imported keys and their cleanup after a
+/// failure are replicated as ordinary commands.
 fn is_about_import(args: Args<'_>) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(0, "cluster") && is(1, "syncslots")

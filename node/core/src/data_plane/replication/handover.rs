@@ -1,8 +1,8 @@
-//! `FAILOVER`: a primary hands its role to one of its replicas, outside of cluster mode.
+//! The `FAILOVER` command, with which a standalone primary swaps roles with a replica.
 //!
-//! Writes are held back, so that the end of the stream stands still. As soon as the replica has acknowledged all of it,
-//! this node follows that replica and offers its role with `PSYNC … FAILOVER`. A replica that accepts is the primary before we
-//! are told; until then there is none, and a refusal makes this node a primary again. Nothing is lost but the time of the pause.
+//! Writes are paused until the replica has acknowledged the whole stream. This node then becomes
+//! its replica and sends `PSYNC … FAILOVER`. The shard has no primary until the target accepts. If
+//! the target refuses, this node becomes the primary again. No write is lost either way.
 
 use core::fmt;
 
@@ -14,7 +14,7 @@ use crate::data_plane::Clients;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
 
-/// A replica, as `FAILOVER TO` names it.
+/// The address of a replica, as given in `FAILOVER TO`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Target {
     pub(crate) host: String,
@@ -27,31 +27,30 @@ impl fmt::Display for Target {
     }
 }
 
-/// Until when the replica may catch up.
+/// The `TIMEOUT` and `FORCE` options of `FAILOVER`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
     pub(crate) until: Instant,
-    /// What happens then: it gets the role all the same, or keeps waiting for another chance.
+    /// Whether to fail over at the deadline even if the replica lags, instead of aborting.
     pub(crate) force: bool,
 }
 
-/// How far a handover has come.
+/// The state of a `FAILOVER`.
 #[derive(Debug, Default)]
 pub(crate) enum Handover {
-    /// There is none.
     #[default]
     None,
-    /// The replica, or any of them, is to acknowledge everything.
+    /// Waiting for the target, or any replica, to acknowledge the whole stream.
     Waiting {
         target: Option<Target>,
-        patience: Option<Patience>,
+        timeout: Option<Patience>,
     },
-    /// Our role is offered to this replica.
+    /// Waiting for this replica to accept `PSYNC … FAILOVER`.
     Offered(Target),
 }
 
 impl Handover {
-    /// The word of `INFO`.
+    /// Returns the value of `master_failover_state` in `INFO`.
     pub(crate) const fn as_str(&self) -> &'static str {
         match self {
             Self::None => "no-failover",
@@ -64,32 +63,32 @@ impl Handover {
         !matches!(self, Self::None)
     }
 
-    /// Whether it waits for a replica that has everything.
+    /// Returns whether the failover is waiting for a replica to catch up.
     pub(crate) const fn is_waiting(&self) -> bool {
         matches!(self, Self::Waiting { .. })
     }
 
-    /// Whether the next request for synchronisation offers our role.
+    /// Returns whether the next `PSYNC` must carry the `FAILOVER` option.
     pub(crate) const fn is_offered(&self) -> bool {
         matches!(self, Self::Offered(_))
     }
 
-    /// When a replica's time to catch up is over.
+    /// Returns the deadline for the replica to catch up.
     pub(crate) const fn due(&self) -> Option<Instant> {
         match self {
             Self::Waiting {
-                patience: Some(patience),
+                timeout: Some(timeout),
                 ..
-            } => Some(patience.until),
+            } => Some(timeout.until),
             _ => None,
         }
     }
 
-    /// Begins one, to this replica or to any.
+    /// Pauses writes and starts a failover to `target`, or to any replica.
     pub(crate) fn begin(
         &mut self,
         target: Option<Target>,
-        patience: Option<Patience>,
+        timeout: Option<Patience>,
         outbox: &mut Outbox,
     ) {
         let text = match &target {
@@ -97,7 +96,7 @@ impl Handover {
             None => "FAILOVER requested to any replica.".to_owned(),
         };
         outbox.log(LogLevel::Notice, text);
-        *self = Self::Waiting { target, patience };
+        *self = Self::Waiting { target, timeout };
         outbox.then(Followup::HoldWrites(true));
     }
 
@@ -107,7 +106,7 @@ impl Handover {
         synced: impl IntoIterator<Item = Target>,
         outbox: &mut Outbox,
     ) {
-        let Self::Waiting { target, patience } = self else {
+        let Self::Waiting { target, timeout } = self else {
             return;
         };
         let wanted = |synced: &Target| target.as_ref().is_none_or(|target| target == synced);
@@ -115,11 +114,10 @@ impl Handover {
             let text = format!("Failover target {synced} is synced, failing over.");
             return self.offer(synced, text, outbox);
         }
-        let Some(patience) = patience.filter(|patience| patience.until <= outbox.now.instant)
-        else {
+        let Some(timeout) = timeout.filter(|timeout| timeout.until <= outbox.now.instant) else {
             return;
         };
-        match target.take_if(|_| patience.force) {
+        match target.take_if(|_| timeout.force) {
             Some(target) => {
                 let text = format!("FAILOVER to {target} time out exceeded, failing over.");
                 self.offer(target, text, outbox);
@@ -134,7 +132,7 @@ impl Handover {
         *self = Self::Offered(target);
     }
 
-    /// The replica answered: it has our role, or we have it again.
+    /// Completes or aborts the failover after the target has replied to `PSYNC … FAILOVER`.
     pub(crate) fn note_answer(&mut self, accepted: bool, outbox: &mut Outbox) {
         match self {
             Self::Offered(_) if accepted => self.end(outbox),
@@ -190,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_that_is_refused_comes_back() {
+    fn refused_failover_restores_primary_role() {
         let mut outbox = Outbox::new(Now::default());
         let mut handover = Handover::default();
         let target = |port| Target {

@@ -36,8 +36,8 @@ impl DataPlane {
             return;
         };
         upstream.pace(&mut self.outbox);
-        if upstream.wants_number() {
-            upstream.set_number(self.clients.draw_number(), self.outbox.now);
+        if upstream.needs_client_id() {
+            upstream.set_client_id(self.clients.draw_number(), self.outbox.now);
         }
         if was_up != upstream.is_up() || upstream.has_arrived() {
             StatusReporter::of(self).report();
@@ -113,10 +113,10 @@ impl DataPlane {
                 );
                 self.outbox.log(LogLevel::Warning, text);
                 let settings = &self.settings;
-                let is_changed_here = !settings.replica_read_only
+                let has_local_changes = !settings.replica_read_only
                     || (settings.maxmemory > 0 && !settings.replica_ignore_maxmemory);
-                match settings.on_error.on_replica(&error, is_changed_here) {
-                    Consequence::GoOn => {}
+                match settings.on_error.on_replica(&error, has_local_changes) {
+                    Consequence::Resume => {}
                     Consequence::Panic => {
                         let reason = format!(
                             "This replica panicked sending an error to its master after processing the command '{name}'"

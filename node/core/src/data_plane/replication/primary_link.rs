@@ -1,7 +1,7 @@
-//! The primary that this node follows, and the link to it.
+//! A replica's link to its primary.
 //!
-//! `shoal_replication::Replica` speaks the protocol and counts the offset. What it decides is carried out by the plane
-//! (`link.rs`); here is what is known of that primary besides.
+//! `shoal_replication::Replica` implements the protocol and tracks the offset, and `link.rs`
+//! handles its events. This module holds the remaining state of the connection.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -17,37 +17,37 @@ use crate::data_plane::ClientId;
 use crate::data_plane::clients::session::Session;
 use crate::data_plane::event::{DataEvent, LogLevel, PeerInfo, PrimaryLinkInput};
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::loading::IncomingCopy;
+use crate::data_plane::persistence::loading::IncomingSnapshot;
 use crate::messages::{PrimaryLinkStatus, Ticket, ToControl};
 
-/// Whose rights our primary has, as `CLIENT LIST` says it.
+/// The user name that `CLIENT LIST` shows for the primary.
 const SUPERUSER: &[u8] = b"(superuser)";
 
-/// The primary that this node follows.
+/// The connection to this node's primary, and its replication state.
 #[derive(Debug)]
 pub(crate) struct PrimaryLink {
-    /// Its id, in a cluster.
+    /// The primary's node ID, in cluster mode.
     node: Option<NodeId>,
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) link: Replica,
-    /// The dataset that is arriving.
-    pub(crate) incoming: Option<Box<IncomingCopy>>,
-    /// The control plane waits until the stream is applied up to here.
+    /// The snapshot being received during a full resync.
+    pub(crate) incoming: Option<Box<IncomingSnapshot>>,
+    /// The offset at which the control plane wants a status report.
     awaited: Option<ReplOffset>,
     /// The request to confirm the primary on the cluster bus, if this connection needed one.
     confirmation: Option<Ticket>,
-    /// The shell was told not to read on.
+    /// Whether the driver was asked to stop reading.
     paused: bool,
-    /// When it was connected last, and when a snapshot then began to arrive.
+    /// When the last connection was established, and when its snapshot began to arrive.
     asked: Option<(Now, Now)>,
-    /// Both ends of the connection.
+    /// The local and remote addresses.
     ends: PeerInfo,
-    /// What `CLIENT ID` would answer it, and since when: it is one of the clients as soon as its stream flows.
+    /// The primary's client ID and its creation time, assigned when the link first comes up.
     as_client: Option<(u64, Now)>,
-    /// Keys of the primary that cannot be held here were left out: this is no copy to stand for election with.
+    /// Whether the full resync skipped unsupported keys, which bars this replica from elections.
     pub(crate) is_partial: bool,
-    /// Why the stream does not flow, if that is known.
+    /// The reason why the link is down, if known.
     pub(crate) failure: Option<String>,
 }
 
@@ -76,7 +76,7 @@ impl PrimaryLink {
         }
     }
 
-    /// Bytes, or news, of the connection.
+    /// Handles received bytes or a connection event.
     pub(crate) fn handle_input(&mut self, input: PrimaryLinkInput<'_>, outbox: &mut Outbox) {
         let now = outbox.now;
         match input {
@@ -92,11 +92,10 @@ impl PrimaryLink {
                 if self.is_up() {
                     outbox.log(LogLevel::Notice, "Connection with master lost.");
                 }
-                let why = match self.is_syncing() {
-                    true => {
-                        "The connection ended before the primary had sent a copy: its log may say why"
-                    }
-                    false => "There is no connection to the primary",
+                let why = if self.is_syncing() {
+                    "The connection ended before the primary had sent a copy: its log may say why"
+                } else {
+                    "There is no connection to the primary"
                 };
                 self.failure.get_or_insert_with(|| why.to_owned());
                 self.link.handle_closed(now);
@@ -107,7 +106,7 @@ impl PrimaryLink {
         }
     }
 
-    /// What the protocol wants done.
+    /// Returns the next event of the protocol state machine.
     pub(crate) fn poll_event(&mut self) -> Option<ReplicaEvent> {
         self.link.poll_event()
     }
@@ -143,22 +142,22 @@ impl PrimaryLink {
         outbox.push(DataEvent::ConnectPrimary { host, port });
     }
 
-    /// The stream flows.
+    /// Clears the last failure, because the link is up.
     pub(crate) fn note_up(&mut self) {
         self.failure = None;
     }
 
-    /// The primary begins to send a snapshot.
+    /// Records when the snapshot began to arrive.
     pub(crate) const fn snapshot_begins(&mut self, now: Now) {
         if let Some((_, answered)) = &mut self.asked {
             *answered = now;
         }
     }
 
-    /// Ends the connection, and says why.
+    /// Closes the connection and logs the reason.
     pub(crate) fn disconnect(&mut self, reason: &DisconnectReason, outbox: &mut Outbox) {
         if let Some(text) = describe(reason) {
-            // These two are only what followed from something that is known already.
+            // These two result from an error that is already recorded in `failure`.
             if !matches!(
                 reason,
                 DisconnectReason::LoadFailed | DisconnectReason::NotApplicable
@@ -170,18 +169,18 @@ impl PrimaryLink {
         outbox.push(DataEvent::ClosePrimaryLink);
     }
 
-    /// The data is not that of the primary any more, for this reason: everything is copied anew.
+    /// Forces a full resync because the dataset has diverged, and records `why`.
     pub(crate) fn refuse(&mut self, why: String, now: Now) {
         self.failure = Some(why);
         self.link.refuse(now);
     }
 
-    /// Lends the commands that wait to be applied.
+    /// Takes the received commands for applying. The caller returns them with `Replica::take_back`.
     pub(crate) fn lend_received(&mut self) -> Option<Received> {
         self.link.lend_received()
     }
 
-    /// Lets the shell read on, or not. Call it when everything was looked at.
+    /// Pauses or resumes reading from the primary. Call after processing all buffered input.
     pub(crate) fn pace(&mut self, outbox: &mut Outbox) {
         if self.paused == self.has_room() {
             self.paused = !self.paused;
@@ -189,16 +188,16 @@ impl PrimaryLink {
         }
     }
 
-    /// Whether it has become one of the clients, and needs a number as such.
-    pub(crate) fn wants_number(&self) -> bool {
+    /// Returns whether the link is up and still needs a client ID.
+    pub(crate) fn needs_client_id(&self) -> bool {
         self.is_up() && self.as_client.is_none()
     }
 
-    pub(crate) const fn set_number(&mut self, number: u64, now: Now) {
+    pub(crate) const fn set_client_id(&mut self, number: u64, now: Now) {
         self.as_client = Some((number, now));
     }
 
-    /// The id of the primary, in a cluster.
+    /// Returns the primary's node ID, in cluster mode.
     pub(crate) const fn node(&self) -> Option<NodeId> {
         self.node
     }
@@ -207,17 +206,16 @@ impl PrimaryLink {
         self.node = Some(node);
     }
 
-    /// The control plane waits until the stream is applied up to here.
+    /// Requests a status report once the stream is applied up to `offset`.
     pub(crate) const fn await_offset(&mut self, offset: ReplOffset) {
         self.awaited = Some(offset);
     }
 
-    /// What is to be said of our clock and our primary's, if a snapshot that we asked for was begun at this time (in seconds since
-    /// 1970) by the primary's clock. Nothing else in the protocol tells its time.
+    /// Returns a warning if the two nodes' clocks differ. `created` is the snapshot's `ctime` in
+    /// Unix seconds, the only value in the protocol that reveals the primary's clock.
     pub(crate) fn compare_clocks(&self, created: i64) -> Option<String> {
-        /// Smaller differences do no harm.
         const TOLERATED_SECS: i64 = 30;
-        const WHAT_FOR: &str = "A replica hides keys whose time to live is over by its own clock: let both follow the same time \
+        const ADVICE: &str = "A replica hides keys whose time to live is over by its own clock: let both follow the same time \
              server (NTP).";
         let (asked, answered) = self.asked?;
         let age = asked.unix().secs().saturating_sub(created);
@@ -225,15 +223,15 @@ impl PrimaryLink {
         if age > TOLERATED_SECS {
             return Some(format!(
                 "The snapshot of our primary was begun {age} s before we asked for it. Unless it was made for another replica, too, \
-                 our clock is ahead of the primary's. {WHAT_FOR}"
+                 our clock is ahead of the primary's. {ADVICE}"
             ));
         }
         (ahead > TOLERATED_SECS).then(|| {
-            format!("Our clock is at least {ahead} s behind that of our primary. {WHAT_FOR}")
+            format!("Our clock is at least {ahead} s behind that of our primary. {ADVICE}")
         })
     }
 
-    /// Until when our data was kept up to date.
+    /// Returns the last time at which the link was up.
     pub(crate) fn fresh_until(&self, now: Now) -> Option<Instant> {
         let now = self.is_up().then_some(now.instant);
         now.or(self.link.down_since())
@@ -243,7 +241,7 @@ impl PrimaryLink {
         self.host == host && self.port == port
     }
 
-    /// The primary among the clients. It has no session; this one is made to be looked at.
+    /// Builds a temporary session that represents the primary in commands such as `CLIENT LIST`.
     pub(crate) fn session(&self) -> Option<Session> {
         let (number, since) = self.as_client?;
         let mut ends = self.ends.clone();
@@ -257,7 +255,7 @@ impl PrimaryLink {
         Some(session)
     }
 
-    /// As `CLIENT KILL` is told it.
+    /// Returns the primary's address in the format that `CLIENT KILL` accepts.
     pub(crate) fn address(&self) -> String {
         if self.host.contains(':') {
             format!("[{}]:{}", self.host, self.port)
@@ -270,7 +268,7 @@ impl PrimaryLink {
         self.link.link() == LinkState::Up
     }
 
-    /// A full synchronisation is under way.
+    /// Returns whether a full resync is in progress.
     pub(crate) fn is_syncing(&self) -> bool {
         self.link.link() == LinkState::Syncing
     }
@@ -279,23 +277,23 @@ impl PrimaryLink {
         self.link.offset()
     }
 
-    /// Whether the offset that is waited for was reached. True once.
+    /// Returns `true`, once, when the offset from [`Self::await_offset`] has been reached.
     pub(crate) fn has_arrived(&mut self) -> bool {
         let offset = self.offset();
         self.awaited.take_if(|awaited| *awaited <= offset).is_some()
     }
 
-    /// The same with what was received and waits to be applied.
+    /// Returns the offset including commands that are received but not yet applied.
     pub(crate) fn received_offset(&self) -> ReplOffset {
         self.link.received_offset()
     }
 
-    /// What we could continue from.
+    /// Returns the replication ID and offset for a partial resync.
     pub(crate) const fn history(&self) -> Option<History> {
         self.link.history()
     }
 
-    /// The database that the stream has selected.
+    /// Returns the database selected in the replication stream.
     pub(crate) const fn stream_db(&self) -> u32 {
         self.link.selected_db()
     }
@@ -304,7 +302,7 @@ impl PrimaryLink {
         *self.link.config_mut() = config;
     }
 
-    /// Whether what the link brings has room.
+    /// Returns whether more input can be accepted.
     fn has_room(&self) -> bool {
         let incoming = self.incoming.as_ref();
         self.link.wants_bytes() && incoming.is_none_or(|incoming| incoming.has_room())
@@ -314,7 +312,7 @@ impl PrimaryLink {
         self.link.poll_timeout()
     }
 
-    /// How long nothing was heard of the primary.
+    /// Returns the time since the last I/O with the primary.
     pub(crate) fn silence(&self, now: Now) -> Duration {
         now.instant.since(self.link.last_io())
     }
@@ -323,14 +321,14 @@ impl PrimaryLink {
         self.link.down_since().map(|since| now.instant.since(since))
     }
 
-    /// How many bytes of the snapshot were announced (0: unknown) and have come.
+    /// Returns the snapshot's announced length (0 if unknown) and received length, in bytes.
     pub(crate) fn sync_progress(&self) -> (u64, u64) {
         self.incoming
             .as_ref()
             .map_or((0, 0), |incoming| incoming.progress())
     }
 
-    /// The word of `ROLE`.
+    /// Returns the link state as `ROLE` reports it.
     pub(crate) fn state_word(&self) -> &'static str {
         match self.link.link() {
             LinkState::Down => "connect",
@@ -341,7 +339,7 @@ impl PrimaryLink {
         }
     }
 
-    /// How far the link is; `has_keys` says whether there are any here.
+    /// Returns the link status for the control plane. `has_keys` is whether this node has any keys.
     pub(crate) fn status(&self, has_keys: bool) -> PrimaryLinkStatus {
         if self.is_partial {
             PrimaryLinkStatus::Down {
@@ -361,7 +359,7 @@ impl PrimaryLink {
     }
 }
 
-/// Why the link ended, for the log; `None` if that is no fault.
+/// Returns the log message for a disconnection, or `None` if it is not an error.
 fn describe(reason: &DisconnectReason) -> Option<String> {
     Some(match reason {
         DisconnectReason::Closed | DisconnectReason::Stopped => return None,

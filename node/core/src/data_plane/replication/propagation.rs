@@ -87,7 +87,7 @@ impl<'a> Propagator<'a> {
     pub(crate) fn command(self, db: usize, args: &[&[u8]]) {
         if self.is_recorded() {
             let (stream, mut to) = self.split();
-            stream.feed_words(db, args, &mut to);
+            stream.feed_args(db, args, &mut to);
         }
     }
 

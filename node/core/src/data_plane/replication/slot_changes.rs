@@ -1,9 +1,9 @@
-//! `CLUSTER SETSLOT` is told to the replicas before it takes effect here, as Valkey 8 does it: a replica that takes over
-//! in the middle of a reshard knows which slots are on the move, and no slot changes hands without its heirs.
+//! Replicates `CLUSTER SETSLOT` before it takes effect, as Valkey 8 does, so that a replica
+//! promoted during resharding knows the migrating slots and their owners.
 //!
-//! The membership judges the command first. Then it enters the stream; when all replicas have acknowledged it, the
-//! membership carries it out. Replicas that do not understand it (those of redis-server) are never told, and then it takes
-//! effect at once, as there.
+//! The control plane validates the command, which is then added to the replication stream. Once all
+//! replicas have acknowledged it, the control plane applies it. If a replica does not support this
+//! (Redis replicas do not), the command is not replicated and takes effect immediately.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -19,40 +19,40 @@ use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::{DataPlane, Outbox, Pause, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
 
-/// The version that a replica announces: what replicas of that Valkey understand, ours do. A primary of Valkey 9 that ends names a
-/// successor only if all its replicas announce 9.0.0.
+/// The Valkey version that this node announces as a replica. A Valkey 9 primary fails over on
+/// shutdown only if all its replicas announce 9.0.0.
 pub(crate) const UNDERSTOOD: &str = "9.0.0";
 
-/// The first version of Valkey whose replicas take part.
+/// The first major version of Valkey whose replicas accept `CLUSTER SETSLOT`.
 const MAJOR_MIN: u32 = 8;
 
-/// How long replicas may take, unless the command says `TIMEOUT`.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long to wait for replicas if the command has no `TIMEOUT`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const NO_REPLICAS: &[u8] = b"-NOREPLICAS Not enough good replicas to write.\r\n";
 
-/// A command that waits for replicas.
+/// A `CLUSTER SETSLOT` that waits for acknowledgments from replicas.
 #[derive(Debug)]
 struct SlotChange {
     ticket: Ticket,
-    /// What follows the two words.
+    /// The arguments after `CLUSTER SETSLOT`.
     args: Vec<Bytes>,
-    /// Where the stream was when it had been told.
+    /// The replication offset after the command.
     offset: ReplOffset,
     until: Instant,
 }
 
-/// Whether the disk knows which slots leave this node.
+/// Whether the migrating slots are saved in nodes.conf.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 enum OnDisk {
     #[default]
     Known,
     Unknown,
-    /// It is about to.
+    /// A save has been requested.
     Asked,
 }
 
-/// Changes of slots that are not known to all who have to know: to the replicas, and to the disk.
+/// Slot changes that are not yet replicated or saved.
 #[derive(Debug, Default)]
 pub(crate) struct SlotChanges {
     waiting: Vec<SlotChange>,
@@ -76,19 +76,20 @@ impl SlotChanges {
         self.unanswered.values().any(|slot| slots.contains(*slot))
     }
 
-    /// Whether the disk knows which slots leave this node.
+    /// Returns whether the migrating slots are saved in nodes.conf.
     pub(crate) fn are_saved(&self) -> bool {
         self.on_disk == OnDisk::Known
     }
 
     pub(crate) const fn note_saved(&mut self, saved: bool) {
-        self.on_disk = match saved {
-            true => OnDisk::Known,
-            false => OnDisk::Unknown,
+        self.on_disk = if saved {
+            OnDisk::Known
+        } else {
+            OnDisk::Unknown
         };
     }
 
-    /// A command waits until the disk knows.
+    /// Asks the control plane to save the migrating slots, unless they are saved or being saved.
     pub(crate) fn save(&mut self, outbox: &mut Outbox) {
         if self.on_disk == OnDisk::Unknown {
             self.on_disk = OnDisk::Asked;
@@ -96,13 +97,13 @@ impl SlotChanges {
         }
     }
 
-    /// Whether there are replicas, and all of them want to know of slots on the move.
-    pub(crate) fn concern(primary: &Primary) -> bool {
-        let mut readers = readers(primary).peekable();
-        readers.peek().is_some() && readers.all(|info| understands(&info))
+    /// Returns whether there are online replicas and all of them accept `CLUSTER SETSLOT`.
+    pub(crate) fn replicas_accept_setslot(primary: &Primary) -> bool {
+        let mut online_replicas = online_replicas(primary).peekable();
+        online_replicas.peek().is_some() && online_replicas.all(|info| accepts_setslot(&info))
     }
 
-    /// A command entered the stream. It waits for replicas that acknowledge it.
+    /// Registers a command that was just replicated, and requests acknowledgments.
     pub(crate) fn wait(
         &mut self,
         ticket: Ticket,
@@ -110,19 +111,20 @@ impl SlotChanges {
         primary: &mut Primary,
         now: Instant,
     ) {
-        let (_, patience) = without_timeout(&args);
+        let (_, timeout) = without_timeout(&args);
         self.waiting.push(SlotChange {
             ticket,
             args,
-            // Replicas acknowledge what came before they were asked.
+            // Read the offset first, because an acknowledgment excludes the `GETACK` itself.
             offset: primary.offset(),
-            until: now + patience,
+            until: now + timeout,
         });
         primary.request_acks();
     }
 
-    /// Takes out a command that all replicas know, or any if this node has none any more; ends those that took too long.
-    pub(crate) fn next_known(
+    /// Takes a command that all replicas have acknowledged, or any command if this node has been
+    /// demoted. Commands that have timed out fail with `NOREPLICAS`.
+    pub(crate) fn next_acknowledged(
         &mut self,
         primary: &Primary,
         is_replica: bool,
@@ -130,7 +132,7 @@ impl SlotChanges {
     ) -> Option<(Ticket, Vec<Bytes>)> {
         let now = outbox.now.instant;
         let is_known = |change: &SlotChange| {
-            is_replica || readers(primary).all(|info| info.acked >= change.offset)
+            is_replica || online_replicas(primary).all(|info| info.acked >= change.offset)
         };
         loop {
             let done = |change: &SlotChange| is_known(change) || change.until <= now;
@@ -147,43 +149,46 @@ impl SlotChanges {
     }
 }
 
-/// The replicas that follow the stream.
-fn readers(primary: &Primary) -> impl Iterator<Item = ReplicaInfo<'_>> {
+/// Returns the online replicas that receive the replication stream.
+fn online_replicas(primary: &Primary) -> impl Iterator<Item = ReplicaInfo<'_>> {
     let online = |info: &ReplicaInfo<'_>| info.stage == ReplicaStage::Online;
     let replicas = primary.replicas();
     replicas.filter(move |info| online(info) && !info.snapshot_only)
 }
 
-/// `CLUSTER SETSLOT` as replicas are told it: the words without `TIMEOUT ms`.
+/// Builds the `CLUSTER SETSLOT` command for replicas, without the `TIMEOUT` option.
 pub(crate) fn setslot(args: &[Bytes]) -> Vec<&[u8]> {
     let mut command: Vec<&[u8]> = vec![b"CLUSTER", b"SETSLOT"];
     command.extend(without_timeout(args).0.iter().map(|word| &word[..]));
     command
 }
 
-/// Which slots are on the move, as the snapshot of a Valkey says it: each as the words that follow `CLUSTER SETSLOT`.
+/// Converts Valkey's `cluster-slot-states` RDB field to `CLUSTER SETSLOT` argument lists.
 pub(crate) fn open_slots(text: &[u8]) -> impl Iterator<Item = Vec<Bytes>> {
     text.split(|byte| *byte == b',').filter_map(open_slot)
 }
 
-fn understands(info: &ReplicaInfo<'_>) -> bool {
+fn accepts_setslot(info: &ReplicaInfo<'_>) -> bool {
     info.major_version() >= Some(MAJOR_MIN)
 }
 
-/// The words without `TIMEOUT ms`, and how long replicas may take.
+/// Splits off a trailing `TIMEOUT ms`, and returns the other arguments and the timeout.
 fn without_timeout(args: &[Bytes]) -> (&[Bytes], Duration) {
     if let [words @ .., name, value] = args
         && name.eq_ignore_ascii_case(b"timeout")
     {
         let millis =
             crate::data_plane::parse_i64(value).and_then(|millis| u64::try_from(millis).ok());
-        let patience = millis.filter(|millis| *millis > 0);
-        return (words, patience.map_or(PATIENCE, Duration::from_millis));
+        let timeout = millis.filter(|millis| *millis > 0);
+        return (
+            words,
+            timeout.map_or(DEFAULT_TIMEOUT, Duration::from_millis),
+        );
     }
-    (args, PATIENCE)
+    (args, DEFAULT_TIMEOUT)
 }
 
-/// `<slot><<id>`: coming from there; `<slot>><id>`: going there. As the words that follow `CLUSTER SETSLOT`.
+/// Converts `<slot><<id>` (importing) or `<slot>><id>` (migrating) to `CLUSTER SETSLOT` arguments.
 fn open_slot(text: &[u8]) -> Option<Vec<Bytes>> {
     let at = text.iter().position(|byte| matches!(byte, b'<' | b'>'))?;
     let (slot, rest) = text.split_at(at);
@@ -208,7 +213,9 @@ impl SlotReplicator<'_> {
     /// Returns whether there are replicas and all of them accept `CLUSTER SETSLOT`.
     pub(crate) fn replicas_want_slots(&self) -> bool {
         // Nothing may enter the stream during a manual failover.
-        self.upstream.is_none() && !self.pause.for_failover() && SlotChanges::concern(self.primary)
+        self.upstream.is_none()
+            && !self.pause.for_failover()
+            && SlotChanges::replicas_accept_setslot(self.primary)
     }
 
     /// Sends a `CLUSTER SETSLOT` that the control plane has accepted to the replicas.
@@ -237,7 +244,7 @@ impl SlotReplicator<'_> {
         let is_replica = self.upstream.is_some();
         while let Some((ticket, args)) =
             self.slot_changes
-                .next_known(self.primary, is_replica, self.outbox)
+                .next_acknowledged(self.primary, is_replica, self.outbox)
         {
             self.commit(ticket, args);
         }
@@ -279,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_is_no_word_of_the_command() {
+    fn timeout_option_is_split_from_arguments() {
         let args = |text: &str| -> Vec<Bytes> {
             let words = text.split(' ');
             words
@@ -287,13 +294,13 @@ mod tests {
                 .collect()
         };
         let (plain, timed) = (args("5 NODE id"), args("5 NODE id timeout 300"));
-        assert_eq!(without_timeout(&plain), (&plain[..], PATIENCE));
+        assert_eq!(without_timeout(&plain), (&plain[..], DEFAULT_TIMEOUT));
         let expected = (&plain[..], Duration::from_millis(300));
         assert_eq!(without_timeout(&timed), expected);
     }
 
     #[test]
-    fn open_slots_of_valkeys_snapshots_are_read() {
+    fn valkey_slot_states_parse_to_setslot_arguments() {
         let words = |text: &[u8]| open_slot(text).map(|words| words.join(&b' '));
         assert_eq!(words(b"7<abc").as_deref(), Some(&b"7 IMPORTING abc"[..]));
         assert_eq!(words(b"7>abc").as_deref(), Some(&b"7 MIGRATING abc"[..]));

@@ -1,7 +1,8 @@
-//! What changes the data, on its way into the replication stream and the append-only log.
+//! Feeds writes into the replication stream and the AOF.
 //!
-//! A command goes there as the bytes that the client sent, unless its handler says what to send instead. What belongs together,
-//! the effects of one command or of one transaction, enters as a unit: two commands or more are framed by `MULTI` and `EXEC`.
+//! A command is propagated verbatim unless its handler supplies a replacement. The effects of one
+//! command or transaction form an atomic *unit*, which is wrapped in `MULTI` and `EXEC` if it has
+//! more than one command.
 
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Effects, Options, Propagation};
@@ -16,7 +17,7 @@ use crate::data_plane::stats::slot_stats::SlotStats;
 const MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
-/// Which listeners are told of a change. A script may leave some out.
+/// The destinations of a propagated command. Scripts select them with `redis.set_repl`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Told {
     pub(crate) replicas: bool,
@@ -32,11 +33,11 @@ impl Default for Told {
     }
 }
 
-/// Where changes go, lent for one call.
+/// The consumers of propagated commands, borrowed for one call.
 pub(crate) struct Listeners<'a> {
     pub(crate) primary: &'a mut Primary,
     pub(crate) aof: &'a mut Aof,
-    /// Present while it is counted what each slot costs.
+    /// Present while per-slot statistics are enabled.
     pub(crate) slot_stats: Option<&'a mut SlotStats>,
     pub(crate) options: &'a Options,
     pub(crate) now: UnixMillis,
@@ -57,48 +58,48 @@ impl Listeners<'_> {
         }
     }
 
-    fn tell_frame(&mut self, command: &[u8]) {
+    fn feed_frame(&mut self, command: &[u8]) {
         self.primary.feed_frame(command);
         self.aof.frame(self.now, command);
     }
 }
 
-/// See the module.
+/// Buffers the commands of an atomic unit and propagates them.
 #[derive(Debug, Default)]
 pub(crate) struct Stream {
-    /// Commands wait for the end of their unit.
+    /// Whether a unit is open, so that commands are buffered.
     is_open: bool,
-    /// Those that wait, one after the other. A command of our own making is written behind them.
+    /// The encoded commands of the open unit. The end also serves as scratch space for encoding.
     bytes: Vec<u8>,
-    /// The database of each command, where its bytes end, and what is told of it.
+    /// The database, end offset in `bytes` and destinations of each buffered command.
     commands: Vec<(u32, usize, Told)>,
-    /// What is told of the next ones.
+    /// The destinations of subsequent commands.
     told: Told,
     has_grown: bool,
 }
 
 impl Stream {
-    /// Whether what comes next belongs to a unit that was begun before.
+    /// Returns whether a unit is open.
     pub(crate) const fn is_open(&self) -> bool {
         self.is_open
     }
 
-    /// What follows enters the stream together.
+    /// Starts buffering commands that must be propagated atomically.
     pub(crate) const fn begin_unit(&mut self) {
         self.is_open = true;
     }
 
-    /// It is complete.
+    /// Propagates the buffered commands, within `MULTI` and `EXEC` if there are several.
     pub(crate) fn end_unit(&mut self, to: &mut Listeners<'_>) {
         self.is_open = false;
         self.has_grown |= !self.commands.is_empty();
         let framed = self.commands.len() > 1;
         if let Some(&(db, ..)) = self.commands.first().filter(|_| framed) {
-            // The database is selected within the frame; version 7.0 did it before.
+            // Redis 7.0 sends `SELECT` before `MULTI`, and later versions send it after.
             if to.options.encodings_of_7_0 {
                 to.tell(db, MULTI, Told::default());
             } else {
-                to.tell_frame(MULTI);
+                to.feed_frame(MULTI);
             }
         }
         let mut start = 0;
@@ -107,18 +108,18 @@ impl Stream {
             start = end;
         }
         if framed {
-            to.tell_frame(EXEC);
+            to.feed_frame(EXEC);
         }
         self.commands.clear();
         self.bytes.clear();
     }
 
-    /// Which listeners are told of what a script changes next.
+    /// Sets the destinations of a script's subsequent writes.
     pub(crate) const fn tell(&mut self, told: Told) {
         self.told = told;
     }
 
-    /// The effects of a command, together if they are several.
+    /// Propagates the effects of a command, as one unit if there are several.
     pub(crate) fn repeat(
         &mut self,
         effects: &Effects,
@@ -148,7 +149,7 @@ impl Stream {
                 Propagation::Instead(commands) => {
                     for command in commands {
                         let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-                        self.feed_words(db, &words, to);
+                        self.feed_args(db, &words, to);
                     }
                 }
             }
@@ -158,7 +159,7 @@ impl Stream {
         }
     }
 
-    /// Keys that were found past their time.
+    /// Propagates the deletion of expired keys.
     pub(crate) fn repeat_expired(&mut self, effects: &Effects, to: &mut Listeners<'_>) {
         let command: &[u8] = if to.options.lazy_expire {
             b"UNLINK"
@@ -166,11 +167,11 @@ impl Stream {
             b"DEL"
         };
         for gone in &effects.expired {
-            self.feed_words(gone.db, &[command, &gone.key], to);
+            self.feed_args(gone.db, &[command, &gone.key], to);
         }
     }
 
-    /// A whole command enters the stream, alone or with its unit.
+    /// Propagates an encoded command, or buffers it if a unit is open.
     #[inline]
     pub(crate) fn feed(&mut self, db: u32, command: &[u8], to: &mut Listeners<'_>) {
         self.has_grown = true;
@@ -182,14 +183,14 @@ impl Stream {
         }
     }
 
-    /// The same for a command of our own making.
-    pub(crate) fn feed_words(&mut self, db: usize, words: &[&[u8]], to: &mut Listeners<'_>) {
+    /// Like [`Self::feed`], but encodes the command from its arguments.
+    pub(crate) fn feed_args(&mut self, db: usize, words: &[&[u8]], to: &mut Listeners<'_>) {
         let start = self.bytes.len();
         write_command(&mut self.bytes, words);
         self.written(db_number(db), start, to);
     }
 
-    /// A command was written behind those that wait.
+    /// Propagates or buffers the command that was just encoded at `bytes[start..]`.
     fn written(&mut self, db: u32, start: usize, to: &mut Listeners<'_>) {
         self.has_grown = true;
         if self.is_open {
@@ -201,7 +202,7 @@ impl Stream {
         }
     }
 
-    /// A command that is no change of the data: the log does without it. It enters before what waits.
+    /// Sends a command to the replicas only, bypassing the AOF and any open unit.
     pub(crate) fn feed_replicas(&mut self, db: usize, words: &[&[u8]], primary: &mut Primary) {
         if !primary.is_listening() {
             return;
@@ -214,22 +215,22 @@ impl Stream {
         self.bytes.truncate(start);
     }
 
-    /// The replication machine may have something for replicas, though nothing was fed.
+    /// Records that replicas may have new output, although no command was fed.
     pub(crate) const fn note_growth(&mut self) {
         self.has_grown = true;
     }
 
-    /// Whether the next call of [`Self::take_growth`] says so.
+    /// Returns the flag of [`Self::take_growth`] without clearing it.
     pub(crate) const fn has_grown(&self) -> bool {
         self.has_grown
     }
 
-    /// Whether replicas may have something to read since the last call.
+    /// Returns whether replicas may have new output since the previous call.
     pub(crate) const fn take_growth(&mut self) -> bool {
         core::mem::replace(&mut self.has_grown, false)
     }
 
-    /// Gives back memory that one large command needed, and others do not.
+    /// Frees the buffer if it is unused and its capacity exceeds `kept_max` bytes.
     pub(crate) fn give_back_buffer(&mut self, kept_max: usize) {
         if !self.is_open && self.bytes.capacity() > kept_max {
             self.bytes = Vec::new();
@@ -237,7 +238,7 @@ impl Stream {
     }
 }
 
-/// Whether the effects of a command are more than one command.
+/// Returns whether a command's effects must be wrapped in `MULTI` and `EXEC`.
 fn needs_frame(effects: &Effects, spec: &CommandSpec) -> bool {
     let own = match &effects.propagation {
         Propagation::Nothing => 0,
@@ -245,7 +246,7 @@ fn needs_frame(effects: &Effects, spec: &CommandSpec) -> bool {
         Propagation::Instead(commands) => commands.len(),
     };
     let own = if effects.dirty > 0 { own } else { 0 };
-    // What goes through all keys is no unit: each key it finds expired is a matter of its own.
+    // Keys that expire during a keyspace scan are independent deletions, and need no transaction.
     effects.expired.len() + own > 1 && !attributes(spec).contains(Attributes::SCANS_KEYS)
 }
 

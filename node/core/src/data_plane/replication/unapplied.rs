@@ -1,4 +1,4 @@
-//! Commands of our primary, or of the append-only log, that cannot be applied, and what that says about our data.
+//! Classifies errors of commands from the primary or the AOF by whether the dataset has diverged.
 
 use core::fmt;
 
@@ -7,29 +7,29 @@ use shoal_keyspace::command::CommandSpec;
 
 use crate::data_plane::execution::MAY_WRITE;
 
-/// Why a command was not applied.
+/// The error of a replicated or replayed command.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Unapplied {
-    /// What a client would be answered, with its code.
+    /// The error reply, including its code.
     text: String,
     cause: Cause,
 }
 
-/// What an error means.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Cause {
-    /// It is not known here what the command says.
+    /// The command or its syntax is not supported here.
     Unknown,
-    /// It does not fit our data, as it did where it was executed first.
+    /// The command conflicts with this node's data, although it originally succeeded.
     Data,
-    /// The same error may have been met where it was executed first: scripts are repeated whatever became of them.
+    /// The original execution may have failed too, because scripts are propagated even if they
+    /// fail.
     Repeated,
-    /// It is about something else than data.
-    Beside,
+    /// The command does not affect the dataset.
+    Unrelated,
 }
 
 impl Unapplied {
-    /// There is no such command, or it is not spelled as it has to be here.
+    /// Creates the error for an unknown command or invalid arguments.
     pub(crate) fn unknown(error: impl ToString) -> Self {
         Self {
             text: error.to_string(),
@@ -37,11 +37,12 @@ impl Unapplied {
         }
     }
 
-    /// A command that is for clients only.
+    /// Creates the error for a command that only clients can execute.
     pub(crate) fn for_clients(spec: &CommandSpec) -> Self {
-        let cause = match spec.flags.intersects(MAY_WRITE) {
-            true => Cause::Unknown,
-            false => Cause::Beside,
+        let cause = if spec.flags.intersects(MAY_WRITE) {
+            Cause::Unknown
+        } else {
+            Cause::Unrelated
         };
         Self {
             text: format!("ERR command '{}' cannot be applied", spec.name),
@@ -49,40 +50,42 @@ impl Unapplied {
         }
     }
 
-    /// What a handler answered.
+    /// Classifies the error reply of a command handler.
     pub(crate) fn answered(text: String) -> Self {
         let unknown = [
             "ERR syntax error",
             "ERR unknown ",
             "ERR wrong number of arguments",
         ];
-        let cause = match unknown.iter().any(|begin| text.starts_with(begin)) {
-            true => Cause::Unknown,
-            false => Cause::Data,
+        let cause = if unknown.iter().any(|begin| text.starts_with(begin)) {
+            Cause::Unknown
+        } else {
+            Cause::Data
         };
         Self { text, cause }
     }
 
-    /// What a script answered. Only that there is no such script is not what others met before.
+    /// Classifies the error reply of a script. Only `NOSCRIPT` implies divergence.
     pub(crate) fn of_script(text: String) -> Self {
-        let cause = match text.starts_with("NOSCRIPT ") {
-            true => Cause::Unknown,
-            false => Cause::Repeated,
+        let cause = if text.starts_with("NOSCRIPT ") {
+            Cause::Unknown
+        } else {
+            Cause::Repeated
         };
         Self { text, cause }
     }
 
-    /// Whether our data is something else now than that of the server that executed the command first.
-    pub(crate) const fn spoils_data(&self) -> bool {
+    /// Returns whether the dataset now differs from that of the original server.
+    pub(crate) const fn implies_divergence(&self) -> bool {
         matches!(self.cause, Cause::Unknown | Cause::Data)
     }
 
-    /// The same for a replica, whose data may have been changed here as well.
-    fn spoils_copy(&self, is_changed_here: bool) -> bool {
+    /// Like [`Self::implies_divergence`], but tolerates data conflicts on a replica with local changes.
+    fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
         match self.cause {
             Cause::Unknown => true,
-            Cause::Data => !is_changed_here,
-            Cause::Repeated | Cause::Beside => false,
+            Cause::Data => !has_local_changes,
+            Cause::Repeated | Cause::Unrelated => false,
         }
     }
 }
@@ -93,23 +96,23 @@ impl fmt::Display for Unapplied {
     }
 }
 
-/// `propagation-error-behavior`: what follows when a command was not applied.
+/// `propagation-error-behavior`: the response to a replicated or replayed command that fails.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum OnError {
-    /// Nothing but a line in the log.
+    /// Only log the error.
     Ignore,
-    /// The process ends, on replicas and when the log is loaded.
+    /// Crash, both on a replica and while loading the AOF.
     Panic,
-    /// The process ends, on replicas.
+    /// Crash only on a replica.
     PanicOnReplicas,
-    /// A replica copies everything anew.
+    /// Force a full resync on a replica.
     Resync,
 }
 
-/// What to do about a command of our primary that was not applied.
+/// The action that a replica takes after a command from its primary fails.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Consequence {
-    GoOn,
+    Resume,
     Panic,
     Resync,
 }
@@ -124,11 +127,12 @@ impl OnError {
         }
     }
 
-    /// `is_changed_here`: clients write to this replica, or it evicts keys by itself.
-    pub(crate) fn on_replica(self, error: &Unapplied, is_changed_here: bool) -> Consequence {
+    /// Returns a replica's action for `error`. `has_local_changes` is whether the replica is writable
+    /// or evicts keys itself.
+    pub(crate) fn on_replica(self, error: &Unapplied, has_local_changes: bool) -> Consequence {
         match self {
-            Self::Ignore => Consequence::GoOn,
-            _ if !error.spoils_copy(is_changed_here) => Consequence::GoOn,
+            Self::Ignore => Consequence::Resume,
+            _ if !error.implies_replica_divergence(has_local_changes) => Consequence::Resume,
             Self::Panic | Self::PanicOnReplicas => Consequence::Panic,
             Self::Resync => Consequence::Resync,
         }
@@ -140,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_error_says_about_a_copy() {
+    fn replica_resyncs_or_panics_only_on_divergence() {
         let cases = [
             (
                 Unapplied::unknown("ERR unknown command 'hsetex'"),
@@ -165,12 +169,12 @@ mod tests {
             ),
         ];
         for (error, copy, changed_copy) in cases {
-            for (is_changed_here, spoilt) in [(false, copy), (true, changed_copy)] {
-                let consequence = |on: OnError| on.on_replica(&error, is_changed_here);
-                let expected = |so| if spoilt { so } else { Consequence::GoOn };
+            for (has_local_changes, diverged) in [(false, copy), (true, changed_copy)] {
+                let consequence = |on: OnError| on.on_replica(&error, has_local_changes);
+                let expected = |so| if diverged { so } else { Consequence::Resume };
                 assert_eq!(consequence(OnError::Resync), expected(Consequence::Resync));
                 assert_eq!(consequence(OnError::Panic), expected(Consequence::Panic));
-                assert_eq!(consequence(OnError::Ignore), Consequence::GoOn);
+                assert_eq!(consequence(OnError::Ignore), Consequence::Resume);
             }
         }
     }

@@ -1,7 +1,7 @@
-//! `WAIT` and `WAITAOF`: a client waits until others have what it wrote.
+//! `WAIT` and `WAITAOF`, which block a client until its writes are replicated or synced.
 //!
-//! Replicas say how far they have come in the stream, and how much of it is on their disks. What is on our own disk is
-//! known by positions in the append-only log, which moves also while no replica listens to the stream.
+//! Replicas report their applied and synced offsets. Local durability is tracked by AOF position
+//! instead, because that advances even when there is no replication stream.
 
 use core::time::Duration;
 
@@ -21,40 +21,39 @@ use crate::data_plane::{ClientId, Clients, DataPlane, PrimaryLink};
 const ON_REPLICA: &str = "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 \
      if a replica is configured to be writable (which is not the default) writes to replicas are just local and are not \
      propagated.";
-const LOG_ON_REPLICA: &str = "ERR WAITAOF cannot be used with replica instances. Please also note that writes to \
+const WAITAOF_ON_REPLICA: &str = "ERR WAITAOF cannot be used with replica instances. Please also note that writes to \
      replicas are just local and are not propagated.";
 pub(crate) const NO_AOF: &str =
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 
-/// What a client waits for; what it wrote last is known of its session.
+/// The condition that a blocked client waits for. Its session records its last write.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Wait {
-    /// How many replicas are to have it.
+    /// The required number of replicas.
     replicas: u64,
-    /// Where they, and perhaps we, are to have it.
-    place: Place,
-    /// When it is answered anyway.
+    kind: AckKind,
+    /// When the command times out, or `None` to wait forever.
     pub(crate) deadline: Option<Instant>,
 }
 
-/// Where something is.
+/// The kind of acknowledgment required.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Place {
-    /// In the data: `WAIT`.
-    Data,
-    /// In synced logs: `WAITAOF`.
-    Log {
-        /// Ours is one of them.
-        ours: bool,
+enum AckKind {
+    /// Applied in memory (`WAIT`).
+    Applied,
+    /// Synced to the AOF (`WAITAOF`).
+    Synced {
+        /// Whether the local AOF must be synced too.
+        local: bool,
     },
 }
 
-/// Who has what a client wrote.
+/// The number of replicas that have a client's writes, and whether the local AOF has synced them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Count {
     replicas: u64,
-    ours: bool,
+    local: bool,
 }
 
 impl Wait {
@@ -62,34 +61,34 @@ impl Wait {
     pub(crate) fn count(&self, session: Option<&Session>, primary: &Primary, aof: &Aof) -> Count {
         let written = session.map(|session| (session.write_offset, session.write_position));
         let (offset, position) = written.unwrap_or_default();
-        let replicas = match self.place {
-            Place::Data => primary.count_acked(offset),
-            Place::Log { .. } => primary.count_fsynced(offset),
+        let replicas = match self.kind {
+            AckKind::Applied => primary.count_acked(offset),
+            AckKind::Synced { .. } => primary.count_fsynced(offset),
         };
         Count {
             replicas: replicas as u64,
-            ours: aof.has_synced(position),
+            local: aof.has_synced(position),
         }
     }
 
     pub(crate) const fn is_met(&self, count: Count) -> bool {
-        let ours = match self.place {
-            Place::Log { ours: true } => count.ours,
+        let local = match self.kind {
+            AckKind::Synced { local: true } => count.local,
             _ => true,
         };
-        ours && count.replicas >= self.replicas
+        local && count.replicas >= self.replicas
     }
 
     pub(crate) fn answer(&self, count: Count, writer: &mut ReplyWriter<'_>) {
-        if matches!(self.place, Place::Log { .. }) {
+        if matches!(self.kind, AckKind::Synced { .. }) {
             writer.array(2);
-            writer.integer(i64::from(count.ours));
+            writer.integer(i64::from(count.local));
         }
         writer.integer(i64::try_from(count.replicas).unwrap_or(i64::MAX));
     }
 
     pub(crate) const fn needs_local_aof(&self) -> bool {
-        matches!(self.place, Place::Log { ours: true })
+        matches!(self.kind, AckKind::Synced { local: true })
     }
 }
 
@@ -111,7 +110,7 @@ pub(crate) fn wait(cx: WaitContext<'_>, call: &Call<'_>) -> Flow {
         Ok((wanted, deadline)) => {
             let wait = Wait {
                 replicas: u64::try_from(wanted).unwrap_or(0),
-                place: Place::Data,
+                kind: AckKind::Applied,
                 deadline,
             };
             cx.wait_for(call.client, wait)
@@ -127,7 +126,7 @@ pub(crate) fn waitaof(cx: WaitContext<'_>, call: &Call<'_>) -> Flow {
         Err(text) => return cx.clients.error(call.client, text),
     };
     if cx.upstream.is_some() {
-        return cx.clients.error(call.client, LOG_ON_REPLICA);
+        return cx.clients.error(call.client, WAITAOF_ON_REPLICA);
     }
     if wait.needs_local_aof() && !cx.config.appendonly() {
         return cx.clients.error(call.client, NO_AOF);
@@ -136,7 +135,7 @@ pub(crate) fn waitaof(cx: WaitContext<'_>, call: &Call<'_>) -> Flow {
 }
 
 fn parse_waitaof(call: &Call<'_>) -> Result<Wait, &'static str> {
-    let ours = match call.arg_i64(1) {
+    let local = match call.arg_i64(1) {
         Some(0) => false,
         Some(1) => true,
         Some(_) => return Err("ERR value is out of range, value must between 0 and 1"),
@@ -146,18 +145,18 @@ fn parse_waitaof(call: &Call<'_>) -> Result<Wait, &'static str> {
     Ok(Wait {
         replicas: u64::try_from(replicas)
             .map_err(|_| "ERR value is out of range, must be positive")?,
-        place: Place::Log { ours },
+        kind: AckKind::Synced { local },
         deadline: deadline(call, 3)?,
     })
 }
 
-/// The time at which a timeout, in milliseconds, is over; zero: never.
+/// Parses a timeout in milliseconds into a deadline. Zero means no deadline.
 fn deadline(call: &Call<'_>, index: usize) -> Result<Option<Instant>, &'static str> {
     let millis = call
         .arg_i64(index)
         .ok_or("ERR timeout is not an integer or out of range")?;
     let millis = u64::try_from(millis).map_err(|_| "ERR timeout is negative")?;
-    // The reference server adds it to the time of day.
+    // Redis adds the timeout to the Unix time and rejects an overflow.
     if millis > i64::MAX as u64 - call.now.unix_micros / 1000 {
         return Err("ERR timeout is out of range");
     }

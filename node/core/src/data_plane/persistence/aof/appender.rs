@@ -1,16 +1,17 @@
-//! From memory to the disk: one write per turn, and a sync when `appendfsync` says so.
+//! Writes the AOF buffer once per event-loop iteration, and syncs it according to `appendfsync`.
 //!
-//! A write gets no further than the system's cache, where it survives the end of this process. That is quick, and so it
-//! happens before clients are answered. Only during a sync the system may make it wait: then another thread writes, what
-//! comes meanwhile is written together afterwards, and no client waits for it.
+//! A write only reaches the page cache, where it survives a process crash. That is fast, so it runs
+//! inline, before replies are sent. During an fsync the kernel may block writes, so they run on
+//! another thread, later commands are batched, and replies do not wait.
 //!
-//! With `always` nothing is written during a sync, and clients that caused a write, or may have seen it, wait for the next
-//! sync. Then none could be answered meanwhile, and a disk that syncs in less time than two threads need to tell each other
-//! about it is waited for on the spot. With `everysec` a sync is asked for once a second; while it takes too long, writes are
-//! held back, so that never more than the changes of [`UNSYNCED_MAX`] can be lost.
+//! With `always`, nothing is written during an fsync, and clients that made or may have observed a
+//! write wait for the next fsync. An fsync that is faster than a round trip to another thread runs
+//! inline. With `everysec`, an fsync is requested once per second. While it is overdue, client
+//! writes are paused, so that at most [`UNSYNCED_MAX`] of changes can be lost.
 //!
-//! With `always` a log that cannot be written ends the process: what was executed cannot be taken back, and clients must not
-//! be told of it. Otherwise writes are refused until the disk takes them again; nothing that waits is lost.
+//! With `always`, a write error exits the process, because executed commands can be neither rolled
+//! back nor acknowledged. Otherwise client writes are refused until the disk recovers, and the
+//! buffer is kept.
 //!
 //! A replica cannot refuse its primary's writes. Once [`UNWRITABLE_MAX`] bytes wait for a failing
 //! disk, it discards them and appends nothing more to the existing files, which therefore remain a
@@ -26,7 +27,7 @@ use shoal_slots::{Instant, Now, ReplOffset, UnixMillis};
 use super::group_commit::GroupCommit;
 use super::output::{Output, Retry};
 use super::unsynced::{Ages, StreamMarks};
-use super::{LogPurpose, Surroundings};
+use super::{AofPurpose, Surroundings};
 use crate::data_plane::DataEvent;
 use crate::data_plane::clients::replies::barrier::{Position, Progress};
 use crate::data_plane::commands::info::{Lines, lines};
@@ -35,26 +36,25 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
-/// How many bytes may wait for the disk before writes are held back.
+/// The buffer size in bytes above which client writes are paused.
 const BUFFERED_MAX: usize = 64 * 1024 * 1024;
 /// The number of bytes that a replica buffers while the AOF cannot be written.
 const UNWRITABLE_MAX: usize = 16 * 1024 * 1024;
-/// How old a change may get before it is synced, with `everysec`.
+/// The maximum age of an unsynced change with `appendfsync everysec`.
 const UNSYNCED_MAX: Duration = Duration::from_secs(2);
-/// To copy more than this takes longer than all clients should wait.
-const AT_ONCE_MAX: usize = 1024 * 1024;
-/// How long an error that repeats itself is not logged again.
-const COMPLAINT_PERIOD: Duration = Duration::from_secs(30);
+/// The largest write or fsync, in bytes, that runs inline and so blocks all clients.
+const INLINE_MAX: usize = 1024 * 1024;
+/// The minimum interval between log messages about write errors.
+const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Whether changes are logged.
+/// Whether commands are appended to the AOF.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) enum State {
-    /// No.
     #[default]
     Off,
-    /// They are to be, but there is no base yet: they go to a file of their own as soon as the base is begun.
+    /// Enabled, but without a base file yet. Once the rewrite that creates the base has started,
+    /// commands go to a temporary incremental file.
     Waiting,
-    /// Yes.
     On,
 }
 
@@ -63,7 +63,7 @@ pub(super) enum State {
 pub(super) struct Appender {
     state: State,
     fsync: AppendFsync,
-    /// `no-appendfsync-on-rewrite`: nothing is synced while a snapshot keeps the disk busy.
+    /// `no-appendfsync-on-rewrite`: skips fsync while a snapshot is running.
     no_fsync_on_rewrite: bool,
     writer: LogWriter,
     output: Output,
@@ -71,9 +71,10 @@ pub(super) struct Appender {
     synced_at: Instant,
     ages: Ages,
     stream: StreamMarks,
-    /// What the plane was last told: whether there is a log, and how far it is synced.
-    told: (bool, u64),
-    /// The disk is too slow: writes wait.
+    /// The previous observation of `has_synced_more`: whether the AOF was on, and its synced
+    /// position.
+    reported_sync: (bool, u64),
+    /// Whether client writes are paused because the disk is too slow.
     slow: bool,
     delayed_syncs: u64,
     group: GroupCommit,
@@ -83,12 +84,12 @@ pub(super) struct Appender {
     sync_error: Option<String>,
     /// The write error that caused changes to be discarded, until a rewrite has restored them.
     discard_error: Option<String>,
-    complained: Option<Instant>,
-    /// An error that ends the process.
-    lost: bool,
-    /// The process is about to end.
+    error_logged_at: Option<Instant>,
+    /// Whether a fatal I/O error has occurred, so that the process is exiting.
+    fatal_error: bool,
+    /// Whether a shutdown is waiting for the AOF.
     ending: bool,
-    /// Bytes of all files when the last rewrite ended, and now.
+    /// The total size of the AOF in bytes after the last rewrite.
     base_size: u64,
     current_size: u64,
     /// `DEBUG AOF-FLUSH-SLEEP`, in microseconds.
@@ -110,7 +111,7 @@ impl Appender {
         self.state
     }
 
-    /// Whether changes are to be told to the log.
+    /// Returns whether commands must be appended to the AOF.
     #[inline]
     pub(super) const fn is_fed(&self) -> bool {
         match self.state {
@@ -120,7 +121,7 @@ impl Appender {
         }
     }
 
-    /// A command of this database happened.
+    /// Appends a command that was executed in database `db`.
     #[inline]
     pub(super) fn command(&mut self, now: UnixMillis, db: u32, command: &[u8]) {
         if self.is_fed() {
@@ -128,60 +129,61 @@ impl Appender {
         }
     }
 
-    /// The frame of a transaction happened: `MULTI` or `EXEC`.
+    /// Appends the `MULTI` or `EXEC` that frames a transaction.
     pub(super) fn frame(&mut self, now: UnixMillis, command: &[u8]) {
         if self.is_fed() {
             self.writer.frame(self.output.buffer(), now, command);
         }
     }
 
-    /// What is written next selects its database again.
+    /// Forces a `SELECT` before the next command.
     pub(super) const fn forget_db(&mut self) {
         self.writer.forget_db();
     }
 
-    /// The position of what was appended last.
+    /// Returns the AOF position after the last appended command.
     pub(super) const fn position(&self) -> u64 {
         self.output.appended()
     }
 
-    /// Whether everything up to here is on the disk. Not while the first base is being made, whatever was written.
+    /// Returns whether the AOF is durable up to `position`. Nothing is durable without a base file.
     pub(super) fn has_synced(&self, position: u64) -> bool {
         self.state == State::On && self.output.synced() >= position
     }
 
-    /// Whether `has_synced` may answer otherwise than when this was asked last.
+    /// Returns whether the result of `has_synced` may have changed since the previous call.
     pub(super) fn has_synced_more(&mut self) -> bool {
         let now = (self.state == State::On, self.output.synced());
-        core::mem::replace(&mut self.told, now) != now
+        core::mem::replace(&mut self.reported_sync, now) != now
     }
 
-    /// The stream has come to `offset`, and all of it is appended: how far it is synced. `None` without a log.
+    /// Returns the replication offset up to which the AOF is synced, or `None` unless the AOF is
+    /// on. The stream must have been appended up to `offset`.
     pub(super) fn synced_offset(&mut self, offset: ReplOffset) -> Option<ReplOffset> {
         let position = self.output.appended();
-        if position == self.output.given() {
+        if position == self.output.submitted() {
             self.stream.note(position, offset, self.output.syncing());
         }
         let synced = self.stream.advance(self.output.synced());
         (self.state == State::On).then_some(synced)
     }
 
-    /// The stream begins anew.
+    /// Resets the mapping to replication offsets, because the stream has restarted.
     pub(super) fn forget_stream(&mut self) {
         self.stream = StreamMarks::default();
     }
 
-    /// Bytes that wait to be written.
+    /// Returns the number of bytes that are not written yet.
     pub(super) fn buffered(&self) -> usize {
         self.output.buffered()
     }
 
-    /// How much memory they take.
+    /// Returns the memory allocated for buffers, in bytes.
     pub(super) const fn memory(&self) -> usize {
         self.output.memory()
     }
 
-    /// Why writing or syncing fails.
+    /// Returns the current write or fsync error, if any.
     pub(super) fn error(&self) -> Option<&str> {
         let errors = [&self.write_error, &self.sync_error, &self.discard_error];
         errors.into_iter().find_map(Option::as_deref)
@@ -206,19 +208,19 @@ impl Appender {
         self.output.ready() > 0
     }
 
-    /// Whether `flush` has something to do.
+    /// Returns whether `flush` has work to do.
     #[inline]
     pub(super) const fn wants_flush(&self) -> bool {
-        (self.output.is_behind() || self.slow) && !self.lost
+        (self.output.is_behind() || self.slow) && !self.fatal_error
     }
 
-    /// Gives the disk what was appended. Called at the end of every turn.
+    /// Requests the write and the fsync that are due. Called after every event-loop iteration.
     pub(super) fn flush(&mut self, around: Surroundings, outbox: &mut Outbox) {
         if !self.wants_flush() {
             return;
         }
         let suspended = self.syncs_are_suspended(around.snapshot);
-        // First what is written: with `always` nothing more is before it is synced.
+        // Sync first, because with `always` no new write starts until earlier ones are synced.
         if !suspended && self.output.wants_sync() && self.is_sync_due(outbox.now) {
             self.sync(outbox);
         }
@@ -238,44 +240,45 @@ impl Appender {
         match self.fsync {
             AppendFsync::Always => true,
             AppendFsync::Everysec => next_second,
-            // Only to see whether one that failed succeeds by now.
+            // Only to detect recovery from a failed fsync.
             AppendFsync::No => next_second && self.sync_error.is_some(),
         }
     }
 
-    /// Asks for a sync of everything that is written.
+    /// Requests an fsync of all written bytes.
     fn sync(&mut self, outbox: &mut Outbox) {
         let Some(file) = self.output.file().map(|file| file.key) else {
             return;
         };
-        let small = self.output.written() - self.output.synced() <= AT_ONCE_MAX as u64;
+        let small = self.output.written() - self.output.synced() <= INLINE_MAX as u64;
         let target = self.output.begin_sync();
         self.synced_at = outbox.now.instant;
         self.group.sync_began();
-        let lane = match self.fsync == AppendFsync::Always && small && self.group.is_quick() {
-            true => Lane::Now,
-            false => Lane::Log,
+        let lane = if self.fsync == AppendFsync::Always && small && self.group.is_quick() {
+            Lane::Now
+        } else {
+            Lane::Log
         };
-        let purpose = DiskPurpose::Log(LogPurpose::Sync { file, target });
+        let purpose = DiskPurpose::Aof(AofPurpose::Sync { file, target });
         outbox.ask_disk(lane, DiskOperation::Sync { file }, purpose);
     }
 
-    /// Whether a write waits: for the sync that is under way, to get one of its own with all that came meanwhile; or for
-    /// others that are about to come.
+    /// Returns whether `appendfsync always` delays the next write, either until the running fsync
+    /// completes or until more clients join the group commit.
     fn is_postponed(&mut self, suspended: bool, now: Instant) -> bool {
         self.fsync == AppendFsync::Always
             && (self.output.syncing().is_some()
                 || !self.ending && !suspended && self.group.is_waiting(now, self.waiting_clients))
     }
 
-    /// When a write that waits for others goes without them.
+    /// Returns when a write that is delayed for group commit must start.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let deadline = self.group.deadline()?;
         let waits = self.output.syncing().is_none() && self.output.ready() > 0;
         waits.then_some(deadline)
     }
 
-    /// Gives the disk everything at once, as far as it can take it.
+    /// Requests one write of all bytes that are ready.
     pub(super) fn write(&mut self, outbox: &mut Outbox) {
         let Some(file) = self.output.file().filter(|_| self.output.ready() > 0) else {
             return;
@@ -284,23 +287,25 @@ impl Appender {
             outbox.push(DataEvent::Stall(Duration::from_micros(self.flush_sleep)));
         }
         let bytes = self.output.take_ready();
-        let lane = match self.output.syncing().is_some() || bytes.len() > AT_ONCE_MAX {
-            true => Lane::Append,
-            false => Lane::Now,
+        let lane = if self.output.syncing().is_some() || bytes.len() > INLINE_MAX {
+            Lane::Append
+        } else {
+            Lane::Now
         };
         write_to(file.key, lane, bytes, outbox);
     }
 
-    /// Neither must memory grow with what a slow disk does not take, nor the time whose changes could be lost: writes wait
-    /// for it. The reference server stands still.
+    /// Pauses or resumes client writes, to bound both the buffer size and the age of unsynced
+    /// changes when the disk is slow. Redis blocks its event loop instead.
     pub(super) fn watch(&mut self, around: Surroundings, outbox: &mut Outbox) {
         let (buffered, late) = (
             self.output.buffered(),
             self.is_sync_late(around, outbox.now),
         );
-        let slow = match self.slow {
-            true => late || buffered >= BUFFERED_MAX / 2,
-            false => late || buffered > BUFFERED_MAX,
+        let slow = if self.slow {
+            late || buffered >= BUFFERED_MAX / 2
+        } else {
+            late || buffered > BUFFERED_MAX
         };
         if slow && !self.slow && late {
             self.delayed_syncs += 1;
@@ -317,11 +322,11 @@ impl Appender {
         }
     }
 
-    /// Whether more could be lost than `everysec` promises.
+    /// Returns whether an unsynced change is older than `everysec` allows.
     fn is_sync_late(&mut self, around: Surroundings, now: Now) -> bool {
         let promised = self.fsync == AppendFsync::Everysec
             && !self.syncs_are_suspended(around.snapshot)
-            // Then writes are refused, or come from the primary.
+            // After an error writes are refused anyway, and a replica cannot pause its primary.
             && self.error().is_none()
             && !around.replica;
         if !promised || self.output.file().is_none() {
@@ -333,7 +338,7 @@ impl Appender {
         self.ages.oldest(now.instant) > UNSYNCED_MAX
     }
 
-    /// Whether clients wait for the disk before they read what may tell of a change.
+    /// Returns whether replies that may reveal a write are withheld until it is synced.
     #[inline]
     pub(super) fn holds_output(&self) -> bool {
         self.fsync == AppendFsync::Always && self.is_fed()
@@ -349,7 +354,7 @@ impl Appender {
         };
         Progress {
             required: Position(if self.holds_output() { appended } else { 0 }),
-            in_flight: Position(self.output.under_way().unwrap_or(reached)),
+            in_flight: Position(self.output.in_flight().unwrap_or(reached)),
             reached: Position(reached),
         }
     }
@@ -358,7 +363,8 @@ impl Appender {
         self.waiting_clients = clients;
     }
 
-    /// The disk answered a write to this file. False if what is before a cut cannot be completed now.
+    /// Handles the result of a write to `file`. Returns `false` after a recoverable error, which
+    /// prevents a rewrite from completing the file.
     pub(super) fn written(
         &mut self,
         file: FileKey,
@@ -378,10 +384,10 @@ impl Appender {
         };
         let now = outbox.now.instant;
         if self
-            .complained
-            .is_none_or(|last| now.since(last) > COMPLAINT_PERIOD)
+            .error_logged_at
+            .is_none_or(|last| now.since(last) > ERROR_LOG_INTERVAL)
         {
-            self.complained = Some(now);
+            self.error_logged_at = Some(now);
             let text = format!("Error writing to the AOF file: {error}", error = error.text);
             outbox.log(LogLevel::Warning, text);
         }
@@ -390,7 +396,7 @@ impl Appender {
         }
         self.output.note_failed();
         if self.fsync == AppendFsync::Always {
-            self.lost = true;
+            self.fatal_error = true;
             outbox.give_up(
                 "Can't recover from AOF write error when the AOF fsync policy is 'always'. Exiting..."
                     .to_owned(),
@@ -402,28 +408,28 @@ impl Appender {
         false
     }
 
-    /// First what may be there of a failed write is cut off, then it is written again. Called in every cron turn.
+    /// Retries a failed write, after truncating any partial data. Called on every cron tick.
     pub(super) fn retry(&mut self, outbox: &mut Outbox) {
         match self.output.retry() {
             None => {}
             Some(Retry::Write(file, bytes)) => write_to(file.key, Lane::Append, bytes, outbox),
-            Some(Retry::CutOff(file)) => {
+            Some(Retry::Truncate(file)) => {
                 let cut = DiskOperation::SetLen {
                     file: file.key,
                     len: file.len,
                 };
-                let purpose = DiskPurpose::Log(LogPurpose::CutOff(file.key));
+                let purpose = DiskPurpose::Aof(AofPurpose::Truncate(file.key));
                 outbox.ask_disk(Lane::Log, cut, purpose);
             }
         }
     }
 
-    /// The disk answered whether what may be there of a failed write is cut off.
-    pub(super) fn cut_off(&mut self, file: FileKey, result: DiskResult, outbox: &mut Outbox) {
+    /// Handles the result of truncating a partial write.
+    pub(super) fn truncated(&mut self, file: FileKey, result: DiskResult, outbox: &mut Outbox) {
         if !self.output.is_current(file) || !self.output.has_failed() {
             return;
         }
-        self.output.note_cut_off(result.is_ok());
+        self.output.note_truncation(result.is_ok());
         if let Err(error) = result {
             let text = format!(
                 "Could not remove short write from the append-only file.  Redis may refuse to load the AOF the next \
@@ -433,7 +439,8 @@ impl Appender {
         }
     }
 
-    /// The disk answered a sync of this file. False if what is before a cut cannot be completed now.
+    /// Handles the result of an fsync of `file`. Returns `false` after a recoverable error, which
+    /// prevents a rewrite from completing the file.
     pub(super) fn synced(
         &mut self,
         file: FileKey,
@@ -446,8 +453,8 @@ impl Appender {
             self.group.sync_took(took);
         }
         if !self.output.is_current(file) {
-            // The log was switched off: no client waits for more of it.
-            self.output.note_ended(target);
+            // The AOF was disabled, so release the clients that waited for this last fsync.
+            self.output.note_detached_synced(target);
             if let Err(error) = result {
                 let text = format!("Fail to fsync the AOF file: {error}");
                 outbox.log(LogLevel::Warning, text);
@@ -471,7 +478,7 @@ impl Appender {
 
     fn sync_failed(&mut self, error: DiskError, outbox: &mut Outbox) -> bool {
         if self.fsync == AppendFsync::Always {
-            self.lost = true;
+            self.fatal_error = true;
             outbox.give_up(format!(
                 "Can't persist AOF for fsync error when the AOF fsync policy is 'always': {error}. Exiting..."
             ));
@@ -485,19 +492,19 @@ impl Appender {
         false
     }
 
-    /// What is appended from now on belongs to the next file.
+    /// Sets the cut point of a rewrite: later commands belong to the next incremental file.
     pub(super) const fn cut(&mut self) {
         self.output.cut();
     }
 
-    /// There is no next file.
-    pub(super) const fn mend(&mut self) {
-        self.output.mend();
+    /// Removes the cut point, so that later commands go to the current file.
+    pub(super) const fn cancel_cut(&mut self) {
+        self.output.cancel_cut();
     }
 
-    /// Whether everything before the cut is written and synced; asks for the sync that is missing.
+    /// Returns whether all bytes before the cut point are synced, and requests an fsync if needed.
     pub(super) fn completes_cut(&mut self, outbox: &mut Outbox) -> bool {
-        if !self.output.is_cut_off() {
+        if !self.output.is_written_to_cut() {
             return false;
         }
         if self.output.is_synced() {
@@ -509,7 +516,7 @@ impl Appender {
         false
     }
 
-    /// What is appended goes to this new file.
+    /// Switches to a new, empty incremental file and closes the previous one.
     pub(super) fn switch_to(&mut self, file: FileKey, outbox: &mut Outbox) {
         if let Some(old) = self.output.switch_to(file, 0) {
             let close = DiskOperation::Close { file: old.key };
@@ -517,7 +524,7 @@ impl Appender {
         }
     }
 
-    /// There is a new base of this length: everything before it counts no more.
+    /// Records that a rewrite has installed a base file of `base_len` bytes.
     pub(super) fn rebased(&mut self, base_len: u64) {
         if self.state == State::Off {
             return;
@@ -533,19 +540,19 @@ impl Appender {
         self.current_size = current;
     }
 
-    /// Bytes of all files when the last rewrite ended, and now.
+    /// Returns the total size of the AOF in bytes, after the last rewrite and now.
     pub(super) const fn sizes(&self) -> (u64, u64) {
         (self.base_size, self.current_size)
     }
 
-    /// A log that was loaded goes on in this file.
+    /// Starts appending to `file`, which has `len` bytes, after the AOF was loaded.
     pub(super) fn open(&mut self, file: FileKey, len: u64, now: Now) {
         self.state = State::On;
         self.output.switch_to(file, len);
         self.synced_at = now.instant;
     }
 
-    /// There is to be a log, as soon as it has a base. What was wrong with an earlier one is forgotten.
+    /// Enables the AOF pending its first base file, and clears earlier I/O errors.
     pub(super) fn wait_for_base(&mut self, outbox: &mut Outbox) {
         self.state = State::Waiting;
         if self.sync_error.take().is_some() {
@@ -558,10 +565,10 @@ impl Appender {
         }
     }
 
-    /// There is no base for what was appended: it is forgotten. Returns its file.
+    /// Discards the buffered commands, which have no base file. Returns the file they were for.
     pub(super) fn discard(&mut self) -> Option<FileKey> {
         let (file, _) = self.output.end()?;
-        self.output.note_ended(self.output.given());
+        self.output.note_detached_synced(self.output.submitted());
         // The next rewrite uses a new file, and must not be blocked by an error of this one.
         if let Some(error) = self.write_error.take() {
             self.discard_error = Some(error);
@@ -587,7 +594,7 @@ impl Appender {
         }
     }
 
-    /// There is no log any more: what was appended is written and synced, and nothing more.
+    /// Disables the AOF: writes the remaining bytes, then syncs and closes the file.
     pub(super) fn close(&mut self, outbox: &mut Outbox) {
         self.state = State::Off;
         self.discard_error = None;
@@ -598,9 +605,9 @@ impl Appender {
         if !rest.is_empty() {
             write_to(file, Lane::Append, rest, outbox);
         }
-        let target = self.output.given();
-        // All behind each other, and behind a write that is under way.
-        let sync = DiskPurpose::Log(LogPurpose::Sync { file, target });
+        let target = self.output.submitted();
+        // Using one lane orders these operations after any write in progress.
+        let sync = DiskPurpose::Aof(AofPurpose::Sync { file, target });
         outbox.ask_disk(Lane::Append, DiskOperation::Sync { file }, sync);
         let close = DiskOperation::Close { file };
         outbox.ask_disk(Lane::Append, close, DiskPurpose::Cleanup);
@@ -608,7 +615,7 @@ impl Appender {
         self.set_slow(false, outbox);
     }
 
-    /// The process is about to end, or is not: then no client is waited for.
+    /// Sets whether a shutdown is in progress, during which group commit adds no delay.
     pub(super) const fn set_ending(&mut self, ending: bool) {
         self.ending = ending;
     }
@@ -617,7 +624,8 @@ impl Appender {
         self.ending
     }
 
-    /// Takes the next step towards a log that has everything. True if there is none.
+    /// Requests the next write or fsync before a shutdown. Returns `true` once the AOF is fully
+    /// synced, or cannot be written.
     pub(super) fn finish(&mut self, around: Surroundings, outbox: &mut Outbox) -> bool {
         self.flush(around, outbox);
         if self.output.file().is_none() || !self.output.is_behind() {
@@ -634,15 +642,16 @@ impl Appender {
         false
     }
 
-    /// Whether everything that was appended is written. `None`: it cannot be.
+    /// Returns whether all appended commands are written, or `None` after a write error.
     pub(super) const fn has_written_all(&self) -> Option<bool> {
-        match self.output.has_failed() || self.has_discarded() {
-            true => None,
-            false => Some(self.output.written() == self.output.appended()),
+        if self.output.has_failed() || self.has_discarded() {
+            None
+        } else {
+            Some(self.output.written() == self.output.appended())
         }
     }
 
-    /// What `INFO` says of the bytes on their way.
+    /// Returns the `INFO` fields about buffered writes and fsyncs.
     pub(super) fn lines(&self) -> Lines {
         lines! {
             "aof_buffer_length": self.buffered(),
@@ -653,6 +662,6 @@ impl Appender {
 }
 
 fn write_to(file: FileKey, lane: Lane, bytes: Bytes, outbox: &mut Outbox) {
-    let purpose = DiskPurpose::Log(LogPurpose::Write(file));
+    let purpose = DiskPurpose::Aof(AofPurpose::Write(file));
     outbox.ask_disk(lane, DiskOperation::Write { file, bytes }, purpose);
 }

@@ -1,25 +1,25 @@
-//! Steps of the disk that follow each other: each is asked for when the one before it is done, and the first that fails
-//! ends the chain.
+//! Runs chains of disk operations. Each step starts after the previous one has succeeded, and the
+//! first failure ends the chain.
 //!
-//! Everything that changes which files there are goes this way, one chain after the other, so that the directory makes
-//! sense after any step.
+//! All changes to the set of AOF files use chains, one chain at a time, so that the directory is
+//! consistent after any step.
 
 use std::collections::VecDeque;
 
-use super::LogPurpose;
+use super::AofPurpose;
 use super::rewrite::Phase;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 
-/// One operation, and what is logged of it.
+/// One disk operation and its log messages.
 #[derive(Debug)]
 pub(super) struct Step {
     operation: DiskOperation,
     /// Logged with the error if it fails.
     failure: String,
-    /// Logged when it is done.
+    /// Logged if the operation succeeds.
     success: Option<String>,
 }
 
@@ -38,71 +38,70 @@ impl Step {
     }
 }
 
-/// What goes on when a chain has ended.
+/// The continuation to run when a chain ends.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Then {
-    /// The rewrite of the log.
+pub(super) enum Continuation {
+    /// Continues the AOF rewrite that is in this phase.
     Rewrite(Phase),
-    /// Nothing: the manifest does not know of history any more.
-    Tidied,
-    /// The start, with a log of before Redis 7 that is in the directory now.
+    /// Nothing follows: history files were removed from the manifest.
+    HistoryRemoved,
+    /// Continues startup after moving a pre-7.0 AOF into the AOF directory.
     Moved,
-    /// The start, with this file open for writing.
+    /// Continues startup with this file open for appending.
     Opened(FileKey),
 }
 
-/// Chains that are under way or wait for their turn.
+/// The running chain and the queued ones.
 #[derive(Debug, Default)]
 pub(super) struct Chain {
-    /// Answers of another number are of a chain that was given up.
-    number: u64,
-    waiting: VecDeque<(VecDeque<Step>, Then)>,
-    /// The step that is under way.
+    /// A generation counter, used to ignore the results of canceled chains.
+    generation: u64,
+    waiting: VecDeque<(VecDeque<Step>, Continuation)>,
+    /// The step in progress.
     current: Option<Step>,
-    /// The length of the file that was asked for last.
     len: u64,
 }
 
 impl Chain {
-    /// The length of the file that the last chain opened, or asked for.
+    /// Returns the length in bytes of the file that was last opened or measured.
     pub(super) const fn file_len(&self) -> u64 {
         self.len
     }
 
-    /// Carries out steps, behind those of other chains.
-    pub(super) fn run(&mut self, steps: Vec<Step>, then: Then, outbox: &mut Outbox) {
+    /// Queues a chain of steps after any earlier chains.
+    pub(super) fn run(&mut self, steps: Vec<Step>, then: Continuation, outbox: &mut Outbox) {
         self.waiting.push_back((steps.into(), then));
-        self.go_on(outbox);
+        self.start_next_step(outbox);
     }
 
-    /// Gives up all chains. The step that is under way is still carried out.
-    pub(super) fn give_up(&mut self) {
-        self.number += 1;
+    /// Cancels all chains. The operation in progress still completes.
+    pub(super) fn cancel(&mut self) {
+        self.generation += 1;
         self.waiting.clear();
         self.current = None;
     }
 
-    /// Asks for the next step, unless one is under way.
-    pub(super) fn go_on(&mut self, outbox: &mut Outbox) {
+    /// Starts the next step, unless one is in progress.
+    pub(super) fn start_next_step(&mut self, outbox: &mut Outbox) {
         if self.current.is_none()
             && let Some((steps, _)) = self.waiting.front_mut()
             && let Some(step) = steps.pop_front()
         {
-            let purpose = DiskPurpose::Log(LogPurpose::Step(self.number));
+            let purpose = DiskPurpose::Aof(AofPurpose::Step(self.generation));
             outbox.ask_disk(Lane::Log, step.operation.clone(), purpose);
             self.current = Some(step);
         }
     }
 
-    /// The disk answered a step of the chain of this number. If that was the end of it: what goes on now, and whether all
-    /// was done.
-    pub(super) fn answered(
+    /// Handles the result of a step of generation `generation`. If the chain has ended, returns its
+    /// continuation and whether all steps succeeded.
+    pub(super) fn handle_result(
         &mut self,
-        number: u64,
+        generation: u64,
         result: DiskResult,
         outbox: &mut Outbox,
-    ) -> Option<(Then, bool)> {
-        if self.number != number {
+    ) -> Option<(Continuation, bool)> {
+        if self.generation != generation {
             return None;
         }
         let step = self.current.take()?;

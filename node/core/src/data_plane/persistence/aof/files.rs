@@ -1,26 +1,26 @@
-//! Which files make up the log: the manifest, their paths, and the steps that change them.
+//! The files of a multi-part AOF: their manifest, their paths, and the steps that change them.
 
 use bytes::Bytes;
 use shoal_aof::{BaseForm, Manifest, Names};
 use shoal_config::AppendOnly;
 
-use super::chain::{Chain, Step, Then};
+use super::chain::{Chain, Continuation, Step};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::{DiskPurpose, path_in};
 use crate::disk::{DiskOperation, FileKey, Lane};
 
-/// See the module.
+/// The AOF's manifest, file names and pending file operations.
 #[derive(Debug)]
 pub(super) struct Files {
     options: AppendOnly,
     /// The working directory of the node.
     directory: String,
     names: Names,
-    /// What the disk has, or is about to have.
+    /// The manifest that is on disk or is being written.
     manifest: Manifest,
     chain: Chain,
-    /// The process: its temporary files are named after it.
+    /// The process ID, which appears in temporary file names.
     pid: u32,
 }
 
@@ -61,59 +61,59 @@ impl Files {
         &self.manifest
     }
 
-    /// The disk has this manifest, or is about to.
+    /// Records the manifest that is on disk or is being written.
     pub(super) fn set_manifest(&mut self, manifest: Manifest) {
         self.manifest = manifest;
     }
 
-    /// Steps that change which files there are.
     pub(super) const fn chain(&mut self) -> &mut Chain {
         &mut self.chain
     }
 
-    /// The path of a file of the log.
+    /// Returns the path of a file in the AOF directory.
     pub(super) fn path(&self, name: &str) -> String {
-        self.path_beside(&self.names.path(name))
+        self.working_path(&self.names.path(name))
     }
 
-    /// The path of a file that lies beside the directory of the log.
-    pub(super) fn path_beside(&self, name: &str) -> String {
+    /// Returns the path of a file in the working directory.
+    pub(super) fn working_path(&self, name: &str) -> String {
         path_in(&self.directory, name)
     }
 
-    /// Where a new base is written.
+    /// Returns the temporary file name of a new base file.
     pub(super) fn rewrite_file(&self) -> String {
         format!("temp-rewriteaof-bg-{}.aof", self.pid)
     }
 
-    /// How bases are written.
+    /// Returns the format of new base files.
     pub(super) const fn base_form(&self) -> BaseForm {
-        match self.options.rdb_preamble {
-            true => BaseForm::Rdb,
-            false => BaseForm::Commands,
+        if self.options.rdb_preamble {
+            BaseForm::Rdb
+        } else {
+            BaseForm::Commands
         }
     }
 
-    /// Makes the directory of the log.
+    /// Returns a step that creates the AOF directory.
     pub(super) fn directory_step(&self) -> Step {
         let directory = self.names.directory();
         let failure = format!("Can't open or create append-only dir {directory}");
-        let path = self.path_beside(directory);
+        let path = self.working_path(directory);
         Step::new(DiskOperation::MakeDirectory { path }, failure)
     }
 
-    /// Makes an empty file of the log.
+    /// Returns a step that creates an empty file in the AOF directory.
     pub(super) fn create_step(&self, file: FileKey, name: &str) -> Step {
         let failure = format!("Can't open the append-only file {name}");
         let path = self.path(name);
         Step::new(DiskOperation::Create { file, path }, failure)
     }
 
-    /// Makes a base of these bytes when the node starts.
+    /// Returns the steps that create a base file containing `bytes` at startup.
     pub(super) fn base_steps(&self, name: &str, bytes: Vec<u8>, outbox: &mut Outbox) -> Vec<Step> {
         let file = outbox.name_file();
-        let aside = format!("temp-rewriteaof-{}.aof", self.pid);
-        let (from, to) = (self.path_beside(&aside), self.path(name));
+        let temp_path = format!("temp-rewriteaof-{}.aof", self.pid);
+        let (from, to) = (self.working_path(&temp_path), self.path(name));
         let (path, bytes) = (from.clone(), Bytes::from(bytes));
         let failed = "Write error writing append only file on disk";
         let moved = "Error moving temp append only file on the final destination";
@@ -127,7 +127,7 @@ impl Files {
         ]
     }
 
-    /// Puts this manifest in the place of the old one.
+    /// Returns the steps that atomically replace the manifest file.
     pub(super) fn manifest_steps(&self, manifest: &Manifest, outbox: &mut Outbox) -> Vec<Step> {
         let file = outbox.name_file();
         let (name, temporary) = (self.names.manifest(), self.names.temporary_manifest());
@@ -165,8 +165,9 @@ impl Files {
         ]
     }
 
-    /// Removes the files that are no part of the log any more, and then forgets them. False if there is none.
-    pub(super) fn remove_history(&mut self, then: Then, outbox: &mut Outbox) -> bool {
+    /// Deletes the history files, which a rewrite has superseded, and removes them from the
+    /// manifest. Returns `false` if there is nothing to delete.
+    pub(super) fn remove_history(&mut self, then: Continuation, outbox: &mut Outbox) -> bool {
         if self.options.keep_history || self.manifest.history().is_empty() {
             return false;
         }

@@ -1,40 +1,41 @@
-//! Group commit for `appendfsync always`: replies wait until the log is synced, and one sync serves many clients.
+//! Group commit for `appendfsync always`, so that one fsync serves many clients.
 //!
-//! When a sync ends, the clients that it made safe are answered, and soon come with their next writes; others came during
-//! the sync and wait already. A sync that began at once would be only for these, and the two groups would take turns for
-//! ever, each waiting for the sync of the other. So the next sync waits for clients that were just answered, but for no
-//! more than a part of what a sync usually takes, and after that was in vain not every time.
+//! When an fsync completes, its clients get their replies and soon send new writes, while other
+//! clients have queued up in the meantime. Starting the next fsync immediately would leave the two
+//! groups alternating forever, each waiting for the other's fsync. The next fsync therefore waits
+//! for the first group, for at most a fraction of the average fsync time, with exponential backoff
+//! if the wait times out.
 //!
-//! Where a sync is quick none of this pays: it is over before clients that were answered could be back.
+//! A fast fsync is never delayed, because it completes before those clients could send again.
 
 use core::time::Duration;
 
 use shoal_slots::Instant;
 
-/// What part of the time of a sync is waited at most.
-const PART: u32 = 4;
-/// Syncs that the usual time of one is an average of, roughly: a disk is quick many times and then slow once.
-const REMEMBERED: u32 = 8;
-/// A sync that takes less is quick. A command may take that long too.
+/// The delay is at most the average fsync time divided by this number.
+const DELAY_DIVISOR: u32 = 4;
+/// The approximate number of fsyncs in the moving average, which smooths out latency spikes.
+const AVERAGE_WINDOW: u32 = 8;
+/// An fsync below this duration counts as fast. A single command can take as long.
 const QUICK: Duration = Duration::from_millis(1);
-/// How long is waited at most.
+/// The upper limit of the delay.
 const WAIT_MAX: Duration = Duration::from_millis(1);
-/// After waits in vain, two to the power of their number of syncs do not wait; this is the largest power.
-const VAIN_MAX: u32 = 6;
+/// The largest backoff exponent. After `n` consecutive timeouts, 2^`n` fsyncs are not delayed.
+const BACKOFF_EXPONENT_MAX: u32 = 6;
 
-/// Whether the next sync waits for more clients.
+/// Decides whether to delay the next fsync for more clients.
 #[derive(Debug, Default)]
 pub(super) struct GroupCommit {
-    /// What a sync usually takes, once there was one.
-    usual: Option<Duration>,
-    /// Until when.
+    /// The moving average of the fsync time, or `None` before the first fsync.
+    average: Option<Duration>,
+    /// The end of the current delay.
     until: Option<Instant>,
-    /// How many clients are waited for.
+    /// The number of waiting clients that ends the delay early.
     expected: usize,
-    /// How often in a row that was in vain.
-    vain: u32,
-    /// So many syncs do not wait.
-    pass: u32,
+    /// The number of consecutive delays that timed out.
+    timeouts: u32,
+    /// The number of upcoming fsyncs that are not delayed.
+    skips: u32,
 }
 
 impl GroupCommit {
@@ -42,49 +43,49 @@ impl GroupCommit {
         self.until = None;
     }
 
-    /// How long the disk took for a sync.
+    /// Adds an fsync duration to the moving average.
     pub(super) fn sync_took(&mut self, took: Duration) {
-        let usual = self.usual.unwrap_or(took);
-        self.usual = Some((usual * (REMEMBERED - 1) + took) / REMEMBERED);
+        let average = self.average.unwrap_or(took);
+        self.average = Some((average * (AVERAGE_WINDOW - 1) + took) / AVERAGE_WINDOW);
     }
 
-    /// Whether a sync is usually quick.
+    /// Returns whether the average fsync is fast.
     pub(super) fn is_quick(&self) -> bool {
-        self.usual.is_some_and(|usual| usual < QUICK)
+        self.average.is_some_and(|average| average < QUICK)
     }
 
-    /// A sync has ended: so many clients were waiting for it, or wait for the next one.
+    /// Starts a delay after an fsync. `clients` is the number waiting for that fsync or the next.
     pub(super) fn sync_ended(&mut self, now: Instant, clients: usize) {
         if self.is_quick() {
             return;
         }
-        if self.pass > 0 {
-            self.pass -= 1;
+        if self.skips > 0 {
+            self.skips -= 1;
             return;
         }
         self.expected = clients;
-        let usual = self.usual.unwrap_or_default();
-        self.until = Some(now + (usual / PART).min(WAIT_MAX));
+        let average = self.average.unwrap_or_default();
+        self.until = Some(now + (average / DELAY_DIVISOR).min(WAIT_MAX));
     }
 
-    /// Whether the next sync waits for more clients than these.
+    /// Returns whether the next fsync is still delayed, given the number of `waiting` clients.
     pub(super) fn is_waiting(&mut self, now: Instant, waiting: usize) -> bool {
         let Some(until) = self.until else {
             return false;
         };
         if waiting >= self.expected {
-            self.vain = 0;
+            self.timeouts = 0;
         } else if now < until {
             return true;
         } else {
-            self.vain = (self.vain + 1).min(VAIN_MAX);
-            self.pass = 1 << self.vain;
+            self.timeouts = (self.timeouts + 1).min(BACKOFF_EXPONENT_MAX);
+            self.skips = 1 << self.timeouts;
         }
         self.until = None;
         false
     }
 
-    /// When it does not wait any longer.
+    /// Returns when the current delay ends.
     pub(super) const fn deadline(&self) -> Option<Instant> {
         self.until
     }
@@ -96,7 +97,7 @@ mod tests {
 
     const SYNC: Duration = Duration::from_millis(2);
 
-    fn after(group: &mut GroupCommit, now: &mut Instant, clients: usize) {
+    fn complete_sync(group: &mut GroupCommit, now: &mut Instant, clients: usize) {
         group.sync_began();
         *now += SYNC;
         group.sync_took(SYNC);
@@ -104,19 +105,19 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_were_answered_are_waited_for_until_they_are_back() {
+    fn fsync_is_delayed_until_answered_clients_write_again() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
-        after(&mut group, &mut now, 50);
+        complete_sync(&mut group, &mut now, 50);
         assert!(group.is_waiting(now, 30));
         assert!(group.is_waiting(now, 49));
         assert!(!group.is_waiting(now, 50));
-        // A client that is alone never waits.
-        after(&mut group, &mut now, 1);
+        // A single client is never delayed.
+        complete_sync(&mut group, &mut now, 1);
         assert!(!group.is_waiting(now, 1));
     }
 
     #[test]
-    fn no_client_is_waited_for_where_syncs_are_quick() {
+    fn fast_fsync_is_not_delayed() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         assert!(!group.is_quick(), "it is not known yet");
         for _ in 0..40 {
@@ -125,19 +126,19 @@ mod tests {
         assert!(group.is_quick());
         group.sync_ended(now, 25);
         assert!(!group.is_waiting(now, 5));
-        // A disk that is busy with something else is noticed at once.
+        // One very slow fsync is enough to enable group commit.
         group.sync_took(QUICK * 20);
         assert!(!group.is_quick());
-        after(&mut group, &mut now, 25);
+        complete_sync(&mut group, &mut now, 25);
         assert!(group.is_waiting(now, 5));
     }
 
     #[test]
-    fn waiting_has_an_end_and_becomes_rare_when_no_client_comes() {
+    fn delay_without_new_clients_times_out_and_backs_off() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         let mut waits = 0;
         for _ in 0..1000 {
-            after(&mut group, &mut now, 2);
+            complete_sync(&mut group, &mut now, 2);
             if group.is_waiting(now, 1) {
                 waits += 1;
                 now = group.deadline().unwrap();

@@ -1,7 +1,7 @@
-//! A file of the log on its way in: a snapshot, commands, or both.
+//! Parses one AOF file, which contains an RDB snapshot, commands, or both.
 //!
-//! What is found is done at once, except within a transaction, which waits for its `EXEC`: if the file ends before it,
-//! nothing of it may have happened.
+//! Commands are returned as they are parsed. A transaction is buffered until its `EXEC`, so that
+//! none of it is applied if the file is truncated.
 
 use shoal_aof::{Form, LogError, LogItem, LogLimits, LogReader, Place, Torn};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
@@ -10,50 +10,49 @@ use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::loading::{Accepted, Duplicates, LoadError, RdbLoader};
 
-/// How a file ended.
+/// The result of loading an AOF file.
 #[derive(Debug)]
-pub(crate) enum LogEnd {
-    /// Between two commands.
+pub(crate) enum AofEnd {
+    /// The file ends after a complete command.
     Whole,
-    /// It can be repaired.
+    /// The file ends within a command or transaction, and can be repaired by truncation.
     Torn(Torn),
-    /// It cannot.
-    Damaged(LogDamage),
+    /// The file cannot be repaired.
+    Damaged(AofDamage),
 }
 
-/// Why a file cannot be used.
+/// The reason why an AOF file cannot be loaded.
 #[derive(Debug)]
-pub(crate) enum LogDamage {
-    /// It is no sequence of commands.
+pub(crate) enum AofDamage {
+    /// The file is not a valid sequence of commands.
     Corrupt(LogError),
-    /// Its snapshot is damaged.
+    /// The RDB part is corrupt.
     Snapshot(LoadError),
-    /// It selects a database that there is not.
+    /// A `SELECT` names a database that does not exist.
     NoSuchDatabase {
-        /// Which, as it stands there.
+        /// The argument of `SELECT`.
         db: String,
-        /// How many there are.
+        /// The configured number of databases.
         databases: usize,
-        /// Where it is selected.
+        /// The byte offset of the command.
         offset: u64,
     },
-    /// It has a command that cannot be executed.
+    /// A command is unknown or cannot be replayed.
     Unknown {
-        /// Its name.
         name: String,
-        /// Where it begins.
+        /// The byte offset of the command.
         offset: u64,
     },
 }
 
-impl From<LogDamage> for LogEnd {
-    fn from(damage: LogDamage) -> Self {
+impl From<AofDamage> for AofEnd {
+    fn from(damage: AofDamage) -> Self {
         Self::Damaged(damage)
     }
 }
 
-impl LogDamage {
-    /// What is logged of it, and with what reason the start fails. `old`: the file is of before Redis 7.
+impl AofDamage {
+    /// Returns a detailed log line and the fatal error message. `old` is set for a pre-7.0 AOF.
     pub(super) fn describe(self, file: &str, old: bool) -> (String, String) {
         match self {
             Self::Corrupt(error) => (
@@ -64,9 +63,10 @@ impl LogDamage {
                 ),
             ),
             Self::Snapshot(error) => {
-                let what = match old {
-                    true => "RDB preamble of the AOF file",
-                    false => "RDB base file",
+                let what = if old {
+                    "RDB preamble of the AOF file"
+                } else {
+                    "RDB base file"
                 };
                 (
                     format!("{file}: {error}"),
@@ -95,41 +95,39 @@ impl LogDamage {
     }
 }
 
-/// The next thing in a file.
+/// The result of parsing the next item of an AOF file.
 #[derive(Debug)]
-pub(crate) enum Logged<'a> {
-    /// A command, to be done at once.
+pub(crate) enum AofItem<'a> {
+    /// A command to apply immediately.
     Command {
-        /// The database that it was executed in.
         db: usize,
-        /// The command.
         args: Args<'a>,
-        /// Where it stands; those of a transaction: where its `EXEC` does.
+        /// The byte offset of the command or, within a transaction, of its `EXEC`.
         offset: u64,
     },
-    /// Something that leaves nothing to be done now.
+    /// An item that needs no action, such as an annotation, `SELECT` or a buffered command.
     Nothing,
     /// More bytes are needed.
     End,
 }
 
-/// What the next bytes are.
+/// The format of the next bytes.
 #[derive(Debug)]
 enum Stage {
-    /// Not known: so many bytes have come.
+    /// Not known yet. Holds the bytes read so far.
     Start(Vec<u8>),
     Snapshot(Box<RdbLoader>),
     Commands(Box<LogReader>),
 }
 
-/// A transaction: it is done when its end was read, one command after the other.
+/// A buffered transaction, which is replayed once its `EXEC` has been read.
 #[derive(Debug)]
 struct Transaction {
     commands: Vec<u8>,
     parser: RequestParser,
-    /// How many bytes of the commands are done.
+    /// The number of bytes of `commands` already replayed.
     done: usize,
-    /// Where its `EXEC` is, as soon as that was read.
+    /// The byte offset of `EXEC`, once it has been read.
     complete: Option<u64>,
 }
 
@@ -144,20 +142,20 @@ impl Default for Transaction {
     }
 }
 
-/// Reads one file of the log.
+/// An incremental parser for one AOF file.
 #[derive(Debug)]
 pub(crate) struct LogLoader {
     stage: Stage,
     rdb: Accepted,
     databases: usize,
-    /// Whether it is a single file of before Redis 7, in which commands follow a snapshot.
+    /// Whether this is a pre-7.0 single-file AOF, in which commands follow an RDB preamble.
     old: bool,
-    /// How many bytes were fed.
+    /// The number of input bytes so far.
     fed: u64,
-    /// The database that is selected.
+    /// The selected database.
     db: usize,
     transaction: Transaction,
-    /// How many commands, and keys of a snapshot that is over, were dealt with.
+    /// The number of commands parsed, plus the keys of a completed RDB part.
     done: u64,
 }
 
@@ -175,7 +173,7 @@ impl LogLoader {
         }
     }
 
-    /// How many commands and keys were dealt with.
+    /// Returns the number of commands and keys processed.
     pub(crate) fn done(&self) -> u64 {
         match &self.stage {
             Stage::Snapshot(rdb) => self.done + rdb.keys(),
@@ -183,7 +181,7 @@ impl LogLoader {
         }
     }
 
-    /// The next bytes of the file.
+    /// Adds the next bytes of the file.
     pub(crate) fn feed(&mut self, bytes: &[u8], outbox: &mut Outbox) {
         self.fed += bytes.len() as u64;
         match &mut self.stage {
@@ -195,9 +193,10 @@ impl LogLoader {
                     None => {}
                     Some(Form::Commands) => self.begin_commands(),
                     Some(Form::Rdb) => {
-                        let text = match self.old {
-                            true => "Reading RDB preamble from AOF file...",
-                            false => "Reading RDB base file on AOF loading...",
+                        let text = if self.old {
+                            "Reading RDB preamble from AOF file..."
+                        } else {
+                            "Reading RDB base file on AOF loading..."
                         };
                         outbox.log(LogLevel::Notice, text);
                         let mut rdb = RdbLoader::new(self.rdb, Duplicates::Refused);
@@ -209,7 +208,8 @@ impl LogLoader {
         }
     }
 
-    /// All bytes were fed. A file that is too short to tell its form has commands, or a part of one.
+    /// Parses the input as commands if its format is still unknown. Also called at the end of a
+    /// file that is too short to detect its format.
     pub(crate) fn begin_commands(&mut self) {
         if let Stage::Start(start) = &self.stage {
             let mut reader = LogReader::new(self.limits());
@@ -225,7 +225,7 @@ impl LogLoader {
         }
     }
 
-    /// The snapshot that the file begins with, until it is over.
+    /// Returns the RDB loader while the file's RDB part is being read.
     pub(crate) fn snapshot(&mut self) -> Option<&mut RdbLoader> {
         match &mut self.stage {
             Stage::Snapshot(rdb) => Some(rdb),
@@ -233,7 +233,7 @@ impl LogLoader {
         }
     }
 
-    /// The snapshot is over; what follows it are commands.
+    /// Switches from the RDB part to the commands that follow it.
     pub(crate) fn end_snapshot(&mut self, outbox: &mut Outbox) {
         self.done = self.done();
         let limits = self.limits();
@@ -250,10 +250,10 @@ impl LogLoader {
         self.stage = Stage::Commands(Box::new(reader));
     }
 
-    /// The next command of what was fed.
-    pub(crate) fn next(&mut self) -> Result<Logged<'_>, LogDamage> {
+    /// Parses the next item from the buffered input.
+    pub(crate) fn next(&mut self) -> Result<AofItem<'_>, AofDamage> {
         let Stage::Commands(reader) = &mut self.stage else {
-            return Ok(Logged::End);
+            return Ok(AofItem::End);
         };
         let transaction = &mut self.transaction;
         let (args, offset) = if let Some(offset) = transaction.complete {
@@ -261,15 +261,15 @@ impl LogLoader {
             let rest = transaction.commands.get(begin..).unwrap_or_default();
             let Ok(Progress::Request { consumed }) = transaction.parser.parse(rest) else {
                 *transaction = Transaction::default();
-                return Ok(Logged::Nothing);
+                return Ok(AofItem::Nothing);
             };
             transaction.done += consumed;
             let rest = transaction.commands.get(begin..).unwrap_or_default();
             (transaction.parser.args(rest), offset)
         } else {
-            let (args, raw, offset, place) = match reader.next().map_err(LogDamage::Corrupt)? {
-                None => return Ok(Logged::End),
-                Some(LogItem::Annotation { .. }) => return Ok(Logged::Nothing),
+            let (args, raw, offset, place) = match reader.next().map_err(AofDamage::Corrupt)? {
+                None => return Ok(AofItem::End),
+                Some(LogItem::Annotation { .. }) => return Ok(AofItem::Nothing),
                 Some(LogItem::Command {
                     args,
                     raw,
@@ -285,41 +285,41 @@ impl LogLoader {
                 Place::Begin | Place::NestedBegin | Place::StrayEnd => {}
             }
             if place != Place::Alone {
-                return Ok(Logged::Nothing);
+                return Ok(AofItem::Nothing);
             }
             (args, offset)
         };
         let name = args.first().unwrap_or_default();
         if !name.eq_ignore_ascii_case(b"select") {
             let db = self.db;
-            return Ok(Logged::Command { db, args, offset });
+            return Ok(AofItem::Command { db, args, offset });
         }
         let wanted = args.get(1).unwrap_or_default();
         let chosen = core::str::from_utf8(wanted).ok();
         let chosen = chosen.and_then(|db| db.parse().ok());
-        // What follows must not overwrite the keys of another one.
+        // Fail, because the following commands would overwrite keys in another database.
         self.db =
             chosen
                 .filter(|db| *db < self.databases)
-                .ok_or_else(|| LogDamage::NoSuchDatabase {
+                .ok_or_else(|| AofDamage::NoSuchDatabase {
                     db: wanted.escape_ascii().to_string(),
                     databases: self.databases,
                     offset,
                 })?;
-        Ok(Logged::Nothing)
+        Ok(AofItem::Nothing)
     }
 
-    /// All of it was done: how the file ends.
-    pub(crate) fn finish(&mut self) -> LogEnd {
+    /// Returns how the file ends, after all input has been processed.
+    pub(crate) fn finish(&mut self) -> AofEnd {
         match &mut self.stage {
-            Stage::Start(_) => LogEnd::Whole,
+            Stage::Start(_) => AofEnd::Whole,
             Stage::Snapshot(rdb) => match rdb.finish() {
-                Ok(()) => LogEnd::Whole,
-                Err(error) => LogDamage::Snapshot(error).into(),
+                Ok(()) => AofEnd::Whole,
+                Err(error) => AofDamage::Snapshot(error).into(),
             },
             Stage::Commands(reader) => match reader.finish() {
-                Ok(()) => LogEnd::Whole,
-                Err(torn) => LogEnd::Torn(torn),
+                Ok(()) => AofEnd::Whole,
+                Err(torn) => AofEnd::Torn(torn),
             },
         }
     }

@@ -1,9 +1,10 @@
-//! The append-only log: every change of the data, written to files from which a later start makes the same data again.
+//! The append-only file (AOF), which records every write and is replayed at startup.
 //!
-//! What enters the replication stream (on replicas the primary's own stream) is appended here, is written once per turn, and
-//! with `appendfsync always` replies wait until it is synced ([`appender`]). Which files there are is in the manifest
-//! ([`files`]), which changes step by step ([`chain`]): when the node starts ([`start`]), when a new base is written
-//! ([`rewrite`]), when the log is switched on or off.
+//! The commands of the replication stream (on a replica, its primary's stream) are appended to a
+//! buffer that is written once per event-loop iteration ([`appender`]). With `appendfsync always`,
+//! replies wait for the fsync. A manifest lists the base and incremental files ([`files`]). It
+//! changes in crash-safe steps ([`chain`]) at startup ([`start`]), during a rewrite ([`rewrite`]),
+//! and when the AOF is enabled or disabled.
 
 mod appender;
 mod chain;
@@ -24,11 +25,11 @@ use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Instant, ReplOffset, UnixMillis};
 
 use appender::{Appender, State};
-use chain::{Step, Then};
+use chain::{Continuation, Step};
 use files::Files;
-pub(crate) use loader::{LogDamage, LogEnd, LogLoader, Logged};
+pub(crate) use loader::{AofDamage, AofEnd, AofItem, LogLoader};
 use rewrite::Rewrite;
-use start::{LogStart, Outcome, Progress, Reason, StartStep};
+use start::{AofLoad, Outcome, Progress, Reason, StartStep};
 pub(crate) use unread::Unread;
 
 use super::files::DiskResult;
@@ -43,34 +44,33 @@ use crate::messages::Ticket;
 
 const NOT_LOADED: &str = "ERR Error trying to load the AOF files, check server logs.";
 
-/// What an operation of the log was for.
+/// The purpose of a disk operation on the AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum LogPurpose {
-    /// To append.
+pub(crate) enum AofPurpose {
+    /// Appending commands.
     Write(FileKey),
-    /// To remove what a failed write may have left.
-    CutOff(FileKey),
-    /// To make everything up to this position safe.
+    /// Truncating a partial write.
+    Truncate(FileKey),
+    /// An fsync.
     Sync {
-        /// Of this file.
         file: FileKey,
-        /// A position in the log.
+        /// The AOF position up to which this fsync makes the data durable.
         target: u64,
     },
-    /// To change which files there are: a step of the chain of this number.
+    /// A step of a [`chain`], with the chain's generation number.
     Step(u64),
-    /// To find out what there is to be loaded.
+    /// Locating the files to load.
     Start(StartStep),
 }
 
-/// What the log has to know of the node around it.
+/// The node state outside the AOF that affects its behavior.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Surroundings {
     /// A snapshot is being written.
     pub(crate) snapshot: bool,
-    /// It is one that `BGSAVE` or a replica asked for.
+    /// A snapshot for `BGSAVE` or a full resync is running or queued.
     pub(crate) saving: bool,
-    /// Writes come from a primary.
+    /// This node is a replica.
     pub(crate) replica: bool,
 }
 
@@ -84,26 +84,26 @@ impl Surroundings {
     }
 }
 
-/// What the log says to the end of the process.
+/// Whether the state of the AOF allows a shutdown.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum LogAtEnd {
-    /// It may come.
+pub(crate) enum AofShutdown {
+    /// The process can exit.
     Safe,
-    /// [`Followup::ContinueShutdown`] says when it may.
+    /// An fsync is pending, after which [`Followup::ContinueShutdown`] is emitted.
     Waits,
-    /// It must not come: there is no base yet.
+    /// The shutdown must be refused, because the AOF has no current base file.
     Unfinished,
 }
 
-/// The log of this node.
+/// The AOF of this node.
 #[derive(Debug)]
 pub(crate) struct Aof {
     files: Files,
     appender: Appender,
     rewrite: Rewrite,
-    /// While files are being loaded.
-    start: Option<Box<LogStart>>,
-    /// `DEBUG LOADAOF` waits for what was appended to be written.
+    /// Present while the files are being loaded.
+    start: Option<Box<AofLoad>>,
+    /// A `DEBUG LOADAOF` request that waits for the buffer to be written.
     reload: Option<Ticket>,
 }
 
@@ -120,25 +120,25 @@ impl Aof {
         }
     }
 
-    /// A command of this database happened.
+    /// Appends a command that was executed in database `db`.
     #[inline]
     pub(crate) fn command(&mut self, now: UnixMillis, db: u32, command: &[u8]) {
         self.appender.command(now, db, command);
     }
 
-    /// The frame of a transaction happened: `MULTI` or `EXEC`.
+    /// Appends the `MULTI` or `EXEC` that frames a transaction.
     pub(crate) fn frame(&mut self, now: UnixMillis, command: &[u8]) {
         self.appender.frame(now, command);
     }
 
-    // What others ask.
+    // Queries.
 
-    /// Whether changes are to be told to the log.
+    /// Returns whether commands must be appended to the AOF.
     pub(crate) const fn is_fed(&self) -> bool {
         self.appender.is_fed()
     }
 
-    /// Whether it is being loaded: what is in it is done again, and nothing else happens.
+    /// Returns whether the AOF is being loaded, or is about to be reloaded.
     pub(crate) const fn is_loading(&self) -> bool {
         self.start.is_some() || self.reload.is_some()
     }
@@ -147,69 +147,69 @@ impl Aof {
         self.rewrite.is_running()
     }
 
-    /// Whether the snapshot of a rewrite is to begin as soon as no other is being made.
+    /// Returns whether a rewrite is waiting to start its snapshot.
     pub(crate) fn wants_snapshot(&self) -> bool {
         self.rewrite.wants_snapshot()
     }
 
-    /// Why writes are refused: the log cannot be written.
+    /// Returns the error reply for client writes while the AOF cannot be written.
     pub(crate) fn refusal(&self) -> Option<String> {
         let error = self.appender.error()?;
         let refused = self.appender.state() != State::Off;
         refused.then(|| format!("MISCONF Errors writing to the AOF file: {error}"))
     }
 
-    /// The position of what was appended last.
+    /// Returns the AOF position after the last appended command.
     pub(crate) const fn position(&self) -> u64 {
         self.appender.position()
     }
 
-    /// Whether everything up to here is on the disk.
+    /// Returns whether the AOF is durable up to `position`.
     pub(crate) fn has_synced(&self, position: u64) -> bool {
         self.appender.has_synced(position)
     }
 
-    /// Whether `has_synced` may answer otherwise than when this was asked last.
+    /// Returns whether the result of `has_synced` may have changed since the previous call.
     pub(crate) fn has_synced_more(&mut self) -> bool {
         self.appender.has_synced_more()
     }
 
-    /// The stream of our primary has come to `offset`: how far it is synced.
+    /// Returns the replication offset up to which the AOF is synced, given the applied `offset`.
     pub(crate) fn synced_offset(&mut self, offset: ReplOffset) -> Option<ReplOffset> {
         self.appender.synced_offset(offset)
     }
 
-    /// Bytes that wait to be written.
+    /// Returns the number of bytes that are not written yet.
     pub(crate) fn buffered(&self) -> usize {
         self.appender.buffered()
     }
 
-    /// How much memory they take.
+    /// Returns the memory allocated for buffers, in bytes.
     pub(crate) const fn memory(&self) -> u64 {
         self.appender.memory() as u64
     }
 
-    /// When a write that waits for others goes without them.
+    /// Returns when a write that is delayed for group commit must start.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.appender.deadline()
     }
 
-    /// Whether the time is written.
+    /// Returns whether `aof-timestamp-enabled` is set.
     pub(crate) const fn writes_timestamps(&self) -> bool {
         self.files.options().timestamps
     }
 
-    /// How a base is written.
+    /// Returns the format of new base files.
     pub(crate) const fn base_form(&self) -> BaseForm {
         self.files.base_form()
     }
 
-    /// Where a new base is written.
+    /// Returns the temporary file name of a new base file.
     pub(crate) fn rewrite_file(&self) -> String {
         self.files.rewrite_file()
     }
 
-    /// The lines of `INFO persistence` on the log and its rewrites.
+    /// Returns the `INFO persistence` fields about the AOF and its rewrites.
     pub(crate) fn lines(&self, now: Instant, snapshot_memory: u64) -> Lines {
         let enabled = self.appender.state() != State::Off;
         let mut lines = lines! { "aof_enabled": u8::from(enabled) };
@@ -221,7 +221,7 @@ impl Aof {
         lines
     }
 
-    /// Those that are there only with a log.
+    /// Returns the `INFO persistence` fields that appear only while the AOF is enabled.
     pub(crate) fn size_lines(&self) -> Lines {
         if self.appender.state() == State::Off {
             return Lines::new();
@@ -239,9 +239,9 @@ impl Aof {
         lines
     }
 
-    // Clients that wait for the disk.
+    // The reply barrier.
 
-    /// Whether clients wait for the disk before they read what may tell of a change.
+    /// Returns whether replies that may reveal a write are withheld until it is synced.
     #[inline]
     pub(crate) fn holds_output(&self) -> bool {
         self.appender.holds_output()
@@ -257,16 +257,16 @@ impl Aof {
         self.appender.set_waiting_clients(clients);
     }
 
-    // Time passes, the disk answers.
+    // Timers and disk results.
 
-    /// Gives the disk what was appended. Called at the end of every turn.
+    /// Requests the write and the fsync that are due. Called after every event-loop iteration.
     pub(crate) fn flush(&mut self, around: Surroundings, outbox: &mut Outbox) {
         if around.replica && self.appender.is_overflowing() {
             let text = "The AOF cannot be written and its buffer is full: discarding the buffer. \
                         The AOF is out of date until it can be rewritten.";
             outbox.log(LogLevel::Warning, text);
             if self.is_rewriting() {
-                self.give_up_rewrite(outbox);
+                self.cancel_rewrite(outbox);
             }
             self.appender.abandon_file(outbox);
         }
@@ -278,7 +278,7 @@ impl Aof {
         self.appender.has_unwritten()
     }
 
-    /// Whether `flush` has something to do.
+    /// Returns whether `flush` has work to do.
     #[inline]
     pub(crate) const fn wants_flush(&self) -> bool {
         self.appender.wants_flush()
@@ -296,7 +296,7 @@ impl Aof {
             .begin_if_due(growth, &self.appender, &mut self.files, outbox);
     }
 
-    /// By how many percent the log has grown, if that is reason enough to rewrite it.
+    /// Returns the growth since the last rewrite in percent, if it triggers an automatic rewrite.
     fn growth(&self) -> Option<u64> {
         let options = self.files.options();
         let (base, current) = self.appender.sizes();
@@ -310,10 +310,10 @@ impl Aof {
         (growth >= options.rewrite_percentage).then_some(growth)
     }
 
-    /// The disk answered; it took so long.
-    pub(crate) fn answered(
+    /// Handles the result of a disk operation whose duration was `took`.
+    pub(crate) fn handle_result(
         &mut self,
-        purpose: LogPurpose,
+        purpose: AofPurpose,
         result: DiskResult,
         took: Duration,
         around: Surroundings,
@@ -325,51 +325,54 @@ impl Aof {
             rewrite,
             ..
         } = self;
-        let sound = match purpose {
-            LogPurpose::CutOff(file) => return appender.cut_off(file, result, outbox),
-            LogPurpose::Step(chain) => return self.stepped(chain, result, outbox),
-            LogPurpose::Start(step) => {
+        let succeeded = match purpose {
+            AofPurpose::Truncate(file) => return appender.truncated(file, result, outbox),
+            AofPurpose::Step(chain) => return self.step_done(chain, result, outbox),
+            AofPurpose::Start(step) => {
                 return self.advance_start(outbox, |start, files, outbox| {
-                    start.answered(step, result, files, outbox)
+                    start.handle_result(step, result, files, outbox)
                 });
             }
-            LogPurpose::Write(file) => appender.written(file, result, outbox),
-            LogPurpose::Sync { file, target } => {
+            AofPurpose::Write(file) => appender.written(file, result, outbox),
+            AofPurpose::Sync { file, target } => {
                 appender.synced(file, target, result, took, outbox)
             }
         };
         appender.watch(around, outbox);
-        match sound {
-            true => rewrite.look_at_cut(appender, files, outbox),
-            false => rewrite.cut_failed(appender, files, outbox),
+        if succeeded {
+            rewrite.poll_cut(appender, files, outbox)
+        } else {
+            rewrite.cut_failed(appender, files, outbox)
         }
-        self.look_at_reload(outbox);
+        self.poll_reload(outbox);
         if self.appender.is_ending() && self.appender.finish(around, outbox) {
             self.appender.set_ending(false);
             outbox.then(Followup::ContinueShutdown);
         }
     }
 
-    /// The disk did, or could not do, a step that changes which files there are.
-    fn stepped(&mut self, chain: u64, result: DiskResult, outbox: &mut Outbox) {
-        if let Some((then, done)) = self.files.chain().answered(chain, result, outbox) {
+    /// Handles the result of a [`chain`] step, and runs the continuation if the chain has ended.
+    fn step_done(&mut self, chain: u64, result: DiskResult, outbox: &mut Outbox) {
+        if let Some((then, done)) = self.files.chain().handle_result(chain, result, outbox) {
             let (appender, files) = (&mut self.appender, &mut self.files);
             match then {
-                Then::Rewrite(phase) => self.rewrite.stepped(phase, done, appender, files, outbox),
-                // A file that stays in the manifest's history is tidied up at the next start.
-                Then::Tidied => {}
-                Then::Moved => self.advance_start(outbox, |start, files, outbox| {
+                Continuation::Rewrite(phase) => {
+                    self.rewrite.step_done(phase, done, appender, files, outbox)
+                }
+                // History files that remain after a failure are deleted at the next startup.
+                Continuation::HistoryRemoved => {}
+                Continuation::Moved => self.advance_start(outbox, |start, files, outbox| {
                     start.moved(done, files, outbox)
                 }),
-                Then::Opened(file) => self.opened(file, done, outbox),
+                Continuation::Opened(file) => self.opened(file, done, outbox),
             }
         }
-        self.files.chain().go_on(outbox);
+        self.files.chain().start_next_step(outbox);
     }
 
-    // Switching it on and off.
+    // Enabling and disabling.
 
-    /// Options changed.
+    /// Applies changed options, and enables or disables the AOF if needed.
     pub(crate) fn set_options(
         &mut self,
         options: AppendOnly,
@@ -392,11 +395,11 @@ impl Aof {
         if !self.is_rewriting() {
             self.tidy(outbox);
         }
-        // What was not synced may have to be synced now.
+        // A stricter `appendfsync` may require an fsync now.
         self.flush(around, outbox);
     }
 
-    /// The process: its temporary files are named after it.
+    /// Sets the process ID, which appears in temporary file names.
     pub(crate) const fn set_pid(&mut self, pid: u32) {
         self.files.set_pid(pid);
     }
@@ -406,14 +409,14 @@ impl Aof {
         self.appender.set_flush_sleep(micros);
     }
 
-    /// `CONFIG SET appendonly yes`: a base is made first.
+    /// Handles `CONFIG SET appendonly yes` by starting a rewrite that creates the base file.
     fn switch_on(&mut self, around: Surroundings, outbox: &mut Outbox) {
         self.appender.wait_for_base(outbox);
         if self.is_rewriting() {
             let text = "AOF was enabled but there is already an AOF rewriting in background. Stopping background AOF \
                         and starting a rewrite now.";
             outbox.log(LogLevel::Notice, text);
-            self.give_up_rewrite(outbox);
+            self.cancel_rewrite(outbox);
         } else if around.snapshot {
             let text = "AOF was enabled but there is already another background operation. An AOF background was \
                         scheduled to start when possible.";
@@ -425,19 +428,19 @@ impl Aof {
         }
     }
 
-    /// `CONFIG SET appendonly no`.
+    /// Handles `CONFIG SET appendonly no`.
     fn switch_off(&mut self, outbox: &mut Outbox) {
         if self.is_rewriting() {
             let pid = self.files.pid();
             let text = format!("Killing running AOF rewrite child: {pid}");
             outbox.log(LogLevel::Notice, text);
-            self.give_up_rewrite(outbox);
+            self.cancel_rewrite(outbox);
         }
         self.rewrite.set_scheduled(false);
         self.appender.close(outbox);
     }
 
-    /// The data came from somewhere else, as a whole: the log begins anew with it.
+    /// Rebuilds the AOF, if it is enabled, after a full resync has replaced the dataset.
     pub(crate) fn restart(&mut self, around: Surroundings, outbox: &mut Outbox) {
         if self.appender.state() != State::Off {
             self.switch_off(outbox);
@@ -446,15 +449,15 @@ impl Aof {
         }
     }
 
-    /// The process is about to end.
+    /// Cancels any rewrite and syncs the AOF before a shutdown.
     pub(crate) fn end(
         &mut self,
         force: bool,
         around: Surroundings,
         outbox: &mut Outbox,
-    ) -> LogAtEnd {
+    ) -> AofShutdown {
         if self.appender.state() == State::Off {
-            return LogAtEnd::Safe;
+            return AofShutdown::Safe;
         }
         if self.appender.has_discarded() {
             // A replica recovers the discarded writes from its primary. A primary would restart
@@ -463,95 +466,93 @@ impl Aof {
                 let text = "The AOF is out of date and has not been rewritten yet, can't exit. \
                             Free disk space and try again, or use SHUTDOWN FORCE to lose the data.";
                 outbox.log(LogLevel::Warning, text);
-                return LogAtEnd::Unfinished;
+                return AofShutdown::Unfinished;
             }
             outbox.log(LogLevel::Warning, "The AOF is out of date. Exit anyway.");
         }
         if self.is_rewriting() {
             if self.appender.state() == State::Waiting && !self.appender.has_discarded() {
-                let what = match force {
-                    true => ". Exit anyway.",
-                    false => ", can't exit.",
+                let what = if force {
+                    ". Exit anyway."
+                } else {
+                    ", can't exit."
                 };
                 outbox.log(LogLevel::Warning, format!("Writing initial AOF{what}"));
                 if !force {
-                    return LogAtEnd::Unfinished;
+                    return AofShutdown::Unfinished;
                 }
             }
             let text = "There is a child saving an .aof. Killing it!";
             outbox.log(LogLevel::Warning, text);
-            self.give_up_rewrite(outbox);
+            self.cancel_rewrite(outbox);
         }
         let text = "Calling fsync() on the AOF file.";
         outbox.log(LogLevel::Notice, text);
         self.appender.set_ending(true);
         if self.appender.finish(around, outbox) {
             self.appender.set_ending(false);
-            return LogAtEnd::Safe;
+            return AofShutdown::Safe;
         }
-        LogAtEnd::Waits
+        AofShutdown::Waits
     }
 
-    /// The process does not end after all.
+    /// Resumes normal operation after a canceled shutdown.
     pub(crate) const fn resume(&mut self) {
         self.appender.set_ending(false);
     }
 
-    // A new base.
+    // Rewriting.
 
-    /// A rewrite begins as soon as it can, whatever became of those before.
+    /// Schedules a rewrite, bypassing the backoff after earlier failures.
     pub(crate) const fn schedule_rewrite(&mut self) {
         self.rewrite.schedule();
     }
 
-    /// Begins a rewrite. Answers whether it could.
+    /// Starts a rewrite. Returns `false` if that is not possible now.
     pub(crate) fn begin_rewrite(&mut self, around: Surroundings, outbox: &mut Outbox) -> bool {
         let (appender, files) = (&self.appender, &mut self.files);
         !around.saving && self.rewrite.begin(appender, files, outbox)
     }
 
-    fn give_up_rewrite(&mut self, outbox: &mut Outbox) {
+    fn cancel_rewrite(&mut self, outbox: &mut Outbox) {
         self.rewrite
-            .give_up(&mut self.appender, &mut self.files, outbox);
+            .cancel(&mut self.appender, &mut self.files, outbox);
     }
 
-    /// The snapshot of a rewrite begins at this moment.
+    /// Records that the rewrite's snapshot has just started.
     pub(crate) fn cut(&mut self, outbox: &mut Outbox) {
         self.rewrite
             .cut(&mut self.appender, &mut self.files, outbox);
     }
 
-    /// The snapshot of a rewrite is complete in its file, synced and closed; or it failed.
+    /// Handles the end of the rewrite's snapshot. On success, its file is synced and closed.
     pub(crate) fn snapshot_ended(&mut self, succeeded: bool, outbox: &mut Outbox) {
         let (appender, files) = (&mut self.appender, &mut self.files);
         self.rewrite
             .snapshot_ended(succeeded, appender, files, outbox);
     }
 
-    /// Removes files that are no part of the log any more.
+    /// Deletes the history files, which a rewrite has superseded.
     pub(crate) fn tidy(&mut self, outbox: &mut Outbox) {
-        self.files.remove_history(Then::Tidied, outbox);
+        self.files
+            .remove_history(Continuation::HistoryRemoved, outbox);
     }
 
-    // Loading it.
+    // Loading.
 
-    /// Looks for a log, and loads it if there is to be one.
+    /// Reads the manifest at startup, and loads the AOF if it is enabled.
     pub(crate) fn find(&mut self, outbox: &mut Outbox) {
-        self.start = Some(Box::new(LogStart::begin(
-            Reason::Start,
-            &self.files,
-            outbox,
-        )));
+        self.start = Some(Box::new(AofLoad::begin(Reason::Start, &self.files, outbox)));
     }
 
-    /// `DEBUG LOADAOF`: loads the log again. The client that waits under this ticket is answered at the end.
+    /// Starts `DEBUG LOADAOF`. The reply is sent to `ticket` when the load ends.
     pub(crate) fn reload(&mut self, ticket: Ticket, outbox: &mut Outbox) {
         self.reload = Some(ticket);
-        self.look_at_reload(outbox);
+        self.poll_reload(outbox);
     }
 
-    /// The files are read when all that was appended is in them.
-    fn look_at_reload(&mut self, outbox: &mut Outbox) {
+    /// Continues a pending `DEBUG LOADAOF` once the buffer has been written.
+    fn poll_reload(&mut self, outbox: &mut Outbox) {
         let Some(ticket) = self.reload else {
             return;
         };
@@ -563,10 +564,10 @@ impl Aof {
         }
     }
 
-    /// All keys are gone: they come back from the log.
+    /// Starts loading the files for `DEBUG LOADAOF`, after the dataset has been flushed.
     pub(crate) fn begin_reload(&mut self, outbox: &mut Outbox) {
         if let Some(ticket) = self.reload.take() {
-            let start = LogStart::begin(Reason::Reload(ticket), &self.files, outbox);
+            let start = AofLoad::begin(Reason::Reload(ticket), &self.files, outbox);
             self.start = Some(Box::new(start));
         }
     }
@@ -576,27 +577,28 @@ impl Aof {
         self.reload = None;
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
-        match loaded {
-            true => writer.ok(),
-            false => writer.error(NOT_LOADED),
+        if loaded {
+            writer.ok()
+        } else {
+            writer.error(NOT_LOADED)
         }
         outbox.then(Followup::LogReloaded { loaded });
         outbox.answer(ticket, reply);
     }
 
-    /// A file was read to its end, or not.
+    /// Handles the result of loading one file.
     pub(crate) fn file_ended(&mut self, end: LoadEnd, took: Duration, outbox: &mut Outbox) {
         self.advance_start(outbox, |start, files, outbox| {
             start.file_ended(end, took, files, outbox)
         });
     }
 
-    /// The node has started: looks for data that it has not read. `snapshot` is the path of `dbfilename`.
-    pub(crate) fn look_for_unread(&self, snapshot: String, outbox: &mut Outbox) {
+    /// Checks for data files that startup did not load. `snapshot` is the path of `dbfilename`.
+    pub(crate) fn check_unread(&self, snapshot: String, outbox: &mut Outbox) {
         Unread::ask(&self.files, snapshot, outbox);
     }
 
-    /// The disk answered that. `empty`: this node has no data, and no primary to give it some.
+    /// Logs the result of that check. `empty` is whether this node is a primary without keys.
     pub(crate) fn report_unread(
         &self,
         what: Unread,
@@ -608,7 +610,7 @@ impl Aof {
         what.report(result, &self.files, snapshot, empty, outbox);
     }
 
-    /// One more command was not applied. Returns the file that it stands in, and how many there are.
+    /// Counts a command that failed to replay. Returns the current file name and the total count.
     pub(crate) fn count_unapplied(&mut self) -> (&str, u64) {
         let start = self.start.as_mut();
         start.map_or(("", 0), |start| start.count_unapplied())
@@ -617,7 +619,7 @@ impl Aof {
     fn advance_start(
         &mut self,
         outbox: &mut Outbox,
-        step: impl FnOnce(&mut LogStart, &mut Files, &mut Outbox) -> Outcome,
+        step: impl FnOnce(&mut AofLoad, &mut Files, &mut Outbox) -> Outcome,
     ) {
         let Some(start) = &mut self.start else {
             return;
@@ -645,7 +647,7 @@ impl Aof {
         }
     }
 
-    /// The log cannot be used.
+    /// Handles a load error: fails `DEBUG LOADAOF`, or exits the process at startup.
     fn fail_start(&mut self, reason: String, outbox: &mut Outbox) {
         match self.start.take().map(|start| start.reason()) {
             Some(Reason::Reload(ticket)) => {
@@ -656,8 +658,8 @@ impl Aof {
         }
     }
 
-    /// Opens the log for writing. One without files gets a base without keys, and an increment. `empty` is such a base as
-    /// RDB.
+    /// Opens the AOF for appending. If there are no files, creates an empty base file and an
+    /// incremental file. `empty` is an RDB snapshot without keys.
     pub(crate) fn open(&mut self, empty: Vec<u8>, outbox: &mut Outbox) {
         let files = &mut self.files;
         let mut manifest = files.manifest().clone();
@@ -687,14 +689,14 @@ impl Aof {
         let failure = format!("Can't open the append-only file {name}");
         let open = Step::new(DiskOperation::OpenAppend { file, path }, failure.clone());
         steps.push(open.then_log(format!("{what} AOF incr file {name} on server start")));
-        // The process before this one may have ended before it synced what was just loaded, and clients that see it now
-        // must be able to rely on it.
+        // The previous process may have exited before syncing the data that was just loaded, which
+        // must be durable before clients can read it.
         steps.push(Step::new(DiskOperation::Sync { file }, failure));
         if manifest != *files.manifest() {
             steps.extend(files.manifest_steps(&manifest, outbox));
         }
         files.set_manifest(manifest);
-        files.chain().run(steps, Then::Opened(file), outbox);
+        files.chain().run(steps, Continuation::Opened(file), outbox);
     }
 
     fn opened(&mut self, file: FileKey, succeeded: bool, outbox: &mut Outbox) {

@@ -1,61 +1,61 @@
-//! Bytes on their way into the last file of the log.
+//! The write buffer of the AOF's last incremental file.
 //!
-//! At most one write is under way: what is appended meanwhile is written together afterwards. Positions count the bytes
-//! of the whole life of the node, through all files.
+//! At most one write is in progress, and commands appended meanwhile are batched into the next. A
+//! *position* counts the bytes appended since the process started, across all files.
 
 use bytes::Bytes;
 
 use crate::disk::FileKey;
 
-/// The file that is written.
+/// The file being appended to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct File {
     pub(super) key: FileKey,
-    /// How many sound bytes it has.
+    /// The length in bytes, excluding any partial write.
     pub(super) len: u64,
 }
 
-/// A buffer of up to this size is used again.
+/// The largest buffer that is reused, in bytes.
 const SPARE_MAX: usize = 256 * 1024;
 
-/// A write that failed. It is tried again.
+/// A failed write that will be retried.
 #[derive(Debug)]
 struct Failed {
     bytes: Bytes,
-    /// Whether what may have been written of it is cut off, so that it can be written again.
-    cut_off: bool,
-    /// The disk is being asked.
-    asked: bool,
+    /// Whether any partial data has been truncated, so that the write can be retried.
+    truncated: bool,
+    /// Whether the truncation is in progress.
+    truncating: bool,
 }
 
-/// What is to be done next for a write that failed.
+/// The next step in retrying a failed write.
 #[derive(Debug)]
 pub(super) enum Retry {
-    /// What may be there of it goes.
-    CutOff(File),
-    /// It is written again.
+    /// Truncate the partial data.
+    Truncate(File),
+    /// Repeat the write.
     Write(File, Bytes),
 }
 
-/// Bytes on their way.
+/// Tracks appended bytes until they are written and synced.
 #[derive(Debug, Default)]
 pub(super) struct Output {
     file: Option<File>,
-    /// What was not yet given to the disk.
+    /// Bytes not yet submitted to the disk.
     buffer: Vec<u8>,
-    /// The next buffer, empty: without it every turn would let a new one grow.
+    /// An empty buffer kept for reuse, which avoids growing a new one for every write.
     spare: Vec<u8>,
-    /// From here on the buffer belongs to the next file.
+    /// The index in `buffer` at which the next incremental file begins, during a rewrite.
     cut: Option<usize>,
-    /// The write that is under way.
+    /// The write in progress.
     writing: Option<Bytes>,
-    /// How much memory it takes, or the write that failed.
-    given_memory: usize,
+    /// The allocated size of the write that is in progress or has failed, in bytes.
+    submitted_memory: usize,
     failed: Option<Failed>,
-    /// Up to where the sync that is under way will have synced.
+    /// The position that the running fsync will make durable.
     syncing: Option<u64>,
-    /// Up to where the disk was asked to write, has written, has synced.
-    asked: u64,
+    /// The position up to which writes have been submitted.
+    submitted: u64,
     written: u64,
     synced: u64,
 }
@@ -65,18 +65,17 @@ impl Output {
         self.file
     }
 
-    /// Whether this file is the one that is written.
     pub(super) fn is_current(&self, file: FileKey) -> bool {
         self.file.is_some_and(|current| current.key == file)
     }
 
-    /// Where to append.
+    /// Returns the buffer to append to.
     #[inline]
     pub(super) const fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
     }
 
-    /// How many bytes wait to be written.
+    /// Returns the number of bytes that are not written yet.
     pub(super) fn buffered(&self) -> usize {
         let bytes = |bytes: &Bytes| bytes.len();
         self.buffer.len()
@@ -84,23 +83,24 @@ impl Output {
             + self.failed.as_ref().map_or(0, |failed| failed.bytes.len())
     }
 
-    /// How much memory they take.
+    /// Returns the memory allocated for buffers, in bytes.
     pub(super) const fn memory(&self) -> usize {
         let kept = self.buffer.capacity() + self.spare.capacity();
-        match self.writing.is_some() || self.failed.is_some() {
-            true => kept + self.given_memory,
-            false => kept,
+        if self.writing.is_some() || self.failed.is_some() {
+            kept + self.submitted_memory
+        } else {
+            kept
         }
     }
 
-    /// The position of the end.
+    /// Returns the position after the last appended byte.
     pub(super) const fn appended(&self) -> u64 {
-        self.asked + self.buffer.len() as u64
+        self.submitted + self.buffer.len() as u64
     }
 
-    /// The position up to which the disk was given everything.
-    pub(super) const fn given(&self) -> u64 {
-        self.asked
+    /// Returns the position up to which writes have been submitted.
+    pub(super) const fn submitted(&self) -> u64 {
+        self.submitted
     }
 
     pub(super) const fn written(&self) -> u64 {
@@ -111,16 +111,16 @@ impl Output {
         self.synced
     }
 
-    /// Where the sync that is under way will have got to.
+    /// Returns the position that the running fsync will make durable.
     pub(super) const fn syncing(&self) -> Option<u64> {
         self.syncing
     }
 
-    /// Where the sync, or without one the write, that is under way will have got to.
-    pub(super) const fn under_way(&self) -> Option<u64> {
+    /// Returns the end position of the running fsync or, if there is none, of the running write.
+    pub(super) const fn in_flight(&self) -> Option<u64> {
         match (self.syncing, &self.writing) {
             (Some(target), _) => Some(target),
-            (None, Some(_)) => Some(self.asked),
+            (None, Some(_)) => Some(self.submitted),
             (None, None) => None,
         }
     }
@@ -133,38 +133,39 @@ impl Output {
         self.failed.is_some()
     }
 
-    /// Whether something is not yet where it should be in the end.
+    /// Returns whether any appended byte is not synced yet.
     pub(super) const fn is_behind(&self) -> bool {
         self.synced < self.appended()
     }
 
-    /// Whether something is written that no sync was asked for.
+    /// Returns whether written bytes need an fsync and one can start now.
     pub(super) const fn wants_sync(&self) -> bool {
         self.syncing.is_none() && self.failed.is_none() && self.synced < self.written
     }
 
-    /// How many bytes could be written to the file now.
+    /// Returns the number of bytes that can be written now.
     pub(super) fn ready(&self) -> usize {
         let idle = self.file.is_some() && self.writing.is_none() && self.failed.is_none();
-        match idle {
-            true => self.cut.unwrap_or(self.buffer.len()),
-            false => 0,
+        if idle {
+            self.cut.unwrap_or(self.buffer.len())
+        } else {
+            0
         }
     }
 
-    /// Takes what is ready: it is being written.
+    /// Takes the bytes that are ready, and records them as the write in progress.
     pub(super) fn take_ready(&mut self) -> Bytes {
         let (ready, mut rest) = (self.ready(), core::mem::take(&mut self.spare));
         rest.extend(self.buffer.drain(ready..));
-        self.given_memory = self.buffer.capacity();
+        self.submitted_memory = self.buffer.capacity();
         let bytes = Bytes::from(core::mem::replace(&mut self.buffer, rest));
         self.cut = self.cut.map(|_| 0);
-        self.asked += bytes.len() as u64;
+        self.submitted += bytes.len() as u64;
         self.writing = Some(bytes.clone());
         bytes
     }
 
-    /// The write that was under way is done. Returns how many bytes it had.
+    /// Records that the write in progress has succeeded, and returns its length in bytes.
     pub(super) fn note_written(&mut self) -> u64 {
         let Some(bytes) = self.writing.take() else {
             return 0;
@@ -181,42 +182,42 @@ impl Output {
         len
     }
 
-    /// The write that was under way failed.
+    /// Records that the write in progress has failed.
     pub(super) fn note_failed(&mut self) {
         self.failed = self.writing.take().map(|bytes| Failed {
             bytes,
-            cut_off: false,
-            asked: false,
+            truncated: false,
+            truncating: false,
         });
     }
 
-    /// What to do for the write that failed, unless the disk is doing it. From then on it is.
+    /// Starts and returns the next retry step for a failed write, unless one is in progress.
     pub(super) fn retry(&mut self) -> Option<Retry> {
         let (file, failed) = (self.file?, self.failed.as_mut()?);
-        if failed.cut_off {
+        if failed.truncated {
             let bytes = self.failed.take()?.bytes;
             self.writing = Some(bytes.clone());
             return Some(Retry::Write(file, bytes));
         }
-        let asked = core::mem::replace(&mut failed.asked, true);
-        (!asked).then_some(Retry::CutOff(file))
+        let truncating = core::mem::replace(&mut failed.truncating, true);
+        (!truncating).then_some(Retry::Truncate(file))
     }
 
-    /// What a failed write may have left is gone, or is not.
-    pub(super) const fn note_cut_off(&mut self, done: bool) {
+    /// Records whether the partial data of a failed write was truncated.
+    pub(super) const fn note_truncation(&mut self, done: bool) {
         if let Some(failed) = &mut self.failed {
-            failed.asked = false;
-            failed.cut_off = done;
+            failed.truncating = false;
+            failed.truncated = done;
         }
     }
 
-    /// Everything that is written is being synced. Returns its position.
+    /// Records the start of an fsync, and returns the position that it will make durable.
     pub(super) const fn begin_sync(&mut self) -> u64 {
         self.syncing = Some(self.written);
         self.written
     }
 
-    /// Everything up to here that was written is synced.
+    /// Records a successful fsync up to position `target`.
     pub(super) fn note_synced(&mut self, target: u64) {
         self.syncing = None;
         self.synced = self.synced.max(target.min(self.written));
@@ -226,52 +227,52 @@ impl Output {
         self.syncing = None;
     }
 
-    /// The end of the file is here: what follows is kept for the next one.
+    /// Ends the current file at this point. Later bytes are kept for the next file.
     pub(super) const fn cut(&mut self) {
         self.cut = Some(self.buffer.len());
     }
 
-    /// There is no next file: what was kept for it belongs to this one.
-    pub(super) const fn mend(&mut self) {
+    /// Removes the cut point, so that all buffered bytes go to the current file.
+    pub(super) const fn cancel_cut(&mut self) {
         self.cut = None;
     }
 
-    /// Whether everything before the cut is in the file.
-    pub(super) fn is_cut_off(&self) -> bool {
-        self.cut == Some(0) && self.written == self.asked && self.failed.is_none()
+    /// Returns whether all bytes before the cut point are written.
+    pub(super) fn is_written_to_cut(&self) -> bool {
+        self.cut == Some(0) && self.written == self.submitted && self.failed.is_none()
     }
 
-    /// Whether what was written is synced too.
+    /// Returns whether all written bytes are synced.
     pub(super) const fn is_synced(&self) -> bool {
         self.synced == self.written
     }
 
-    /// From now on this file is written. Returns the one before it.
+    /// Switches to a file of `len` bytes, and returns the previous file.
     pub(super) fn switch_to(&mut self, key: FileKey, len: u64) -> Option<File> {
         self.cut = None;
         self.file.replace(File { key, len })
     }
 
-    /// Nothing is written any more; all of it counts as written. Returns the file, and what is to be written to it yet:
-    /// nothing if a failed write left a part of itself that could not be removed.
+    /// Detaches the file and counts all bytes as written. Returns the file and the bytes still to
+    /// be written to it, which are empty if a partial write could not be truncated.
     pub(super) fn end(&mut self) -> Option<(File, Bytes)> {
         let file = self.file.take()?;
         let buffer = core::mem::take(&mut self.buffer);
-        self.asked += buffer.len() as u64;
-        self.written = self.asked;
+        self.submitted += buffer.len() as u64;
+        self.written = self.submitted;
         self.cut = None;
         self.writing = None;
         self.syncing = None;
         let rest = match self.failed.take() {
             None => Bytes::from(buffer),
-            Some(failed) if failed.cut_off => [&failed.bytes[..], &buffer].concat().into(),
+            Some(failed) if failed.truncated => [&failed.bytes[..], &buffer].concat().into(),
             Some(_) => Bytes::new(),
         };
         Some((file, rest))
     }
 
-    /// A file that is not written any more is safe up to here.
-    pub(super) fn note_ended(&mut self, target: u64) {
+    /// Records that a detached file is synced up to position `target`.
+    pub(super) fn note_detached_synced(&mut self, target: u64) {
         self.synced = self.synced.max(target);
         if self.syncing == Some(target) {
             self.syncing = None;

@@ -1,9 +1,10 @@
-//! Writing the log anew: a base with the data of one moment takes the place of everything before it.
+//! AOF rewrite: replaces the existing files with a point-in-time snapshot, the new base file.
 //!
-//! The moment is the *cut*. Before it an empty increment is made; at it the snapshot begins, and what is appended from
-//! then on waits until the old increment has everything before the cut and the manifest names the new one. When the
-//! snapshot is complete it becomes the base, and the files before the cut become history. Whatever fails on the way, the
-//! manifest on the disk names files that make up all data, and the log goes on where it was.
+//! A rewrite first creates an empty incremental file. The snapshot then starts at the *cut point*.
+//! Later commands are buffered until the old incremental file is synced up to the cut point and the
+//! manifest lists the new one. The finished snapshot becomes the base file, and the earlier files
+//! become history files. After a failure at any step, the manifest on disk still covers all data
+//! and appending continues.
 
 use core::time::Duration;
 
@@ -11,7 +12,7 @@ use shoal_aof::Manifest;
 use shoal_slots::{Instant, Now};
 
 use super::appender::{Appender, State};
-use super::chain::{Step, Then};
+use super::chain::{Continuation, Step};
 use super::files::Files;
 use crate::data_plane::commands::info::{Lines, lines};
 use crate::data_plane::event::LogLevel;
@@ -19,7 +20,7 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::files::DiskPurpose;
 use crate::disk::{DiskOperation, FileKey, Lane};
 
-/// After so many failures in a row rewrites wait.
+/// The number of consecutive failures after which rewrites back off.
 const FAILURES: u32 = 3;
 const MINUTES_MAX: u64 = 60;
 /// The shortest delay between attempts to restore an AOF whose changes were discarded.
@@ -27,36 +28,35 @@ const RESTORE_DELAY_MIN: Duration = Duration::from_secs(5);
 /// That delay is at least this multiple of the duration of the previous attempt.
 const RESTORE_DELAY_FACTOR: u32 = 4;
 
-/// How far a rewrite is.
+/// The phase of a rewrite.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) enum Phase {
-    /// There is none.
     #[default]
     Idle,
-    /// The new increment is being made.
+    /// Creating the new incremental file.
     Opening,
-    /// The snapshot is to begin. Another one may have to be complete first.
+    /// Waiting to start the snapshot, possibly after another snapshot.
     Queued,
-    /// The snapshot has begun; the old increment is being completed.
+    /// Writing and syncing the old incremental file. The snapshot has started.
     Cutting,
-    /// The manifest gets the new increment.
+    /// Adding the new incremental file to the manifest.
     Listing,
-    /// The snapshot is being written.
+    /// Writing the snapshot.
     Writing,
-    /// The snapshot becomes the base.
+    /// Installing the snapshot as the base file.
     Finishing,
-    /// The files before it go.
-    Tidying,
+    /// Deleting the superseded files.
+    RemovingHistory,
 }
 
-/// The rewrite that is under way, and what became of earlier ones.
+/// The running rewrite, and statistics about earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct Rewrite {
     phase: Phase,
-    /// One is to begin as soon as it can.
+    /// Whether a rewrite should start as soon as possible.
     scheduled: bool,
     started: Option<Now>,
-    /// How long the last one took, in seconds.
+    /// The duration of the last rewrite, in seconds.
     last_took: Option<u64>,
     last_failed: bool,
     total: u64,
@@ -64,11 +64,11 @@ pub(super) struct Rewrite {
     limiter: Limiter,
     /// The earliest time for the next attempt to restore discarded changes.
     restore_at: Instant,
-    /// The increment that is to come.
+    /// The new incremental file, until appending switches to it.
     next: Option<FileKey>,
     /// The manifest that is being written.
     manifest: Manifest,
-    /// The snapshot was complete before the manifest was ready for it.
+    /// Whether the snapshot finished before the manifest listed the new incremental file.
     snapshot_waits: bool,
 }
 
@@ -77,23 +77,22 @@ impl Rewrite {
         self.phase != Phase::Idle
     }
 
-    /// Whether the snapshot is to begin.
+    /// Returns whether the rewrite is waiting to start its snapshot.
     pub(super) fn wants_snapshot(&self) -> bool {
         self.phase == Phase::Queued
     }
 
-    /// One is to begin as soon as it can, or not any more.
     pub(super) const fn set_scheduled(&mut self, scheduled: bool) {
         self.scheduled = scheduled;
     }
 
-    /// One is to begin as soon as it can, whatever became of those before.
+    /// Schedules a rewrite, bypassing the backoff after earlier failures.
     pub(super) const fn schedule(&mut self) {
         self.scheduled = true;
         self.failures = 0;
     }
 
-    /// Begins one that waits for its turn, or is due because the log has grown by so many percent.
+    /// Starts a scheduled rewrite, or an automatic one if `growth` (in percent) is present.
     pub(super) fn begin_if_due(
         &mut self,
         growth: Option<u64>,
@@ -131,7 +130,7 @@ impl Rewrite {
         }
     }
 
-    /// Begins one, unless it is under way. Answers whether it could.
+    /// Starts a rewrite. Returns `false` if one is running or the AOF cannot be written.
     pub(super) fn begin(
         &mut self,
         appender: &Appender,
@@ -169,11 +168,13 @@ impl Rewrite {
 
     fn enter(&mut self, phase: Phase, steps: Vec<Step>, files: &mut Files, outbox: &mut Outbox) {
         self.phase = phase;
-        files.chain().run(steps, Then::Rewrite(phase), outbox);
+        files
+            .chain()
+            .run(steps, Continuation::Rewrite(phase), outbox);
     }
 
-    /// The steps of a phase ended.
-    pub(super) fn stepped(
+    /// Advances the rewrite after the disk operations of `phase` have ended.
+    pub(super) fn step_done(
         &mut self,
         phase: Phase,
         succeeded: bool,
@@ -185,8 +186,8 @@ impl Rewrite {
             return;
         }
         match (phase, succeeded) {
-            // A file that stays in the manifest's history is tidied up at the next start.
-            (Phase::Tidying, _) => self.succeed(outbox),
+            // History files that remain after a failure are deleted at the next startup.
+            (Phase::RemovingHistory, _) => self.succeed(outbox),
             (_, false) => self.fail(appender, files, outbox),
             (Phase::Opening, true) => {
                 self.phase = Phase::Queued;
@@ -196,8 +197,8 @@ impl Rewrite {
             (Phase::Finishing, true) => {
                 files.set_manifest(core::mem::take(&mut self.manifest));
                 appender.rebased(files.chain().file_len());
-                self.phase = Phase::Tidying;
-                if !files.remove_history(Then::Rewrite(Phase::Tidying), outbox) {
+                self.phase = Phase::RemovingHistory;
+                if !files.remove_history(Continuation::Rewrite(Phase::RemovingHistory), outbox) {
                     self.succeed(outbox);
                 }
             }
@@ -205,7 +206,7 @@ impl Rewrite {
         }
     }
 
-    /// The snapshot shows this moment.
+    /// Sets the cut point, because the snapshot has just started.
     pub(super) fn cut(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
         let pid = files.pid();
         let text = format!("Background append only file rewriting started by pid {pid}");
@@ -213,32 +214,32 @@ impl Rewrite {
         appender.forget_db();
         match appender.state() {
             State::Off => self.phase = Phase::Writing,
-            // There is nothing before it.
+            // There is no old incremental file to complete.
             State::Waiting => self.switch_increment(appender, files, outbox),
             State::On => {
-                // What is before the cut is written at the end of this turn.
+                // The bytes before the cut point are written at the end of this iteration.
                 self.phase = Phase::Cutting;
                 appender.cut();
-                self.look_at_cut(appender, files, outbox);
+                self.poll_cut(appender, files, outbox);
             }
         }
     }
 
-    /// The disk wrote or synced something: the old increment may be complete.
-    pub(super) fn look_at_cut(
+    /// Updates the manifest once the old incremental file is synced up to the cut point.
+    pub(super) fn poll_cut(
         &mut self,
         appender: &mut Appender,
         files: &mut Files,
         outbox: &mut Outbox,
     ) {
-        // The new increment must not be there after a crash without the end of the old one.
+        // A crash must not leave the new file in the manifest while the old one is incomplete.
         if self.phase == Phase::Cutting && appender.completes_cut(outbox) {
             let steps = files.manifest_steps(&self.manifest, outbox);
             self.enter(Phase::Listing, steps, files, outbox);
         }
     }
 
-    /// The old increment cannot be completed: the new one must not be used.
+    /// Fails the rewrite if an I/O error prevents completing the old incremental file.
     pub(super) fn cut_failed(
         &mut self,
         appender: &mut Appender,
@@ -250,7 +251,7 @@ impl Rewrite {
         }
     }
 
-    /// What is appended goes to the new increment.
+    /// Starts appending to the new incremental file.
     fn switch_increment(
         &mut self,
         appender: &mut Appender,
@@ -270,7 +271,7 @@ impl Rewrite {
         }
     }
 
-    /// The snapshot is complete in its file, synced and closed; or it failed.
+    /// Handles the end of the snapshot. On success, its file is synced and closed.
     pub(super) fn snapshot_ended(
         &mut self,
         succeeded: bool,
@@ -286,11 +287,11 @@ impl Rewrite {
         }
     }
 
-    /// The snapshot becomes the base.
+    /// Renames the snapshot to the new base file and updates the manifest.
     fn install_base(&mut self, appender: &Appender, files: &mut Files, outbox: &mut Outbox) {
-        let aside = files.rewrite_file();
+        let temp_path = files.rewrite_file();
         for text in [
-            format!("Successfully created the temporary AOF base file {aside}"),
+            format!("Successfully created the temporary AOF base file {temp_path}"),
             "Background AOF rewrite terminated with success".to_owned(),
         ] {
             outbox.log(LogLevel::Notice, text);
@@ -298,10 +299,11 @@ impl Rewrite {
         let names = files.names();
         let mut manifest = files.manifest().clone();
         let base = manifest.replace_base(names, files.base_form()).name.clone();
-        let (from, to) = (files.path_beside(&aside), files.path(&base));
+        let (from, to) = (files.working_path(&temp_path), files.path(&base));
         let failed =
-            format!("Error trying to rename the temporary AOF base file {aside} into {to}");
-        let done = format!("Successfully renamed the temporary AOF base file {aside} into {base}");
+            format!("Error trying to rename the temporary AOF base file {temp_path} into {to}");
+        let done =
+            format!("Successfully renamed the temporary AOF base file {temp_path} into {base}");
         let length = DiskOperation::Length { path: to.clone() };
         let mut steps = vec![
             Step::new(DiskOperation::Rename { from, to }, failed).then_log(done),
@@ -343,32 +345,32 @@ impl Rewrite {
         let text = "Background AOF rewrite terminated with error";
         outbox.log(LogLevel::Warning, text);
         self.abandon(appender, files, outbox);
-        // There is no log without a base.
+        // A newly enabled AOF needs a base file, so try again.
         self.scheduled |= appender.state() == State::Waiting;
     }
 
-    /// Gives up what is under way, also its steps.
-    pub(super) fn give_up(
+    /// Cancels the rewrite and its queued disk operations.
+    pub(super) fn cancel(
         &mut self,
         appender: &mut Appender,
         files: &mut Files,
         outbox: &mut Outbox,
     ) {
-        files.chain().give_up();
+        files.chain().cancel();
         self.abandon(appender, files, outbox);
     }
 
-    /// Removes what the rewrite left, and ends it.
+    /// Ends an unfinished rewrite and removes its temporary files.
     fn abandon(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
         outbox.then(Followup::DropRewriteSnapshot);
-        appender.mend();
-        // The file itself stays: if the manifest has it already, it must be there.
+        appender.cancel_cut();
+        // Do not delete the file, because the manifest on disk may already list it.
         if let Some(file) = self.next.take() {
             let close = DiskOperation::Close { file };
             outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
         }
         if matches!(self.phase, Phase::Listing | Phase::Finishing) {
-            // What was on its way may be on the disk: its names are not given out again.
+            // The new manifest may have reached the disk, so its file names must not be reused.
             let mut manifest = files.manifest().clone();
             manifest.outnumber(&self.manifest);
             files.set_manifest(manifest);
@@ -397,7 +399,7 @@ impl Rewrite {
         self.phase = Phase::Idle;
     }
 
-    /// What `INFO` says of rewrites.
+    /// Returns the `INFO` fields about rewrites.
     pub(super) fn lines(&self, now: Instant) -> Lines {
         let seconds = |seconds: Option<u64>| match seconds {
             Some(seconds) => seconds.to_string(),
@@ -422,7 +424,7 @@ impl Rewrite {
     }
 }
 
-/// Holds rewrites back that fail again and again: for 1, 2, 4, … 60 minutes.
+/// Exponential backoff for repeatedly failing rewrites: 1, 2, 4, … 60 minutes.
 #[derive(Debug, Default)]
 struct Limiter {
     minutes: u64,
@@ -430,7 +432,7 @@ struct Limiter {
 }
 
 impl Limiter {
-    /// Whether a rewrite must wait. `Err`: from now on, for so many minutes.
+    /// Returns whether a rewrite must wait, or `Err(minutes)` when a new delay starts.
     fn check(&mut self, failures: u32, now: Instant) -> Result<bool, u64> {
         if failures < FAILURES {
             *self = Self::default();
@@ -454,7 +456,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_in_a_row_are_answered_with_patience() {
+    fn consecutive_failures_back_off_exponentially() {
         let mut limiter = Limiter::default();
         let mut now = Instant::from_micros(0);
         assert_eq!(limiter.check(2, now), Ok(false));

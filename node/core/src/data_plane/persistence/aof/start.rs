@@ -1,8 +1,9 @@
-//! Finding, measuring and loading the files of a log: when the node starts, and for `DEBUG LOADAOF`.
+//! Locates and loads the AOF's files, at startup and for `DEBUG LOADAOF`.
 //!
-//! The manifest is read, whether or not there is to be a log: it says which names are taken. Then a log is loaded file
-//! by file; a node without one loads `dbfilename` instead. Whatever is named by the manifest must be there and be sound, or
-//! the node does not start. Only the end of the last file may be missing: that is what a crash leaves behind.
+//! The manifest is read even if the AOF is disabled, to learn which file names are in use. The
+//! files are then loaded in order; with the AOF disabled, `dbfilename` is loaded instead. Startup
+//! fails if a listed file is missing or corrupt. Only the last file may be truncated, as a crash
+//! can leave it.
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -11,10 +12,10 @@ use shoal_aof::{Manifest, ManifestError, Torn, TornKind};
 use shoal_config::read_text;
 use shoal_slots::Now;
 
-use super::LogPurpose;
-use super::chain::{Step, Then};
+use super::AofPurpose;
+use super::chain::{Continuation, Step};
 use super::files::Files;
-use super::loader::LogEnd;
+use super::loader::AofEnd;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
@@ -22,63 +23,62 @@ use crate::data_plane::persistence::loading::{LoadEnd, LoadedPart};
 use crate::disk::{DiskDone, DiskErrorKind, DiskOperation, Lane};
 use crate::messages::Ticket;
 
-/// Longer than any manifest.
+/// An upper bound on the size of a manifest, in bytes.
 const MANIFEST_MAX: usize = 16 * 1024 * 1024;
 
-/// A question to the disk.
+/// A disk operation in preparing or repairing the files to load.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum StartStep {
-    /// The manifest.
+    /// Reading the manifest.
     Manifest,
-    /// Whether there is a log of before Redis 7.
+    /// Checking for a pre-7.0 AOF in the working directory.
     OldFile,
-    /// Whether it was moved already.
+    /// Checking whether that file is already in the AOF directory.
     MovedFile,
-    /// The length of the file of this number.
+    /// Getting the length of the file with this index.
     Length(usize),
-    /// Cutting the last file.
+    /// Truncating the last file.
     Truncate,
 }
 
-/// Why the files are being looked at.
+/// The reason for loading the AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Reason {
-    /// The node starts.
     Start,
     /// `DEBUG LOADAOF`.
     Reload(Ticket),
 }
 
-/// How far a start is.
+/// The state of the load after a step.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Progress {
-    /// The disk is asked, or a file is being loaded.
+    /// A disk operation or the load of a file is in progress.
     Waits,
-    /// There is to be no log.
+    /// The AOF is disabled.
     NoLog,
     /// All files are loaded.
     Loaded,
 }
 
-/// Why the log cannot be used, for the last line of the node's log file.
+/// The progress of the load, or a fatal error message for the server log.
 pub(super) type Outcome = Result<Progress, String>;
 
-/// The log that is being loaded.
+/// The state of an AOF load.
 #[derive(Debug)]
-pub(super) struct LogStart {
+pub(super) struct AofLoad {
     reason: Reason,
     began: Now,
-    /// The files to be loaded, and how long they are.
+    /// The names of the files to load, with their lengths in bytes.
     files: Vec<(String, u64)>,
-    /// Which of them is being loaded.
+    /// The index of the file being loaded.
     at: usize,
-    /// Where the last one is cut, and how long it took to load it.
+    /// The truncation point of the last file, and the time it took to load.
     torn: Option<(Torn, Duration)>,
-    /// How many commands were not applied as they were when they were logged.
+    /// The number of commands that failed to replay.
     unapplied: u64,
 }
 
-impl LogStart {
+impl AofLoad {
     pub(super) fn begin(reason: Reason, files: &Files, outbox: &mut Outbox) -> Self {
         let read = DiskOperation::Read {
             path: files.path(&files.names().manifest()),
@@ -100,25 +100,25 @@ impl LogStart {
         self.reason
     }
 
-    /// Whether there was no file.
+    /// Returns whether there was no file to load.
     pub(super) const fn is_empty(&self) -> bool {
         self.files.is_empty()
     }
 
-    /// The length of the base, and of all files.
+    /// Returns the size of the base file and the total size, in bytes.
     pub(super) fn sizes(&self, files: &Files) -> (u64, u64) {
         let base = files.manifest().base().and(self.files.first());
         let all = self.files.iter().map(|(_, len)| len).sum();
         (base.map_or(0, |(_, len)| *len), all)
     }
 
-    /// The file that is being loaded.
+    /// Returns the name of the file being loaded.
     fn current(&self) -> &str {
         self.files.get(self.at).map_or("", |(name, _)| name)
     }
 
-    /// The disk answered a question.
-    pub(super) fn answered(
+    /// Handles the result of a disk operation.
+    pub(super) fn handle_result(
         &mut self,
         step: StartStep,
         result: DiskResult,
@@ -130,7 +130,7 @@ impl LogStart {
             (StartStep::Manifest, result) => self.take_manifest(result, files, outbox),
             (StartStep::Length(at), result) => self.measured(at, result, files, outbox),
             (StartStep::Truncate, result) => self.truncated(result, files, outbox),
-            (StartStep::OldFile, Ok(_)) => self.look_at_old_file(files, outbox),
+            (StartStep::OldFile, Ok(_)) => self.handle_old_file(files, outbox),
             (StartStep::MovedFile, Ok(_)) => self.measure(0, files, outbox),
             (StartStep::OldFile, Err(_)) if missing => self.measure(0, files, outbox),
             (StartStep::MovedFile, Err(_)) if missing => Ok(move_old_file(files, outbox)),
@@ -150,10 +150,10 @@ impl LogStart {
         let path = files.path(&files.names().manifest());
         let manifest = match result {
             Ok(DiskDone::Read { bytes }) => {
-                // Operators write manifests, too, when they put files back.
+                // Operators may write the manifest in an editor when they restore files.
                 let text = read_text(&bytes).unwrap_or(Cow::Borrowed(&bytes));
                 Manifest::parse(&text).map_err(|error| {
-                    complain_of_manifest(&path, &error, outbox);
+                    log_manifest_error(&path, &error, outbox);
                     error.kind.to_string()
                 })?
             }
@@ -171,13 +171,13 @@ impl LogStart {
         if !files.options().enabled {
             return Ok(Progress::NoLog);
         }
-        let path = files.path_beside(files.names().file());
+        let path = files.working_path(files.names().file());
         ask(DiskOperation::Length { path }, StartStep::OldFile, outbox);
         Ok(Progress::Waits)
     }
 
-    /// A log of before Redis 7 lies in the working directory. It is this one's unless this one has files of its own.
-    fn look_at_old_file(&mut self, files: &mut Files, outbox: &mut Outbox) -> Outcome {
+    /// Upgrades a pre-7.0 AOF in the working directory, unless the manifest lists other files.
+    fn handle_old_file(&mut self, files: &mut Files, outbox: &mut Outbox) -> Outcome {
         let (manifest, old) = (files.manifest(), files.names().file());
         let adopted = manifest.base().is_some_and(|base| base.name == old);
         if manifest.is_empty() {
@@ -191,17 +191,16 @@ impl LogStart {
         }
     }
 
-    /// The old file is in the directory of the log now, or cannot be moved there.
+    /// Continues after the attempt to move a pre-7.0 AOF into the AOF directory.
     pub(super) fn moved(&mut self, succeeded: bool, files: &Files, outbox: &mut Outbox) -> Outcome {
-        match succeeded {
-            true => self.measure(0, files, outbox),
-            false => Err(
-                "Fatal error: the append only file of an older version cannot be used".to_owned(),
-            ),
+        if succeeded {
+            self.measure(0, files, outbox)
+        } else {
+            Err("Fatal error: the append only file of an older version cannot be used".to_owned())
         }
     }
 
-    /// Asks how long the file of this number is; all of them must be there.
+    /// Requests the length of file `at`, or starts loading once all files are known to exist.
     fn measure(&mut self, at: usize, files: &Files, outbox: &mut Outbox) -> Outcome {
         let Some(file) = files.manifest().files().nth(at) else {
             return Ok(self.load(0, files, outbox));
@@ -225,7 +224,7 @@ impl LogStart {
         let file = files.manifest().files().nth(at);
         let name = file.map(|file| file.name.clone()).unwrap_or_default();
         match result {
-            // A log may begin with no command, but there is no snapshot without bytes: this one lost its data.
+            // An incremental file may be empty, but an empty RDB file has lost its data.
             Ok(DiskDone::Length { len: 0 }) if at == 0 && name.ends_with(".base.rdb") => {
                 outbox.log(LogLevel::Warning, format!("{name}: nothing at offset 0"));
                 Err(format!(
@@ -243,7 +242,7 @@ impl LogStart {
         }
     }
 
-    /// Loads the file of this number, or the next one that is not empty.
+    /// Starts loading the first non-empty file from index `at` on.
     fn load(&mut self, at: usize, files: &Files, outbox: &mut Outbox) -> Progress {
         let mut left = self.files.iter().enumerate().skip(at);
         let Some((at, (name, _))) = left.find(|(_, (_, len))| *len > 0) else {
@@ -263,7 +262,7 @@ impl LogStart {
         Progress::Waits
     }
 
-    /// A file was read to its end, or not.
+    /// Handles the result of loading one file.
     pub(super) fn file_ended(
         &mut self,
         end: LoadEnd,
@@ -273,12 +272,12 @@ impl LogStart {
     ) -> Outcome {
         let name = self.current();
         match end {
-            LoadEnd::Log(LogEnd::Whole) => {
+            LoadEnd::Aof(AofEnd::Whole) => {
                 self.log_loaded(took, files, outbox);
                 Ok(self.load(self.at + 1, files, outbox))
             }
-            LoadEnd::Log(LogEnd::Torn(torn)) => self.repair(torn, took, files, outbox),
-            LoadEnd::Log(LogEnd::Damaged(damage)) => {
+            LoadEnd::Aof(AofEnd::Torn(torn)) => self.repair(torn, took, files, outbox),
+            LoadEnd::Aof(AofEnd::Damaged(damage)) => {
                 let (line, reason) = damage.describe(name, name == files.names().file());
                 outbox.log(LogLevel::Warning, line);
                 Err(reason)
@@ -291,16 +290,17 @@ impl LogStart {
     }
 
     fn log_loaded(&self, took: Duration, files: &Files, outbox: &mut Outbox) {
-        let what = match self.at == 0 && files.manifest().base().is_some() {
-            true => "base",
-            false => "incr",
+        let what = if self.at == 0 && files.manifest().base().is_some() {
+            "base"
+        } else {
+            "incr"
         };
         let (name, seconds) = (self.current(), took.as_secs_f64());
         let text = format!("DB loaded from {what} file {name}: {seconds:.3} seconds");
         outbox.log(LogLevel::Notice, text);
     }
 
-    /// The file ends too early. If nothing follows it, that is what a crash leaves behind.
+    /// Truncates an incomplete file if it is the last one and `aof-load-truncated` is set.
     fn repair(
         &mut self,
         torn: Torn,
@@ -353,13 +353,13 @@ impl LogStart {
         Ok(Progress::Loaded)
     }
 
-    /// One more command was not applied. Returns the file that it stands in, and how many there are.
+    /// Counts a command that failed to replay. Returns the current file name and the total count.
     pub(super) fn count_unapplied(&mut self) -> (&str, u64) {
         self.unapplied += 1;
         (self.current(), self.unapplied)
     }
 
-    /// Says how the load went, as a whole.
+    /// Logs a summary of the load.
     pub(super) fn report(&self, outbox: &mut Outbox) {
         let unapplied = self.unapplied;
         if unapplied > 0 {
@@ -377,32 +377,32 @@ impl LogStart {
     }
 }
 
-/// In the lane of the log: behind everything that was written.
+/// Requests an operation on the AOF's lane, which orders it after earlier writes.
 fn ask(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
-    let purpose = DiskPurpose::Log(LogPurpose::Start(step));
+    let purpose = DiskPurpose::Aof(AofPurpose::Start(step));
     outbox.ask_disk(Lane::Log, operation, purpose);
 }
 
-/// A log of before Redis 7 becomes the base.
+/// Moves a pre-7.0 AOF into the AOF directory as the base file.
 fn move_old_file(files: &mut Files, outbox: &mut Outbox) -> Progress {
     let mut manifest = files.manifest().clone();
     manifest.adopt(files.names());
     let (file, directory) = (files.names().file(), files.names().directory());
     let mut steps = vec![files.directory_step()];
     steps.extend(files.manifest_steps(&manifest, outbox));
-    let (from, to) = (files.path_beside(file), files.path(file));
+    let (from, to) = (files.working_path(file), files.path(file));
     let failure = format!("Error trying to move the old AOF file {file} into dir {directory}");
     let success = format!(
         "Successfully migrated an old-style AOF file ({file}) into the AOF directory ({directory})."
     );
     steps.push(Step::new(DiskOperation::Rename { from, to }, failure).then_log(success));
     files.set_manifest(manifest);
-    files.chain().run(steps, Then::Moved, outbox);
+    files.chain().run(steps, Continuation::Moved, outbox);
     Progress::Waits
 }
 
-/// What is logged of a manifest that breaks a rule.
-fn complain_of_manifest(path: &str, error: &ManifestError, outbox: &mut Outbox) {
+/// Logs the details of an invalid manifest.
+fn log_manifest_error(path: &str, error: &ManifestError, outbox: &mut Outbox) {
     let heading = "\n*** FATAL AOF MANIFEST FILE ERROR ***\n";
     outbox.log(LogLevel::Warning, heading);
     outbox.log(LogLevel::Warning, format!("The manifest is {path}"));

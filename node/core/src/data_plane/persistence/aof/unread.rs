@@ -1,6 +1,7 @@
-//! Files with data that a start has not read, because the options send it elsewhere.
+//! Warns about data files that startup ignored because of the `appendonly` setting.
 //!
-//! An operator who has just put a backup there would otherwise find an empty node, and lose the backup with its next save.
+//! Without the warning, an operator who restored a backup would find an empty node, and the next
+//! save would overwrite the backup.
 
 use shoal_rdb::{Item, Reader};
 
@@ -10,22 +11,22 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::disk::{DiskDone, DiskOperation, Lane};
 
-/// How much of a snapshot is looked at: whether it has a key shows soon.
+/// The number of bytes to read from an RDB file to detect whether it has keys.
 const START_LEN: usize = 64 * 1024;
 
-/// What is looked at.
+/// A kind of file that startup may have ignored.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Unread {
-    /// `dbfilename`, beside an append-only log.
+    /// `dbfilename`, while the AOF is enabled.
     Snapshot,
-    /// An append-only log that is switched off.
+    /// A multi-part AOF, while the AOF is disabled.
     Log,
-    /// The same, of before Redis 7.
+    /// A pre-7.0 AOF, while the AOF is disabled.
     OldLog,
 }
 
 impl Unread {
-    /// Asks what there is. `snapshot` is the path of `dbfilename`.
+    /// Requests the checks for ignored files. `snapshot` is the path of `dbfilename`.
     pub(super) fn ask(files: &Files, snapshot: String, outbox: &mut Outbox) {
         let mut ask = |operation, what| {
             outbox.ask_disk(Lane::Log, operation, DiskPurpose::Unread(what));
@@ -36,11 +37,11 @@ impl Unread {
         }
         let path = files.path(&files.names().manifest());
         ask(DiskOperation::Length { path }, Self::Log);
-        let path = files.path_beside(files.names().file());
+        let path = files.working_path(files.names().file());
         ask(DiskOperation::Length { path }, Self::OldLog);
     }
 
-    /// Says so if there is data. `empty`: this node has none, and no primary to give it some.
+    /// Logs a message if the file has data. `empty` is whether this node is a primary without keys.
     pub(super) fn report(
         self,
         result: &DiskResult,
@@ -49,12 +50,12 @@ impl Unread {
         empty: bool,
         outbox: &mut Outbox,
     ) {
-        let there = match result {
+        let found = match result {
             Ok(DiskDone::Read { bytes }) => has_data(bytes),
             Ok(DiskDone::Length { len }) => *len > 0,
             _ => false,
         };
-        if !there {
+        if !found {
             return;
         }
         let text = match self {
@@ -63,30 +64,30 @@ impl Unread {
             ),
             Self::Log => format!(
                 "The append only file in {} was not loaded, because of 'appendonly no'",
-                files.path_beside(files.names().directory())
+                files.working_path(files.names().directory())
             ),
             Self::OldLog => format!(
                 "{} was not loaded, because of 'appendonly no'",
-                files.path_beside(files.names().file())
+                files.working_path(files.names().file())
             ),
         };
         if !empty {
             return outbox.log(LogLevel::Notice, text);
         }
-        let way = match self {
+        let advice = match self {
             Self::Snapshot => {
                 "start with 'appendonly no', and then switch the log on: CONFIG SET appendonly yes"
             }
             Self::Log | Self::OldLog => "start with 'appendonly yes'",
         };
         let text = format!(
-            "{text}, and this node is empty. To load it, end the node before it saves (SHUTDOWN NOSAVE), {way}"
+            "{text}, and this node is empty. To load it, end the node before it saves (SHUTDOWN NOSAVE), {advice}"
         );
         outbox.log(LogLevel::Warning, text);
     }
 }
 
-/// Whether a snapshot that begins like this has more in it than what an empty server writes.
+/// Returns whether the RDB file that begins with `start` may contain keys or functions.
 fn has_data(start: &[u8]) -> bool {
     let mut reader = Reader::new(Default::default());
     reader.feed(start);
@@ -95,7 +96,7 @@ fn has_data(start: &[u8]) -> bool {
             Ok(Some(Item::Eof(_))) => return false,
             Ok(Some(Item::Entry { .. } | Item::Function(_))) => return true,
             Ok(Some(_)) => {}
-            // A large value, or a file that is damaged or of another kind: something is there.
+            // A large value, a corrupt file or another format all count as data.
             Ok(None) | Err(_) => return !start.is_empty(),
         }
     }

@@ -1,29 +1,28 @@
-//! What is known of changes that are not on the disk yet: how long they have been waiting for it, and which place of the
-//! stream each place of the log belongs to.
+//! Tracks the age of unsynced AOF data, and maps AOF positions to replication offsets.
 
 use core::time::Duration;
 use std::collections::VecDeque;
 
 use shoal_slots::{Instant, ReplOffset};
 
-/// Changes that came within this time count as equally old.
+/// The resolution of the recorded ages.
 const STEP: Duration = Duration::from_millis(50);
 
-/// What was appended about the same time.
+/// The bytes appended within one [`STEP`].
 #[derive(Clone, Copy, Debug)]
 struct Batch {
-    /// When the first of it came.
+    /// When the first byte was appended.
     since: Instant,
-    /// The position of its end.
+    /// The AOF position after the last byte.
     end: u64,
 }
 
-/// How old changes are, oldest first.
+/// The ages of unsynced changes, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Ages(VecDeque<Batch>);
 
 impl Ages {
-    /// The log now ends at `end` and is synced up to `synced`.
+    /// Records that the AOF ends at position `end` and is synced up to `synced`.
     pub(super) fn note(&mut self, now: Instant, end: u64, synced: u64) {
         while self.0.pop_front_if(|batch| batch.end <= synced).is_some() {}
         match self.0.back_mut() {
@@ -34,42 +33,42 @@ impl Ages {
         }
     }
 
-    /// How old the oldest change is.
+    /// Returns the age of the oldest unsynced change, or zero if there is none.
     pub(super) fn oldest(&self, now: Instant) -> Duration {
         let oldest = self.0.front();
         oldest.map_or(Duration::ZERO, |batch| now.since(batch.since))
     }
 
-    /// No promise is made of what there is.
+    /// Clears the recorded ages while the `everysec` guarantee does not apply.
     pub(super) fn forget(&mut self) {
         self.0.clear();
     }
 }
 
-/// A place of the log and the place of the stream that belongs to it.
+/// An AOF position and the corresponding replication offset.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     position: u64,
     offset: ReplOffset,
 }
 
-/// How far the stream is on the disk. Our primary is told (`REPLCONF ACK … FACK …`).
+/// Tracks the synced replication offset, which a replica reports with `REPLCONF ACK … FACK …`.
 ///
-/// The log and the stream are counted differently. Whenever the disk has been given everything that was appended, the two
-/// places belong together; when a sync gets to that place of the log, that place of the stream is safe.
+/// AOF positions and replication offsets count different bytes. A pair is recorded whenever the
+/// whole buffer has been submitted. When an fsync reaches that position, its offset is durable.
 #[derive(Debug, Default)]
 pub(super) struct StreamMarks {
     synced: ReplOffset,
-    /// Not synced yet. One that the sync under way will get to, and the last one.
+    /// The unsynced pairs: one that the running fsync covers, and the latest one.
     marks: VecDeque<Mark>,
 }
 
 impl StreamMarks {
-    /// These places belong together. `under_way` is where the sync that is running will have got to.
-    pub(super) fn note(&mut self, position: u64, offset: ReplOffset, under_way: Option<u64>) {
+    /// Records a pair. `in_flight` is the position that the running fsync will make durable.
+    pub(super) fn note(&mut self, position: u64, offset: ReplOffset, in_flight: Option<u64>) {
         let mark = Mark { position, offset };
         if let Some(last) = self.marks.back_mut()
-            && under_way.is_none_or(|target| last.position > target)
+            && in_flight.is_none_or(|target| last.position > target)
         {
             *last = mark;
         } else {
@@ -77,7 +76,7 @@ impl StreamMarks {
         }
     }
 
-    /// The log is synced up to this position: how far the stream is.
+    /// Returns the durable replication offset, given that the AOF is synced up to `synced`.
     pub(super) fn advance(&mut self, synced: u64) -> ReplOffset {
         while let Some(mark) = self.marks.pop_front_if(|mark| mark.position <= synced) {
             self.synced = mark.offset;
@@ -95,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_synced_has_no_age() {
+    fn oldest_age_ignores_synced_changes() {
         let mut ages = Ages::default();
         ages.note(at(0), 10, 10);
         assert_eq!(ages.oldest(at(500)), Duration::ZERO);
@@ -104,7 +103,7 @@ mod tests {
         }
         assert!(ages.0.len() < 20);
         assert_eq!(ages.oldest(at(1000)), Duration::from_millis(900));
-        // A sync that began at 500 has ended.
+        // An fsync up to position 500 completes.
         ages.note(at(1000), 990, 500);
         assert_eq!(ages.oldest(at(1000)), Duration::from_millis(500));
         ages.note(at(1100), 990, 990);
@@ -112,11 +111,11 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_makes_safe_what_was_given_before_it_began() {
+    fn fsync_covers_only_offsets_submitted_before_it() {
         let mut marks = StreamMarks::default();
         marks.note(10, ReplOffset(100), None);
         marks.note(20, ReplOffset(200), None);
-        // A sync of the first twenty begins.
+        // An fsync up to position 20 starts.
         marks.note(30, ReplOffset(300), Some(20));
         marks.note(40, ReplOffset(400), Some(20));
         assert_eq!(marks.marks.len(), 2);
@@ -126,11 +125,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_logged_is_safe_with_what_is_before_it() {
+    fn synced_offset_advances_over_commands_not_in_aof() {
         let mut marks = StreamMarks::default();
         marks.note(10, ReplOffset(100), None);
         marks.advance(10);
-        // A PING of the primary enters the stream only.
+        // A `PING` from the primary advances the offset but not the AOF.
         marks.note(10, ReplOffset(114), None);
         assert_eq!(marks.advance(10), ReplOffset(114));
     }

@@ -1,10 +1,9 @@
-//! Bytes that wait to be loaded, in the chunks in which they came: nothing is copied.
+//! A zero-copy queue of byte chunks that wait to be loaded.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     queue: VecDeque<Bytes>,
@@ -19,12 +18,12 @@ impl Chunks {
         }
     }
 
-    /// How many bytes there are.
+    /// Returns the total number of bytes.
     pub(super) const fn len(&self) -> usize {
         self.len
     }
 
-    /// How many chunks there are.
+    /// Returns the number of chunks.
     pub(super) fn count(&self) -> usize {
         self.queue.len()
     }
@@ -33,7 +32,7 @@ impl Chunks {
         self.queue.iter()
     }
 
-    /// Takes the first chunk, or its first `max` bytes. Empty if there is none.
+    /// Takes up to `max` bytes of the first chunk. The result is empty if the queue is empty.
     pub(super) fn take(&mut self, max: usize) -> Bytes {
         let Some(front) = self.queue.front_mut() else {
             return Bytes::new();

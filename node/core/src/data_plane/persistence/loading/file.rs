@@ -1,4 +1,4 @@
-//! A file that is being loaded: read one piece ahead, and taken in pieces, so that clients are answered meanwhile.
+//! Reads a file with read-ahead, and loads it in small pieces so that clients are still served.
 
 use core::time::Duration;
 
@@ -9,51 +9,47 @@ use super::chunks::Chunks;
 use super::rdb::{LoadError, RdbLoader};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::aof::{LogEnd, LogLoader};
+use crate::data_plane::persistence::aof::{AofEnd, LogLoader};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::data_plane::persistence::snapshots::Pace;
 use crate::data_plane::settings::Saving;
 use crate::disk::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey, Lane};
 use crate::messages::Ticket;
 
-/// How much is read at once.
+/// The size of one disk read, in bytes.
 const READ_LEN: usize = 1024 * 1024;
-/// How much is taken in one call at most.
+/// The maximum number of bytes loaded per call.
 const PIECE: usize = 128 * 1024;
 
-/// A step that the disk answers.
+/// A disk operation in loading a file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum LoadStep {
-    /// The file is open.
     Opened,
-    /// The next part.
     Read,
 }
 
-/// What a file is loaded for.
+/// The reason for loading a file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum LoadFor {
-    /// The node starts.
+    /// The RDB file at startup.
     Start,
-    /// A client with `DEBUG RELOAD`.
+    /// `DEBUG RELOAD`, with the ticket of the waiting client.
     Reload(Ticket),
-    /// The append-only log, of which it is a part.
+    /// One of the AOF's files.
     Log,
-    /// A full synchronisation that was stored first.
+    /// A full resync whose snapshot was first stored on disk.
     Primary,
 }
 
-/// What the file is made of.
+/// The parser for the file's format.
 #[derive(Debug)]
 pub(crate) enum Content {
-    /// A snapshot.
     Rdb(Box<RdbLoader>),
-    /// A part of the append-only log.
     Log(Box<LogLoader>),
 }
 
 impl Content {
-    /// How many keys were dealt with, as far as a delay per key counts them.
+    /// Returns the number of keys or commands processed, for `key-load-delay`.
     fn keys(&self) -> u64 {
         match self {
             Self::Rdb(loader) => loader.keys(),
@@ -62,121 +58,121 @@ impl Content {
     }
 }
 
-/// How the load of a file ended.
+/// The result of loading a file.
 #[derive(Debug)]
 pub(crate) enum LoadEnd {
-    /// There is no such file.
+    /// The file does not exist.
     Missing,
-    /// All of it is loaded.
+    /// The RDB file was loaded completely.
     Done(Box<RdbLoader>),
-    /// It could not be opened or read.
+    /// The file could not be opened or read.
     Disk(DiskError),
-    /// It is damaged.
+    /// The RDB file is corrupt or unsupported.
     Damaged(LoadError),
-    /// It is a part of the append-only log.
-    Log(LogEnd),
+    /// The result for an AOF file.
+    Aof(AofEnd),
 }
 
 impl LoadEnd {
-    /// Logs why the file could not be loaded, if that is so.
+    /// Logs the error if an RDB file could not be loaded.
     pub(crate) fn log_failure(&self, path: &str, outbox: &mut Outbox) {
-        let mut say = |text: String| outbox.log(LogLevel::Warning, text);
+        let mut log = |text: String| outbox.log(LogLevel::Warning, text);
         match self {
-            Self::Missing => say(format!("Fatal error: there is no RDB file {path}")),
-            Self::Disk(error) => say(format!(
+            Self::Missing => log(format!("Fatal error: there is no RDB file {path}")),
+            Self::Disk(error) => log(format!(
                 "Fatal error: can't open the RDB file {path} for reading: {error}"
             )),
-            // In words that operators' tools look for.
+            // These messages match Redis, because operators' tools search for them.
             Self::Damaged(error) => {
                 if error.is_short() {
                     let text = "Short read or OOM loading DB. Unrecoverable error, aborting now.";
-                    say(text.to_owned());
+                    log(text.to_owned());
                 }
                 if let LoadError::Damaged(error) = error {
-                    say(error.report());
+                    log(error.report());
                 }
-                say(match error {
+                log(match error {
                     LoadError::NoSuchDatabase { .. } | LoadError::Foreign { .. } => {
                         format!("{path}: {error}")
                     }
                     _ => format!("Internal error in RDB file {path}: {error}"),
                 });
             }
-            Self::Done(_) | Self::Log(_) => {}
+            Self::Done(_) | Self::Aof(_) => {}
         }
     }
 
-    /// What a process says that ends for it: the content of the file is damaged, or it is no such file.
-    pub(crate) fn last_words(&self) -> String {
+    /// Returns the message with which the process exits after a failed load.
+    pub(crate) fn fatal_message(&self) -> String {
         match self {
-            Self::Damaged(error) => error.last_words(),
+            Self::Damaged(error) => error.fatal_message(),
             _ => "Fatal error loading the DB, check server logs. Exiting.".to_owned(),
         }
     }
 }
 
-/// What the file is a part of, for clients that ask how far the whole is.
+/// The position of a file within a multi-file load, for progress reporting.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LoadedPart {
-    /// When the whole began, if not with this file.
+    /// When the whole load began, or `None` if it began with this file.
     pub(crate) began: Option<Now>,
-    /// Bytes before it.
+    /// The total size of the preceding files, in bytes.
     pub(crate) before: u64,
-    /// Bytes of the whole; 0: those of the file.
+    /// The total size of all files in bytes, or 0 to use the size of this file.
     pub(crate) total: u64,
 }
 
-/// What `INFO` shows while something is loaded.
+/// The progress of a load, for `INFO`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LoadProgress {
     pub(crate) started: Now,
-    /// 0: not known.
+    /// The total size in bytes, or 0 if unknown.
     pub(crate) total: u64,
     pub(crate) loaded: u64,
     pub(crate) used_mem: u64,
 }
 
-/// What is to be loaded next.
+/// The next piece of a file to load, together with its parser.
 #[derive(Debug)]
 pub(crate) struct Piece {
     pub(crate) content: Content,
-    /// None if what was taken before holds more.
+    /// Empty if the parser still has buffered input.
     pub(crate) bytes: Bytes,
-    /// About how many keys at most.
+    /// The approximate maximum number of keys to load.
     pub(crate) budget: usize,
 }
 
-/// A file that is not being loaded any more.
+/// A file whose load has ended.
 #[derive(Debug)]
 pub(crate) struct LoadedFile {
     pub(crate) path: String,
     pub(crate) purpose: LoadFor,
     pub(crate) took: Duration,
-    /// What it was made of, if all of it was taken; or why not.
+    /// The parser if the whole file was consumed, or else the error.
     pub(crate) content: Result<Content, LoadEnd>,
 }
 
-/// See the module.
+/// The state of a file that is being loaded.
 #[derive(Debug)]
 pub(super) struct FileLoad {
     key: FileKey,
     path: String,
     purpose: LoadFor,
-    /// Taken out while a piece is loaded.
+    /// `None` while a [`Piece`] holds the parser.
     content: Option<Content>,
-    /// How many keys were dealt with before that piece.
+    /// The number of keys processed before the current piece.
     keys: u64,
     started: Now,
     part: LoadedPart,
     taken: u64,
-    /// Where the next read begins.
+    /// The file offset of the next read.
     next_read: u64,
-    /// Reads that are under way.
+    /// The number of reads in progress.
     reading: usize,
     chunks: Chunks,
-    /// All was read.
+    /// Whether a read has reached the end of the file.
     ended: bool,
-    /// What was taken holds more.
+    /// Whether the parser still has buffered input.
     unfinished: bool,
     pace: Pace,
 }
@@ -233,12 +229,12 @@ impl FileLoad {
         }
     }
 
-    /// How long the whole is, in bytes.
+    /// Returns the total size of the load, in bytes.
     pub(super) const fn total(&self) -> u64 {
         self.part.total
     }
 
-    /// The disk did a step, or could not.
+    /// Handles the result of a disk operation.
     pub(super) fn step_done(
         &mut self,
         step: LoadStep,
@@ -264,7 +260,7 @@ impl FileLoad {
         Ok(())
     }
 
-    /// Keeps one part in hand and one on its way.
+    /// Requests reads until two chunks are buffered or in progress.
     fn read_ahead(&mut self, outbox: &mut Outbox) {
         while !self.ended && self.reading + self.chunks.count() < 2 {
             let read = DiskOperation::ReadAt {
@@ -278,7 +274,7 @@ impl FileLoad {
         }
     }
 
-    /// Whether all of the file was read and taken.
+    /// Returns whether the whole file has been read and consumed.
     fn is_taken(&self) -> bool {
         self.ended && self.reading == 0 && !self.has_more()
     }
@@ -287,13 +283,13 @@ impl FileLoad {
         self.unfinished || self.chunks.count() > 0
     }
 
-    /// When the load wants to go on; `None` while it waits for the disk.
+    /// Returns when the load can continue, or `None` while it waits for the disk.
     pub(super) fn due(&self, saving: &Saving) -> Option<Instant> {
         let has_work = self.has_more() || self.is_taken();
         has_work.then(|| self.pace.next(saving.load_delay))
     }
 
-    /// Takes the next piece, to be given back to [`Self::loaded`].
+    /// Takes the next piece. The caller returns its parser through [`Self::loaded`].
     pub(super) fn next_piece(&mut self, saving: &Saving) -> Option<Piece> {
         let content = self.content.take()?;
         self.keys = content.keys();
@@ -311,7 +307,7 @@ impl FileLoad {
         })
     }
 
-    /// A piece was loaded, and may hold more. Gives the content back at the end of the file.
+    /// Records that a piece was loaded. Returns the parser if the file is finished.
     pub(super) fn loaded(
         &mut self,
         content: Content,
@@ -330,13 +326,12 @@ impl FileLoad {
         None
     }
 
-    /// Nothing more is read.
     pub(super) fn close(&self, outbox: &mut Outbox) {
         let close = DiskOperation::Close { file: self.key };
         outbox.ask_disk(Lane::Load, close, DiskPurpose::Cleanup);
     }
 
-    /// All of it was taken, or it cannot be loaded.
+    /// Closes the file and returns the result of its load.
     pub(super) fn end(self, content: Result<Content, LoadEnd>, outbox: &mut Outbox) -> LoadedFile {
         self.close(outbox);
         LoadedFile {

@@ -1,9 +1,10 @@
-//! A dataset that arrives from a primary, and how it takes the place of ours (`repl-diskless-load`).
+//! Receives the snapshot of a full resync, according to `repl-diskless-load`.
 //!
-//! What is short is loaded as a whole, between two commands. What is not is loaded as it comes: into the keyspace where that
-//! is empty (`on-empty-db`), or beside the old data, which it replaces when it is complete (`swapdb`). Otherwise it goes to a
-//! file first, and the old data stays until that is whole (`disabled`): then there is never more than one dataset in memory.
-//! A payload that cannot be read leaves the old data, its file, and the history that they belong to, as they were.
+//! A small snapshot is loaded in one step, between two commands. A larger one is parsed as it
+//! arrives, either into the live keyspace if that is empty (`on-empty-db`) or into a temporary
+//! keyspace that replaces it at the end (`swapdb`). With `disabled`, the snapshot is first stored
+//! in a file, so that memory never holds two large datasets. An invalid snapshot leaves the old
+//! data, its RDB file and its replication history unchanged.
 
 use bytes::Bytes;
 use shoal_config::DisklessLoad;
@@ -22,47 +23,50 @@ use crate::data_plane::persistence::snapshots::{Pace, SnapshotFile, SnapshotStep
 use crate::data_plane::settings::Saving;
 use crate::disk::FileKey;
 
-/// What is loaded within a turn, in bytes.
+/// The largest snapshot that is loaded in one step, in bytes.
 const SHORT: usize = 1024 * 1024;
-/// How many bytes may wait to be loaded before the link is not read any more.
+/// The number of buffered bytes at which reading from the primary is paused.
 const WAITING_MAX: usize = 1024 * 1024;
-/// How much is looked at before it is asked whether the time has come for more, if the load is slowed down.
+/// The number of bytes parsed at a time when `key-load-delay` is set.
 const PIECE: usize = 16 * 1024;
 
-/// What is known when a copy begins.
+/// The parameters of a full resync, fixed when the snapshot starts.
 #[derive(Debug)]
-pub(crate) struct CopyPlan {
-    /// How many bytes were announced.
+pub(crate) struct ResyncPlan {
+    /// The announced length in bytes, or `None` if an EOF marker ends the snapshot.
     pub(crate) len: Option<u64>,
     pub(crate) started: Now,
-    pub(crate) way: DisklessLoad,
-    /// It belongs to the same history as what is here: that may be shown meanwhile.
+    pub(crate) mode: DisklessLoad,
+    /// Whether the replication ID is unchanged, so that old data may be served during the load.
     pub(crate) same_history: bool,
     pub(crate) accepted: Accepted,
-    /// How many databases there are.
     pub(crate) databases: usize,
     pub(crate) keyspace: KeyspaceConfig,
     pub(crate) seed: u64,
-    /// Where it is stored until it is whole, and which name it has then.
-    pub(crate) aside: String,
+    /// The path of the temporary file, which is renamed to `target` when complete.
+    pub(crate) temp_path: String,
     pub(crate) target: String,
 }
 
-impl CopyPlan {
+impl ResyncPlan {
     fn new_keyspace(&self) -> Keyspace {
         let mut keyspace = Keyspace::new(self.keyspace.clone(), self.seed);
-        // Keys that are past their time stay until the primary deletes them.
+        // A replica keeps expired keys until its primary deletes them.
         keyspace.set_replica(true);
         keyspace
     }
 
-    /// Whether so many bytes are loaded between two commands. What is slowed down (`key-load-delay`) is not.
+    /// Returns whether `len` bytes are loaded in one step, which `key-load-delay` disables.
     const fn is_short(len: usize, saving: &Saving) -> bool {
         len <= SHORT && saving.load_delay == 0
     }
 
-    /// Loads a short payload as a whole, without touching what is here.
-    fn load_beside(&self, chunks: &Chunks, outbox: &mut Outbox) -> Result<LoadedCopy, LoadError> {
+    /// Loads a small snapshot into a new keyspace, leaving the live one unchanged.
+    fn load_detached(
+        &self,
+        chunks: &Chunks,
+        outbox: &mut Outbox,
+    ) -> Result<LoadedSnapshot, LoadError> {
         let mut keyspace = self.new_keyspace();
         let mut loader = RdbLoader::new(self.accepted, Duplicates::Refused);
         for bytes in chunks.iter() {
@@ -72,7 +76,7 @@ impl CopyPlan {
         let ended = loaded.and_then(|_| loader.finish());
         loader.log_lines(outbox);
         ended?;
-        Ok(LoadedCopy {
+        Ok(LoadedSnapshot {
             keyspace: Some(keyspace),
             loader,
             streamed: false,
@@ -81,69 +85,69 @@ impl CopyPlan {
     }
 }
 
-/// A copy that is here as a whole.
+/// A completely loaded snapshot from the primary.
 #[derive(Debug)]
-pub(crate) struct LoadedCopy {
-    /// `None`: it is in our keyspace already.
+pub(crate) struct LoadedSnapshot {
+    /// `None` if the snapshot was loaded into the live keyspace.
     pub(crate) keyspace: Option<Keyspace>,
     pub(crate) loader: RdbLoader,
-    /// It was loaded as it came.
+    /// Whether the snapshot was parsed as it arrived.
     pub(crate) streamed: bool,
-    /// The file that it was stored in.
+    /// The path of the file in which the snapshot was stored, if any.
     pub(crate) file: Option<String>,
 }
 
-/// What a copy needs of the rest of the node.
+/// The next action that an incoming snapshot needs from its caller.
 #[derive(Debug)]
-pub(crate) enum CopyStep {
-    /// Nothing, until more has come, the disk has answered, or time has passed.
+pub(crate) enum ResyncStep {
+    /// Wait for more input, a disk result or a timer.
     Wait,
-    /// The old data goes, and with it the place in the stream that it belongs to.
+    /// Discard the old dataset and its replication history.
     MakeRoom,
-    /// Could these libraries of functions, which end at this offset, take the place of ours? If so, it is
-    /// [told](IncomingCopy::functions_accepted).
+    /// Validate these function libraries, and call [`IncomingSnapshot::functions_accepted`] on success.
+    /// The byte offset is for error messages.
     TryFunctions(Vec<Bytes>, u64),
-    /// The old data goes, and the new is loaded from this file.
+    /// Discard the old dataset and load this file.
     LoadFile(String),
-    /// It is complete, and takes the place of our data.
+    /// Replace the dataset with the loaded snapshot.
     Complete,
-    /// It cannot be loaded, for this reason.
+    /// Abort the full resync with this reason.
     Fail(String),
 }
 
-/// See the module.
+/// The snapshot of a full resync while it is being received.
 #[derive(Debug)]
-pub(crate) struct IncomingCopy {
-    plan: CopyPlan,
+pub(crate) struct IncomingSnapshot {
+    plan: ResyncPlan,
     received: u64,
-    /// Nothing more comes.
+    /// Whether all bytes have been received.
     complete: bool,
-    /// What has come and was not looked at.
+    /// Received bytes that are not processed yet.
     chunks: Chunks,
     form: Form,
 }
 
-/// Where the bytes go.
+/// The destination of the received bytes.
 #[derive(Debug)]
 enum Form {
-    /// Nowhere yet: what has come is the beginning, or all of it if it is short.
+    /// Buffered, until the header is complete or the snapshot is known to be small or large.
     Held,
-    /// They are loaded as they come.
+    /// Parsed as they arrive.
     Parsed(Box<Parsed>),
-    /// To a file.
+    /// Written to a file.
     Stored(Box<Stored>),
-    /// They are in a file, which is being loaded as soon as that was asked for.
+    /// The file is complete. `asked` is whether its load has been requested.
     InFile { asked: bool },
-    /// They were short, and are loaded.
-    Loaded(Box<LoadedCopy>),
+    /// A small snapshot that is already loaded.
+    Loaded(Box<LoadedSnapshot>),
 }
 
 #[derive(Debug)]
 struct Parsed {
-    /// `None`: it goes straight into our keyspace.
+    /// `None` when loading directly into the live keyspace.
     keyspace: Option<Keyspace>,
     loader: RdbLoader,
-    /// What was fed holds more.
+    /// Whether the parser still has buffered input.
     unfinished: bool,
     pace: Pace,
 }
@@ -151,27 +155,27 @@ struct Parsed {
 #[derive(Debug)]
 struct Stored {
     file: SnapshotFile,
-    proof: Proof,
-    /// All bytes were read, and nothing is wrong with them.
-    proven: bool,
-    /// What the disk said.
+    validation: Validation,
+    /// Whether all bytes have been received, so that the final validation has run.
+    validated: bool,
+    /// The disk error, if writing failed.
     failure: Option<String>,
 }
 
-/// What shows that a stored payload can be loaded, so that the old file, the old data and the history that they belong to go only
-/// then.
+/// Validates a snapshot while it is stored, before the old RDB file, dataset and replication
+/// history are discarded.
 #[derive(Debug)]
-enum Proof {
-    /// Nothing yet. It is short so far, and this is what has come of it.
+enum Validation {
+    /// The bytes so far, while the snapshot is still small.
     Short(Chunks),
-    /// It is read.
+    /// A large snapshot is parsed without keeping its keys.
     Probe(Box<Probe>),
-    /// It was loaded, and takes the place of the old data when the file has its name.
-    Loaded(Box<LoadedCopy>),
+    /// A small snapshot is loaded, and replaces the dataset once the file has been renamed.
+    Loaded(Box<LoadedSnapshot>),
 }
 
-impl IncomingCopy {
-    pub(crate) fn new(plan: CopyPlan) -> Self {
+impl IncomingSnapshot {
+    pub(crate) fn new(plan: ResyncPlan) -> Self {
         Self {
             plan,
             received: 0,
@@ -181,12 +185,12 @@ impl IncomingCopy {
         }
     }
 
-    /// How many bytes were announced (0: unknown) and have come.
+    /// Returns the announced length (0 if unknown) and the received length, in bytes.
     pub(crate) fn progress(&self) -> (u64, u64) {
         (self.plan.len.unwrap_or(0), self.received)
     }
 
-    /// The same for `INFO persistence`, while it is being loaded.
+    /// Returns the progress for `INFO persistence` during a diskless load.
     pub(crate) fn load_progress(&self) -> Option<LoadProgress> {
         let Form::Parsed(parsed) = &self.form else {
             return None;
@@ -199,15 +203,15 @@ impl IncomingCopy {
         })
     }
 
-    /// While it is loaded as it comes: whether clients may read the old data meanwhile.
-    pub(crate) fn shows_old(&self) -> Option<bool> {
+    /// Returns whether clients may read the old data, or `None` unless a diskless load is running.
+    pub(crate) fn serves_old_data(&self) -> Option<bool> {
         match &self.form {
             Form::Parsed(parsed) => Some(parsed.keyspace.is_some() && self.plan.same_history),
             _ => None,
         }
     }
 
-    /// Whether it takes more bytes.
+    /// Returns whether more input can be accepted.
     pub(crate) fn has_room(&self) -> bool {
         match &self.form {
             Form::Parsed(_) => self.chunks.len() < WAITING_MAX,
@@ -216,7 +220,7 @@ impl IncomingCopy {
         }
     }
 
-    /// When it goes on by itself.
+    /// Returns when buffered input can be parsed, if there is any.
     pub(crate) fn due(&self, saving: &Saving) -> Option<Instant> {
         match &self.form {
             Form::Parsed(parsed) if parsed.unfinished || self.chunks.len() > 0 => {
@@ -226,91 +230,92 @@ impl IncomingCopy {
         }
     }
 
-    /// The next bytes.
+    /// Adds received bytes.
     pub(crate) fn push(&mut self, bytes: Bytes) {
         self.received += bytes.len() as u64;
         self.chunks.push(bytes);
     }
 
-    /// All bytes have come.
+    /// Records that all bytes have been received.
     pub(crate) const fn end(&mut self) {
         self.complete = true;
     }
 
-    /// Goes on with what has come. `live`: our keyspace.
+    /// Processes the received bytes and returns the next action. `live` is the serving keyspace.
     pub(crate) fn advance(
         &mut self,
         live: &mut Keyspace,
         saving: &Saving,
         outbox: &mut Outbox,
-    ) -> CopyStep {
+    ) -> ResyncStep {
         if matches!(self.form, Form::Held) {
             match self.decide(saving, outbox) {
                 Ok(None) => {}
                 Ok(Some(step)) => return step,
-                Err(error) => return CopyStep::Fail(error.report()),
+                Err(error) => return ResyncStep::Fail(error.report()),
             }
         }
         let step = match &mut self.form {
-            Form::Held => Ok(CopyStep::Wait),
+            Form::Held => Ok(ResyncStep::Wait),
             Form::Parsed(_) => self.parse(live, saving, outbox),
             Form::Stored(_) => self.store(saving, outbox),
-            Form::InFile { asked } => Ok(match core::mem::replace(asked, true) {
-                true => CopyStep::Wait,
-                false => CopyStep::LoadFile(self.plan.target.clone()),
+            Form::InFile { asked } => Ok(if core::mem::replace(asked, true) {
+                ResyncStep::Wait
+            } else {
+                ResyncStep::LoadFile(self.plan.target.clone())
             }),
-            Form::Loaded(_) => Ok(CopyStep::Complete),
+            Form::Loaded(_) => Ok(ResyncStep::Complete),
         };
-        step.unwrap_or_else(|error| CopyStep::Fail(error.report()))
+        step.unwrap_or_else(|error| ResyncStep::Fail(error.report()))
     }
 
-    /// Decides where the bytes go, as soon as that can be said. Nothing that is here is touched before the header is one that can
-    /// be read.
+    /// Chooses the destination of the bytes as soon as possible. Existing data is not touched until
+    /// the RDB header is known to be valid.
     fn decide(
         &mut self,
         saving: &Saving,
         outbox: &mut Outbox,
-    ) -> Result<Option<CopyStep>, LoadError> {
+    ) -> Result<Option<ResyncStep>, LoadError> {
         let start = self.chunks.iter().flatten().take(Header::LEN);
         let header = Header::read(&start.copied().collect::<Vec<u8>>())?;
         if header.is_none() && !self.complete {
-            return Ok(Some(CopyStep::Wait));
+            return Ok(Some(ResyncStep::Wait));
         }
-        let way = self.plan.way;
-        if way == DisklessLoad::Disabled {
-            let (aside, target) = (self.plan.aside.clone(), self.plan.target.clone());
+        let mode = self.plan.mode;
+        if mode == DisklessLoad::Disabled {
+            let (temp_path, target) = (self.plan.temp_path.clone(), self.plan.target.clone());
             self.form = Form::Stored(Box::new(Stored {
-                file: SnapshotFile::create(aside, Some(target), saving, outbox),
-                proof: Proof::Short(Chunks::default()),
-                proven: false,
+                file: SnapshotFile::create(temp_path, Some(target), saving, outbox),
+                validation: Validation::Short(Chunks::default()),
+                validated: false,
                 failure: None,
             }));
-        } else if !CopyPlan::is_short(self.chunks.len(), saving) {
-            let beside = way == DisklessLoad::SwapDb;
+        } else if !ResyncPlan::is_short(self.chunks.len(), saving) {
+            let swap = mode == DisklessLoad::SwapDb;
             self.form = Form::Parsed(Box::new(Parsed {
-                keyspace: beside.then(|| self.plan.new_keyspace()),
+                keyspace: swap.then(|| self.plan.new_keyspace()),
                 loader: RdbLoader::new(self.plan.accepted, Duplicates::Refused),
                 unfinished: false,
                 pace: Pace::from(outbox.now.instant),
             }));
-            if !beside {
-                return Ok(Some(CopyStep::MakeRoom));
+            if !swap {
+                return Ok(Some(ResyncStep::MakeRoom));
             }
             log_loading(outbox);
         } else if self.complete {
-            let loaded = self.plan.load_beside(&self.chunks, outbox)?;
+            let loaded = self.plan.load_detached(&self.chunks, outbox)?;
             self.form = Form::Loaded(Box::new(loaded));
         }
         Ok(None)
     }
 
-    /// Loads what has come, unless that is slowed down (`key-load-delay`).
+    /// Loads the buffered bytes, at the rate that `key-load-delay` allows.
     fn parse(
         &mut self,
         live: &mut Keyspace,
         saving: &Saving,
         outbox: &mut Outbox,
-    ) -> Result<CopyStep, LoadError> {
+    ) -> Result<ResyncStep, LoadError> {
         let delay = saving.load_delay;
         let (piece, budget) = match delay {
             1.. => (PIECE, 1),
@@ -321,7 +326,7 @@ impl IncomingCopy {
                 break;
             };
             if due > outbox.now.instant {
-                return Ok(CopyStep::Wait);
+                return Ok(ResyncStep::Wait);
             }
             if !parsed.unfinished {
                 parsed.loader.feed(&self.chunks.take(piece));
@@ -334,68 +339,68 @@ impl IncomingCopy {
             parsed.pace.spend(parsed.loader.keys() - before, delay);
         }
         if !self.complete {
-            return Ok(CopyStep::Wait);
+            return Ok(ResyncStep::Wait);
         }
         if let Form::Parsed(parsed) = &mut self.form {
             parsed.loader.finish()?;
             parsed.loader.log_lines(outbox);
         }
-        Ok(CopyStep::Complete)
+        Ok(ResyncStep::Complete)
     }
 
-    /// Hands what has come to the disk, and reads it.
-    fn store(&mut self, saving: &Saving, outbox: &mut Outbox) -> Result<CopyStep, LoadError> {
+    /// Validates the buffered bytes and writes them to the file.
+    fn store(&mut self, saving: &Saving, outbox: &mut Outbox) -> Result<ResyncStep, LoadError> {
         let Form::Stored(stored) = &mut self.form else {
-            return Ok(CopyStep::Wait);
+            return Ok(ResyncStep::Wait);
         };
         if let Some(why) = stored.failure.take() {
-            return Ok(CopyStep::Fail(why));
+            return Ok(ResyncStep::Fail(why));
         }
         while self.chunks.len() > 0 {
             let bytes = self.chunks.take(usize::MAX);
-            match &mut stored.proof {
-                Proof::Short(chunks) => {
+            match &mut stored.validation {
+                Validation::Short(chunks) => {
                     chunks.push(bytes.clone());
-                    if !CopyPlan::is_short(chunks.len(), saving) {
+                    if !ResyncPlan::is_short(chunks.len(), saving) {
                         let mut probe = Probe::new(self.plan.accepted, self.plan.databases);
                         chunks.iter().try_for_each(|bytes| probe.feed(bytes))?;
-                        stored.proof = Proof::Probe(Box::new(probe));
+                        stored.validation = Validation::Probe(Box::new(probe));
                     }
                 }
-                Proof::Probe(probe) => probe.feed(&bytes)?,
-                Proof::Loaded(_) => {}
+                Validation::Probe(probe) => probe.feed(&bytes)?,
+                Validation::Loaded(_) => {}
             }
             stored.file.write(bytes, outbox);
         }
-        if !self.complete || stored.proven {
-            return Ok(CopyStep::Wait);
+        if !self.complete || stored.validated {
+            return Ok(ResyncStep::Wait);
         }
-        stored.proven = true;
-        let (functions, offset) = match &mut stored.proof {
-            Proof::Short(chunks) => {
-                let loaded = self.plan.load_beside(chunks, outbox)?;
+        stored.validated = true;
+        let (functions, offset) = match &mut stored.validation {
+            Validation::Short(chunks) => {
+                let loaded = self.plan.load_detached(chunks, outbox)?;
                 let functions = loaded.loader.about.functions.clone();
                 let offset = loaded.loader.offset();
-                stored.proof = Proof::Loaded(Box::new(loaded));
+                stored.validation = Validation::Loaded(Box::new(loaded));
                 (functions, offset)
             }
-            Proof::Probe(probe) => {
+            Validation::Probe(probe) => {
                 probe.finish()?;
                 (core::mem::take(&mut probe.functions), probe.offset())
             }
-            Proof::Loaded(_) => return Ok(CopyStep::Wait),
+            Validation::Loaded(_) => return Ok(ResyncStep::Wait),
         };
-        Ok(CopyStep::TryFunctions(functions, offset))
+        Ok(ResyncStep::TryFunctions(functions, offset))
     }
 
-    /// The libraries that it has can take the place of ours: nothing is wrong with it, and its file is completed.
+    /// Completes the file after the caller has validated the snapshot's function libraries.
     pub(crate) fn functions_accepted(&self, outbox: &mut Outbox) {
         if let Form::Stored(stored) = &self.form {
             stored.file.finish(outbox);
         }
     }
 
-    /// The disk did a step for this file, or could not. False: it is another file.
+    /// Handles the result of a disk operation. Returns `false` if it is for another file.
     pub(crate) fn file_step_done(
         &mut self,
         file: FileKey,
@@ -417,19 +422,20 @@ impl IncomingCopy {
             outbox.log(LogLevel::Warning, text);
             stored.failure = Some(format!("the DB dump file cannot be written: {error}"));
         } else if stored.file.step_done(step, outbox) {
-            let proof = core::mem::replace(&mut stored.proof, Proof::Short(Chunks::default()));
-            self.form = match proof {
-                Proof::Loaded(mut loaded) => {
+            let validation =
+                core::mem::replace(&mut stored.validation, Validation::Short(Chunks::default()));
+            self.form = match validation {
+                Validation::Loaded(mut loaded) => {
                     loaded.file = Some(self.plan.target.clone());
                     Form::Loaded(loaded)
                 }
-                Proof::Short(_) | Proof::Probe(_) => Form::InFile { asked: false },
+                Validation::Short(_) | Validation::Probe(_) => Form::InFile { asked: false },
             };
         }
         true
     }
 
-    /// What loaded it, once it is complete.
+    /// Returns the RDB loader, unless the snapshot is loaded from a file.
     pub(crate) fn loader(&mut self) -> Option<&mut RdbLoader> {
         match &mut self.form {
             Form::Parsed(parsed) => Some(&mut parsed.loader),
@@ -438,10 +444,10 @@ impl IncomingCopy {
         }
     }
 
-    /// The data, once it is complete.
-    pub(crate) fn into_loaded(self) -> Option<LoadedCopy> {
+    /// Returns the loaded data. The snapshot must be complete.
+    pub(crate) fn into_loaded(self) -> Option<LoadedSnapshot> {
         match self.form {
-            Form::Parsed(parsed) => Some(LoadedCopy {
+            Form::Parsed(parsed) => Some(LoadedSnapshot {
                 keyspace: parsed.keyspace,
                 loader: parsed.loader,
                 streamed: true,
@@ -452,7 +458,8 @@ impl IncomingCopy {
         }
     }
 
-    /// Nothing becomes of it, for this reason. True if what is in our keyspace is not the old data any more, but a part of the new.
+    /// Logs `why` and discards the snapshot. Returns `true` if the live keyspace may contain a
+    /// partial load instead of the old data.
     pub(crate) fn discard(self, why: &str, live: &mut Keyspace, outbox: &mut Outbox) -> bool {
         let why = match &self.form {
             Form::Parsed(parsed) => {

@@ -1,8 +1,8 @@
-//! Data on its way in: from files at the start, from a file for `DEBUG RELOAD`, from a primary.
+//! Loads a dataset at startup, for `DEBUG RELOAD`, or from a primary.
 //!
-//! Files are read by the shell, one piece ahead, and loaded a bounded piece per call, so that clients are answered
-//! meanwhile: with `-LOADING`, unless the command does without data. A file that is there and cannot be read to its end
-//! ends the process; no node starts empty over data.
+//! The driver reads files one chunk ahead, and each call loads a bounded piece, so that clients
+//! still get replies: `-LOADING`, unless the command needs no data. If a file exists but cannot be
+//! loaded at startup, the process exits instead of starting empty.
 
 mod chunks;
 mod file;
@@ -28,40 +28,40 @@ use file::FileLoad;
 pub(crate) use file::{
     Content, LoadEnd, LoadFor, LoadProgress, LoadStep, LoadedFile, LoadedPart, Piece,
 };
-pub(crate) use incoming::IncomingCopy;
+pub(crate) use incoming::IncomingSnapshot;
 pub(crate) use rdb::{Accepted, Duplicates, LoadCounts, LoadError, RdbLoader};
 pub(crate) use resync::FullResync;
 pub(crate) use startup::slots_with_keys;
 
-/// A file of this length is loaded before a client could ask.
+/// Files up to this size, in bytes, are loaded before the node accepts clients.
 const SHORT: u64 = 1024 * 1024;
 
-/// The start of a node, the file that is being loaded, and what the last load brought.
+/// The startup state, the file being loaded, and the key counts of the last load.
 #[derive(Debug, Default)]
 pub(crate) struct Loading {
     file: Option<Box<FileLoad>>,
-    /// The start is not over: the link to a primary waits for it.
+    /// Whether startup is in progress. The link to a primary is not connected until it ends.
     starting: bool,
     /// Clients are accepted.
     serving: bool,
-    /// The control plane has not yet said which role this node has: nothing is looked for before.
+    /// Whether loading is waiting for the control plane to report this node's role.
     awaits_role: bool,
     last: LoadCounts,
 }
 
 impl Loading {
-    /// The node looks for its data; in a cluster as soon as its role is known.
+    /// Marks startup as in progress. In a cluster, loading waits until the role is known.
     pub(crate) const fn begin_start(&mut self, awaits_role: bool) {
         self.starting = true;
         self.awaits_role = awaits_role;
     }
 
-    /// The first view of the cluster is here. True if the start waited for it.
+    /// Records that the first cluster view has arrived. Returns whether startup was waiting for it.
     pub(crate) const fn role_known(&mut self) -> bool {
         core::mem::replace(&mut self.awaits_role, false)
     }
 
-    /// The node has its data.
+    /// Marks startup as complete.
     pub(crate) const fn end_start(&mut self) {
         self.starting = false;
     }
@@ -74,14 +74,14 @@ impl Loading {
         self.starting || self.file.is_some()
     }
 
-    /// Clients may come.
-    pub(crate) fn open_doors(&mut self, outbox: &mut Outbox) {
+    /// Asks the driver to start accepting clients, unless it already does.
+    pub(crate) fn accept_clients(&mut self, outbox: &mut Outbox) {
         if !core::mem::replace(&mut self.serving, true) {
             outbox.push(DataEvent::Serve);
         }
     }
 
-    /// Keys of the last snapshot that was loaded.
+    /// Returns the key counts of the last RDB load.
     pub(crate) const fn last(&self) -> LoadCounts {
         self.last
     }
@@ -90,12 +90,12 @@ impl Loading {
         self.last = counts;
     }
 
-    /// How far the file is.
+    /// Returns the progress of the file being loaded.
     pub(crate) fn progress(&self) -> Option<LoadProgress> {
         self.file.as_ref().map(|file| file.progress())
     }
 
-    /// Begins to load a file.
+    /// Starts loading a file.
     pub(crate) fn open(
         &mut self,
         path: String,
@@ -121,18 +121,19 @@ impl Loading {
         self.open(path, purpose, content, LoadedPart::default(), outbox);
     }
 
-    /// When the load wants to go on; `None` while it waits for the disk.
+    /// Returns when the load can continue, or `None` while it waits for the disk.
     pub(crate) fn due(&self, saving: &Saving) -> Option<Instant> {
         self.file.as_ref()?.due(saving)
     }
 
-    /// What is to be loaded next, if it is time and there is something. It is given back to [`Self::piece_loaded`].
+    /// Takes the next piece if one is due. The caller then calls [`Self::piece_loaded`].
     pub(crate) fn next_piece(&mut self, now: Instant, saving: &Saving) -> Option<Piece> {
         self.due(saving).filter(|due| *due <= now)?;
         self.file.as_mut()?.next_piece(saving)
     }
 
-    /// A piece was loaded, and holds more or not; or it cannot be. Returns the file if that was its end.
+    /// Handles the result of loading a piece, where `Ok(true)` means that buffered input remains.
+    /// Returns the file if its load has ended.
     pub(crate) fn piece_loaded(
         &mut self,
         content: Content,
@@ -151,7 +152,7 @@ impl Loading {
         Some(self.file.take()?.end(content, outbox))
     }
 
-    /// The disk did a step for a file. Returns the file if it cannot be loaded.
+    /// Handles the result of a disk operation. Returns the file if its load has failed.
     pub(crate) fn step_done(
         &mut self,
         key: FileKey,
@@ -165,13 +166,13 @@ impl Loading {
             return Some(self.file.take()?.end(Err(end), outbox));
         }
         if step == LoadStep::Opened && (file.total() > SHORT || saving.load_delay != 0) {
-            self.open_doors(outbox);
+            self.accept_clients(outbox);
         }
         None
     }
 
-    /// What was being loaded from a copy of our primary is of no use any more.
-    pub(crate) fn abandon_copy(&mut self, outbox: &mut Outbox) {
+    /// Cancels the load of a full resync's file, if one is in progress.
+    pub(crate) fn cancel_resync_load(&mut self, outbox: &mut Outbox) {
         let file = self.file.take_if(|file| file.is_for(LoadFor::Primary));
         if let Some(file) = file {
             file.close(outbox);
@@ -198,6 +199,6 @@ impl LoadState<'_> {
     }
 
     fn serves_old_data(self) -> Option<bool> {
-        self.upstream.as_ref()?.incoming.as_ref()?.shows_old()
+        self.upstream.as_ref()?.incoming.as_ref()?.serves_old_data()
     }
 }

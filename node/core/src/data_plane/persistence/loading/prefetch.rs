@@ -1,15 +1,15 @@
-//! Items that were read and are not loaded yet: the memory that their keys go to is prefetched meanwhile.
+//! Parses RDB items in small batches, and prefetches the hash table memory for their keys.
 //!
-//! Keys come in any order, so that each goes to a table that no cache holds. Waiting for one after the other was half the
-//! time of a load.
+//! Keys arrive in arbitrary order, so almost every insertion misses the CPU cache. Without
+//! prefetching, those misses take half the load time.
 
 use shoal_keyspace::{Keyspace, KnownKey};
 use shoal_rdb::{Item, RdbError, Reader};
 
-/// How many items are looked at together: enough to hide the wait, and few enough to stay in the cache.
-const TOGETHER: usize = 16;
+/// The batch size: large enough to hide memory latency, and small enough to stay in the cache.
+const BATCH_LEN: usize = 16;
 
-/// An item with what is known of its key, and where it ended.
+/// An RDB item with its precomputed key lookup and its end offset.
 #[derive(Debug)]
 pub(super) struct ReadItem {
     pub(super) item: Item,
@@ -17,13 +17,13 @@ pub(super) struct ReadItem {
     pub(super) offset: u64,
 }
 
-/// See the module.
+/// A batch of items that are parsed but not yet inserted.
 #[derive(Debug, Default)]
 pub(super) struct Prefetched(Vec<ReadItem>);
 
 impl Prefetched {
-    /// Reads some items, at most `max`, and prefetches their memory. Returns whether there may be more to be read.
-    /// What stands before an error is there in spite of it.
+    /// Parses up to `max` items and prefetches their memory. Returns whether more input may remain.
+    /// On an error, the items before it are kept.
     pub(super) fn read(
         &mut self,
         reader: &mut Reader,
@@ -32,7 +32,7 @@ impl Prefetched {
         max: usize,
     ) -> Result<bool, RdbError> {
         let mut more = Ok(true);
-        while self.0.len() < max.min(TOGETHER) {
+        while self.0.len() < max.min(BATCH_LEN) {
             match reader.next() {
                 Ok(Some(item)) => self.push(item, reader.offset(), keyspace, db),
                 Ok(None) => {
@@ -68,7 +68,6 @@ impl Prefetched {
         self.0.len()
     }
 
-    /// Takes what was read.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = ReadItem> {
         self.0.drain(..)
     }

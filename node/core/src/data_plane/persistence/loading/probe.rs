@@ -1,16 +1,16 @@
-//! A payload that is read without being kept: whether it can be loaded is known before the old data goes.
+//! Validates an RDB payload without keeping its keys, before the old dataset is discarded.
 
 use bytes::Bytes;
 use shoal_rdb::{Item, Reader};
 
 use super::rdb::{Accepted, LoadError, writer_of};
 
-/// See the module.
+/// A streaming RDB validator.
 #[derive(Debug)]
 pub(super) struct Probe {
     reader: Reader,
     databases: usize,
-    /// Which server wrote it.
+    /// The name and version of the server that wrote the payload.
     writer: String,
     /// The sources of function libraries.
     pub(super) functions: Vec<Bytes>,
@@ -26,7 +26,7 @@ impl Probe {
         }
     }
 
-    /// The next bytes.
+    /// Validates the next bytes.
     pub(super) fn feed(&mut self, bytes: &[u8]) -> Result<(), LoadError> {
         self.reader.feed(bytes);
         loop {
@@ -52,12 +52,12 @@ impl Probe {
         }
     }
 
-    /// How many bytes were read.
+    /// Returns the number of bytes parsed.
     pub(super) const fn offset(&self) -> u64 {
         self.reader.offset()
     }
 
-    /// No more bytes come.
+    /// Checks that the payload is complete.
     pub(super) fn finish(&self) -> Result<(), LoadError> {
         Ok(self.reader.finish()?)
     }

@@ -1,4 +1,4 @@
-//! From the bytes of an RDB file, or of a full synchronisation, to keys.
+//! Loads an RDB file or a full resync payload into a keyspace.
 
 use bytes::Bytes;
 use shoal_config::Config;
@@ -12,20 +12,20 @@ use crate::data_plane::dataset::scripts::Functions;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::{Outbox, Settings};
 
-/// What becomes of a key that is there already.
+/// The policy for a loaded key that already exists.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Duplicates {
-    /// The file is damaged.
+    /// Fail the load.
     Refused,
-    /// The loaded one takes its place (`DEBUG RELOAD … MERGE`).
+    /// Replace the existing key (`DEBUG RELOAD … MERGE`).
     Replace,
 }
 
-/// What is accepted of a stream of RDB.
+/// The limits and options for parsing RDB data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Accepted {
     pub(crate) limits: Limits,
-    /// What cannot be held is left out (`rdb-skip-unknown`), instead of ending the load.
+    /// `rdb-skip-unknown`: skips unsupported values instead of failing the load.
     pub(crate) without_unknown: bool,
 }
 
@@ -50,64 +50,41 @@ impl Accepted {
     }
 }
 
-/// Why a stream of RDB cannot be loaded.
+/// The reason why RDB data cannot be loaded. Offsets are in bytes.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub(crate) enum LoadError {
-    /// It is damaged.
+    /// The data is corrupt.
     #[error("{0}")]
     Damaged(#[from] RdbError),
-    /// It is of a newer server, and has a value that cannot be kept here.
+    /// A value has an unsupported type, for example from a newer server.
     #[error("at offset {}: the value of key '{}' cannot be loaded: {}{writer}", .error.offset, .key.escape_ascii(), .error.kind)]
     Foreign {
-        /// What is not known, and where it stands.
         error: RdbError,
-        /// Its key.
         key: Bytes,
-        /// Who wrote it, in brackets, if that is known.
+        /// The server that wrote the data, in parentheses, or empty if unknown.
         writer: String,
     },
-    /// It has a database that we have not.
+    /// A database number is out of range.
     #[error("at offset {offset}: keys of database {db}, and there are only {databases}")]
     NoSuchDatabase {
-        /// Where.
         offset: u64,
-        /// Which.
         db: usize,
-        /// How many there are.
+        /// The configured number of databases.
         databases: usize,
     },
-    /// A key stands in it twice.
+    /// A key appears twice.
     #[error("at offset {offset}: RDB has duplicated key '{}' in DB {db}", .key.escape_ascii())]
-    Duplicate {
-        /// Where.
-        offset: u64,
-        /// Its database.
-        db: usize,
-        /// Which.
-        key: Bytes,
-    },
-    /// A library of functions that is refused.
+    Duplicate { offset: u64, db: usize, key: Bytes },
+    /// A function library fails to load.
     #[error("before offset {offset}: Failed loading library, {reason}")]
-    Function {
-        /// Where.
-        offset: u64,
-        /// Why.
-        reason: String,
-    },
-    /// A value that cannot be kept.
+    Function { offset: u64, reason: String },
+    /// The keyspace rejects a value as invalid.
     #[error("at offset {offset}: the value of key '{}' in DB {db} is damaged", .key.escape_ascii())]
-    Value {
-        /// Where.
-        offset: u64,
-        /// Its database.
-        db: usize,
-        /// Which.
-        key: Bytes,
-    },
+    Value { offset: u64, db: usize, key: Bytes },
 }
 
 impl LoadError {
-    /// What a reader says; `writer` is the version that its stream names.
+    /// Converts a parser error. `writer` is the server name and version from the AUX fields.
     pub(crate) fn of(error: RdbError, reader: &Reader, writer: &str) -> Self {
         match reader.refused_key() {
             Some(key) if error.kind.is_lack() => Self::Foreign {
@@ -119,7 +96,7 @@ impl LoadError {
         }
     }
 
-    /// The module that it is the data of, if that is the reason.
+    /// Returns the module's name if the error is caused by module data.
     const fn module(&self) -> Option<ModuleName> {
         match self {
             Self::Damaged(error) | Self::Foreign { error, .. } => match error.kind {
@@ -130,7 +107,7 @@ impl LoadError {
         }
     }
 
-    /// The same in words that operators and their tools look for, the reason first.
+    /// Formats the error with the reason first, in the Redis wording that operators' tools match.
     pub(crate) fn report(&self) -> String {
         let module = self.module();
         match (self, module) {
@@ -146,8 +123,8 @@ impl LoadError {
         }
     }
 
-    /// The last words of a server that finds this in a file that it needs.
-    pub(crate) fn last_words(&self) -> String {
+    /// Returns the message with which the process exits after this error.
+    pub(crate) fn fatal_message(&self) -> String {
         use RdbErrorKind as Kind;
         if let Some(name) = self.module() {
             return format!(
@@ -167,7 +144,7 @@ impl LoadError {
         }
     }
 
-    /// Whether the bytes ended too early, rather than being wrong.
+    /// Returns whether the data is truncated, rather than invalid.
     pub(crate) const fn is_short(&self) -> bool {
         matches!(
             self,
@@ -179,29 +156,29 @@ impl LoadError {
     }
 }
 
-/// What was learnt besides keys.
+/// The contents of an RDB file other than keys.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct About {
-    /// The database that the stream had selected.
+pub(crate) struct Metadata {
+    /// The database selected in the replication stream.
     pub(crate) stream_db: Option<u32>,
     replid: Option<ReplId>,
     offset: Option<u64>,
-    /// When it was begun, in seconds since 1970 by the writer's clock.
+    /// When the snapshot started, in Unix seconds on the writer's clock.
     pub(crate) created: Option<i64>,
-    /// Which server wrote it.
+    /// The name and version of the server that wrote the file.
     pub(crate) writer: String,
     /// The memory that the writer used, in bytes.
     pub(crate) used_mem: u64,
     /// The sources of function libraries.
     pub(crate) functions: Vec<Bytes>,
-    /// The primary's slots on the move, as Valkey writes them.
+    /// The primary's migrating and importing slots, in Valkey's format.
     pub(crate) open_slots: Vec<u8>,
-    /// Lines for the log.
+    /// Pending messages for the server log.
     lines: Vec<(LogLevel, String)>,
 }
 
-impl About {
-    /// The place in a history that the data shows, if it says one.
+impl Metadata {
+    /// Returns the snapshot's replication ID and offset, if it records them.
     pub(crate) fn history(&self) -> Option<History> {
         self.stream_db?;
         Some(History {
@@ -211,26 +188,27 @@ impl About {
     }
 }
 
-/// Keys that were loaded, and those that were not.
+/// The numbers of loaded and skipped keys.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct LoadCounts {
     pub(crate) loaded: u64,
     pub(crate) expired: u64,
-    /// Keys whose values cannot be held here.
+    /// Keys skipped because their values are unsupported.
     pub(crate) left_out: u64,
 }
 
-/// See the module.
+/// An incremental RDB loader.
 #[derive(Debug)]
 pub(crate) struct RdbLoader {
     reader: Reader,
     prefetched: Prefetched,
-    /// The database that keys belong to.
+    /// The selected database.
     db: usize,
     duplicates: Duplicates,
-    pub(crate) about: About,
+    pub(crate) about: Metadata,
     pub(crate) counts: LoadCounts,
-    /// Keys that were past their time and are told to replicas that go on with the history of the file.
+    /// Keys skipped as expired. Their deletion is propagated to replicas that resume from the
+    /// file's replication offset.
     pub(crate) expired: Vec<(usize, Bytes)>,
     ended: bool,
 }
@@ -256,20 +234,20 @@ impl RdbLoader {
             prefetched: Prefetched::default(),
             db: 0,
             duplicates,
-            about: About::default(),
+            about: Metadata::default(),
             counts: LoadCounts::default(),
             expired: Vec::new(),
             ended: false,
         }
     }
 
-    /// The next bytes.
+    /// Adds input bytes.
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
         self.reader.feed(bytes);
     }
 
-    /// Loads what the bytes so far hold, at most about `budget` keys or parts of one. False: more bytes are wanted, or
-    /// the end was read.
+    /// Loads at most about `budget` keys, or parts of large values, from the buffered input.
+    /// Returns `false` if more input is needed or the end was reached.
     pub(crate) fn advance(
         &mut self,
         keyspace: &mut Keyspace,
@@ -294,22 +272,22 @@ impl RdbLoader {
         Ok(true)
     }
 
-    /// How many bytes were used up.
+    /// Returns the number of bytes parsed.
     pub(crate) const fn offset(&self) -> u64 {
         self.reader.offset()
     }
 
-    /// Whether the end of the data was read. More bytes may follow it.
+    /// Returns whether the RDB's EOF marker was read. More bytes may follow it.
     pub(crate) const fn has_ended(&self) -> bool {
         self.ended
     }
 
-    /// How many keys and parts were dealt with: what `key-load-delay` counts.
+    /// Returns the number of keys processed, for `key-load-delay`.
     pub(crate) const fn keys(&self) -> u64 {
         self.counts.loaded + self.counts.expired
     }
 
-    /// No more bytes come.
+    /// Checks that the data is complete, and queues a summary for the server log.
     pub(crate) fn finish(&mut self) -> Result<(), LoadError> {
         self.reader.finish()?;
         let skipped = self.reader.skipped_empty();
@@ -325,7 +303,7 @@ impl RdbLoader {
         let text = format!(
             "Done loading RDB, keys loaded: {loaded}, keys expired: {expired}{empty}{left_out}."
         );
-        self.say(LogLevel::Notice, text);
+        self.log(LogLevel::Notice, text);
         Ok(())
     }
 
@@ -336,7 +314,7 @@ impl RdbLoader {
             offset,
         } = read;
         match item {
-            Item::Aux { name, value } => self.learn(&name, &value, now),
+            Item::Aux { name, value } => self.handle_aux(&name, &value, now),
             Item::Function(source) => self.about.functions.push(source),
             Item::SelectDb(db) => {
                 self.db = db as usize;
@@ -358,11 +336,11 @@ impl RdbLoader {
             } => {
                 let (db, now) = (self.db, now.unix());
                 let loaded = keyspace.insert_known(db, &key, known, value, &attributes, now);
-                self.look_at(loaded, key, offset)?;
+                self.record_insert(loaded, key, offset)?;
             }
             Item::Empty { key } => {
                 let text = format!("skipping empty key: {}", key.escape_ascii());
-                self.say(LogLevel::Verbose, text);
+                self.log(LogLevel::Verbose, text);
             }
             Item::More { key, value } => {
                 let loaded = keyspace.extend_loaded(self.db, &key, value, now.unix());
@@ -376,7 +354,7 @@ impl RdbLoader {
                     "The stream '{}' says that it has {said} entries, which is wrong: they were counted anew",
                     key.escape_ascii()
                 );
-                self.say(LogLevel::Notice, text);
+                self.log(LogLevel::Notice, text);
             }
             Item::LeftOut { key, why } => {
                 let what = match key {
@@ -387,13 +365,13 @@ impl RdbLoader {
                     None => "what a module said".to_owned(),
                 };
                 let writer = written_by(&self.about.writer);
-                self.say(LogLevel::Warning, format!("Left out {what}: {why}{writer}"));
+                self.log(LogLevel::Warning, format!("Left out {what}: {why}{writer}"));
             }
             Item::Eof(checksum) => {
                 self.ended = true;
                 if checksum == Checksum::NotChecked && self.reader.version() >= 5 {
                     let text = "RDB file was saved with checksum disabled: no check performed.";
-                    self.say(LogLevel::Notice, text.to_owned());
+                    self.log(LogLevel::Notice, text.to_owned());
                 }
             }
             _ => {}
@@ -401,7 +379,7 @@ impl RdbLoader {
         Ok(())
     }
 
-    fn look_at(&mut self, loaded: Loaded, key: Bytes, offset: u64) -> Result<(), LoadError> {
+    fn record_insert(&mut self, loaded: Loaded, key: Bytes, offset: u64) -> Result<(), LoadError> {
         match loaded {
             Loaded::Expired => {
                 self.counts.expired += 1;
@@ -427,8 +405,8 @@ impl RdbLoader {
         }
     }
 
-    /// An auxiliary field. Unknown ones are left alone.
-    fn learn(&mut self, name: &[u8], value: &[u8], now: Now) {
+    /// Handles an AUX field. Unknown fields are ignored.
+    fn handle_aux(&mut self, name: &[u8], value: &[u8], now: Now) {
         let text = String::from_utf8_lossy(value);
         let number = || text.parse::<u64>().ok();
         match name.to_ascii_lowercase().as_slice() {
@@ -441,40 +419,40 @@ impl RdbLoader {
             b"redis-ver" | b"valkey-ver" => {
                 self.about.writer = writer_of(name, value);
                 let text = format!("Loading RDB produced by version {text}");
-                self.say(LogLevel::Notice, text);
+                self.log(LogLevel::Notice, text);
             }
             b"ctime" => {
                 let now = now.unix_micros / 1_000_000;
                 self.about.created = text.parse().ok();
                 let age = now.saturating_sub(number().unwrap_or(0));
-                self.say(LogLevel::Notice, format!("RDB age {age} seconds"));
+                self.log(LogLevel::Notice, format!("RDB age {age} seconds"));
             }
             b"used-mem" => {
                 self.about.used_mem = number().unwrap_or(0);
                 let megabytes = self.about.used_mem as f64 / f64::from(1 << 20);
                 let text = format!("RDB memory usage when created {megabytes:.2} Mb");
-                self.say(LogLevel::Notice, text);
+                self.log(LogLevel::Notice, text);
             }
             b"aof-base" if number() == Some(1) => {
-                self.say(LogLevel::Notice, "RDB is base AOF".to_owned());
+                self.log(LogLevel::Notice, "RDB is base AOF".to_owned());
             }
             [b'%', ..] => {
                 let text = format!("RDB '{}': {}", name.escape_ascii(), value.escape_ascii());
-                self.say(LogLevel::Notice, text);
+                self.log(LogLevel::Notice, text);
             }
             _ => {}
         }
     }
 
-    fn say(&mut self, level: LogLevel, text: String) {
-        // A file may have any number of fields that want to be logged.
+    fn log(&mut self, level: LogLevel, text: String) {
+        // A file could otherwise produce an unbounded number of messages.
         const LINES_MAX: usize = 100;
         if self.about.lines.len() < LINES_MAX {
             self.about.lines.push((level, text));
         }
     }
 
-    /// Loads the libraries of functions that came with it so far.
+    /// Loads the function libraries parsed so far.
     pub(crate) fn load_functions(
         &mut self,
         functions: &mut Functions,
@@ -489,20 +467,20 @@ impl RdbLoader {
         Ok(())
     }
 
-    /// Says what the data gave reason for.
+    /// Writes the pending messages to the server log.
     pub(crate) fn log_lines(&mut self, outbox: &mut Outbox) {
         for (level, text) in self.about.lines.drain(..) {
             outbox.log(level, text);
         }
     }
 
-    /// What was fed behind the end.
+    /// Takes the input that follows the end of the RDB data.
     pub(crate) fn rest(&mut self) -> Bytes {
         self.reader.rest()
     }
 }
 
-/// The server that an AUX field names, for example `Redis 8.2.3`.
+/// Returns the server named by a version AUX field, for example `Redis 8.2.3`.
 pub(crate) fn writer_of(name: &[u8], version: &[u8]) -> String {
     let server = match name.first() {
         Some(b'v' | b'V') => "Valkey",
@@ -511,7 +489,7 @@ pub(crate) fn writer_of(name: &[u8], version: &[u8]) -> String {
     format!("{server} {}", version.escape_ascii())
 }
 
-/// The same server in brackets, if it is known.
+/// Formats `writer` as a suffix for messages, or returns an empty string if it is unknown.
 fn written_by(writer: &str) -> String {
     match writer {
         "" => String::new(),

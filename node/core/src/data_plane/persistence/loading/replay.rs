@@ -4,7 +4,7 @@ use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
 use shoal_resp::Args;
 
 use crate::data_plane::execution::MAY_WRITE;
-use crate::data_plane::persistence::aof::{Aof, LogDamage, LogEnd, LogLoader, Logged};
+use crate::data_plane::persistence::aof::{Aof, AofDamage, AofEnd, AofItem, LogLoader};
 use crate::data_plane::replication::unapplied::{OnError, Unapplied};
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, Outbox};
 
@@ -22,16 +22,16 @@ impl DataPlane {
         loader: &mut LogLoader,
         bytes: &[u8],
         budget: usize,
-    ) -> Result<bool, LogEnd> {
+    ) -> Result<bool, AofEnd> {
         loader.feed(bytes, &mut self.outbox);
         if let Some(rdb) = loader.snapshot() {
             let (keyspace, functions) = (&mut self.keyspace, &mut self.scripts.functions);
             let loaded = rdb.load(keyspace, functions, budget, &mut self.outbox);
-            let more = loaded.map_err(LogDamage::Snapshot)?;
+            let more = loaded.map_err(AofDamage::Snapshot)?;
             if !rdb.has_ended() {
                 return Ok(more);
             }
-            rdb.finish().map_err(LogDamage::Snapshot)?;
+            rdb.finish().map_err(AofDamage::Snapshot)?;
             rdb.log_lines(&mut self.outbox);
             loader.end_snapshot(&mut self.outbox);
         }
@@ -43,22 +43,22 @@ impl DataPlane {
         &mut self,
         loader: &mut LogLoader,
         budget: usize,
-    ) -> Result<bool, LogDamage> {
+    ) -> Result<bool, AofDamage> {
         for _ in 0..budget {
             if self.scripts.is_suspended() {
                 return Ok(true);
             }
             match loader.next()? {
-                Logged::Command { db, args, offset } => self.replay(db, args, offset)?,
-                Logged::Nothing => {}
-                Logged::End => return Ok(false),
+                AofItem::Command { db, args, offset } => self.replay(db, args, offset)?,
+                AofItem::Nothing => {}
+                AofItem::End => return Ok(false),
             }
         }
         Ok(true)
     }
 
     /// Applies one command. Fails if the command is unknown, or may write but cannot be replayed.
-    fn replay(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), LogDamage> {
+    fn replay(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), AofDamage> {
         let commands = self.stats.commands;
         let essential = match self.names.resolve(args) {
             Ok(spec) => {
@@ -77,7 +77,7 @@ impl DataPlane {
         };
         let name = args.first().unwrap_or_default().escape_ascii().to_string();
         if essential {
-            return Err(LogDamage::Unknown { name, offset });
+            return Err(AofDamage::Unknown { name, offset });
         }
         let (aof, outbox) = (&mut self.aof, &mut self.outbox);
         report_unapplied(&name, &error, offset, self.settings.on_error, aof, outbox);
@@ -94,7 +94,7 @@ fn report_unapplied(
     aof: &mut Aof,
     outbox: &mut Outbox,
 ) {
-    if !error.spoils_data() {
+    if !error.implies_divergence() {
         let text = format!("The command '{name}' of the append only file failed again: {error}");
         return outbox.log(LogLevel::Debug, text);
     }

@@ -7,7 +7,7 @@ use shoal_keyspace::{Effects, Keyspace};
 use shoal_replication::{History, Primary};
 use shoal_slots::ReplId;
 
-use super::incoming::{CopyPlan, CopyStep, IncomingCopy, log_loading};
+use super::incoming::{IncomingSnapshot, ResyncPlan, ResyncStep, log_loading};
 use super::{Accepted, Duplicates, LoadError, LoadFor, Loading, RdbLoader};
 use crate::data_plane::dataset::large_payloads::LargePayloads;
 use crate::data_plane::dataset::{own_keys::OwnKeys, scripts::Scripting};
@@ -40,11 +40,11 @@ impl FullResync<'_> {
     pub(crate) fn begin(&mut self, len: Option<u64>, history: Option<History>) {
         let empty =
             self.keyspace.total_keys() == 0 && self.scripts.functions.sources().next().is_none();
-        let way = match self.config.repl_diskless_load() {
+        let mode = match self.config.repl_diskless_load() {
             DisklessLoad::OnEmptyDb if !empty => DisklessLoad::Disabled,
-            way => way,
+            mode => mode,
         };
-        let goal = match way {
+        let goal = match mode {
             DisklessLoad::Disabled => "to disk",
             _ => "to parser",
         };
@@ -55,23 +55,23 @@ impl FullResync<'_> {
         let text = format!("MASTER <-> REPLICA sync: receiving {what} {goal}");
         self.outbox.log(LogLevel::Notice, text);
         let (now, pid) = (self.outbox.now, self.process.pid);
-        let copy = IncomingCopy::new(CopyPlan {
+        let incoming = IncomingSnapshot::new(ResyncPlan {
             len,
             started: now,
-            way,
+            mode,
             same_history: history.is_some_and(|history| history.replid == self.primary.replid()),
             accepted: Accepted::new(self.keyspace, self.settings, self.config),
             databases: self.settings.databases,
             keyspace: settings::keyspace_config(self.config),
             seed: self.rng.next_u64(),
-            aside: path_of(
+            temp_path: path_of(
                 self.config,
                 &format!("temp-{}.{pid}.rdb", now.unix().secs()),
             ),
             target: rdb_path(self.config),
         });
         if let Some(upstream) = &mut self.upstream {
-            upstream.incoming = Some(Box::new(copy));
+            upstream.incoming = Some(Box::new(incoming));
         }
     }
 
@@ -83,41 +83,42 @@ impl FullResync<'_> {
         result: &DiskResult,
     ) -> bool {
         let upstream = self.upstream.as_mut();
-        let copy = upstream.and_then(|upstream| upstream.incoming.as_mut());
-        let ours = copy.is_some_and(|copy| copy.file_step_done(file, step, result, self.outbox));
-        if ours {
+        let incoming = upstream.and_then(|upstream| upstream.incoming.as_mut());
+        let handled = incoming
+            .is_some_and(|incoming| incoming.file_step_done(file, step, result, self.outbox));
+        if handled {
             self.advance();
         }
-        ours
+        handled
     }
 
     /// Processes the payload until it has to wait for the network, the disk or a timer.
     pub(crate) fn advance(&mut self) {
         while let Some(link) = &mut self.upstream
-            && let Some(copy) = &mut link.incoming
+            && let Some(incoming) = &mut link.incoming
         {
             let (saving, outbox) = (&self.settings.saving, &mut *self.outbox);
-            match copy.advance(self.keyspace, saving, outbox) {
-                CopyStep::Wait => return,
-                CopyStep::MakeRoom => self.discard_dataset(),
-                CopyStep::TryFunctions(sources, offset) => {
+            match incoming.advance(self.keyspace, saving, outbox) {
+                ResyncStep::Wait => return,
+                ResyncStep::MakeRoom => self.discard_dataset(),
+                ResyncStep::TryFunctions(sources, offset) => {
                     match self.scripts.functions.try_all(&sources, outbox) {
-                        Ok(()) => copy.functions_accepted(outbox),
+                        Ok(()) => incoming.functions_accepted(outbox),
                         Err(reason) => {
                             let error = LoadError::Function { offset, reason };
                             self.fail(&error.report());
                         }
                     }
                 }
-                CopyStep::LoadFile(path) => {
+                ResyncStep::LoadFile(path) => {
                     self.discard_dataset();
                     let accepted = Accepted::new(self.keyspace, self.settings, self.config);
                     let loader = RdbLoader::new(accepted, Duplicates::Refused);
                     self.loading
                         .open_rdb(path, LoadFor::Primary, loader, self.outbox);
                 }
-                CopyStep::Complete => self.install(),
-                CopyStep::Fail(why) => self.fail(&why),
+                ResyncStep::Complete => self.install(),
+                ResyncStep::Fail(why) => self.fail(&why),
             }
         }
     }
@@ -147,33 +148,37 @@ impl FullResync<'_> {
         let Some(link) = &mut self.upstream else {
             return;
         };
-        let copy = link.incoming.as_mut();
-        let Some(loader) = copy.and_then(|copy| copy.loader()) else {
+        let incoming = link.incoming.as_mut();
+        let Some(loader) = incoming.and_then(|incoming| incoming.loader()) else {
             return;
         };
         self.loading.note_loaded(loader.counts);
         // If one of the new function libraries fails to load, the current ones are restored.
         let (functions, outbox) = (&mut self.scripts.functions, &mut *self.outbox);
-        let ours: Vec<Vec<u8>> = functions.sources().map(<[u8]>::to_vec).collect();
+        let previous: Vec<Vec<u8>> = functions.sources().map(<[u8]>::to_vec).collect();
         functions.forget();
         if let Err(error) = loader.load_functions(functions, outbox) {
             functions.forget();
-            for source in &ours {
-                // They were loaded before.
+            for source in &previous {
+                // These libraries loaded successfully before, so this cannot fail.
                 let _ = functions.load(source, true, outbox);
             }
             return self.fail(&error.report());
         }
-        let copy = link.incoming.take();
-        let Some(mut copy) = copy.and_then(|copy| copy.into_loaded()) else {
+        let incoming = link.incoming.take();
+        let Some(mut incoming) = incoming.and_then(|incoming| incoming.into_loaded()) else {
             return;
         };
-        if let Some(keyspace) = copy.keyspace.take() {
+        if let Some(keyspace) = incoming.keyspace.take() {
             let swapping = "MASTER <-> REPLICA sync: Swapping active DB with loaded DB";
             let flushing = "MASTER <-> REPLICA sync: Flushing old data";
-            let text = if copy.streamed { swapping } else { flushing };
+            let text = if incoming.streamed {
+                swapping
+            } else {
+                flushing
+            };
             self.outbox.log(LogLevel::Notice, text);
-            if !copy.streamed {
+            if !incoming.streamed {
                 log_loading(self.outbox);
             }
             if let Some(link) = &mut self.upstream {
@@ -181,13 +186,13 @@ impl FullResync<'_> {
             }
             Scheduler::of(self).stop_background_save();
             self.replace_keyspace(keyspace);
-            if copy.streamed {
+            if incoming.streamed {
                 let text = "MASTER <-> REPLICA sync: Discarding old DB in background";
                 self.outbox.log(LogLevel::Notice, text);
             }
         }
-        self.finish(&mut copy.loader);
-        if let Some(path) = copy.file {
+        self.finish(&mut incoming.loader);
+        if let Some(path) = incoming.file {
             self.remove_file(path);
         }
     }
@@ -263,11 +268,11 @@ impl FullResync<'_> {
     /// Discards the payload, if one is being received.
     pub(crate) fn abort(&mut self, why: &str) {
         let link = self.upstream.as_mut();
-        let Some(copy) = link.and_then(|link| link.incoming.take()) else {
+        let Some(incoming) = link.and_then(|link| link.incoming.take()) else {
             return;
         };
-        if copy.discard(why, self.keyspace, self.outbox) {
-            self.loading.abandon_copy(self.outbox);
+        if incoming.discard(why, self.keyspace, self.outbox) {
+            self.loading.cancel_resync_load(self.outbox);
             // Leave no partly loaded dataset.
             self.empty_data();
         }

@@ -62,7 +62,7 @@ impl DataPlane {
             }
             Content::Log(loader) => self
                 .replay_chunk(loader, &bytes, budget)
-                .map_err(LoadEnd::Log),
+                .map_err(LoadEnd::Aof),
         };
         let (saving, outbox) = (&self.settings.saving, &mut self.outbox);
         if let Some(file) = self.loading.piece_loaded(content, more, saving, outbox) {
@@ -84,7 +84,7 @@ impl DataPlane {
             Ok(Content::Log(mut loader)) => {
                 loader.begin_commands();
                 let replayed = self.replay_commands(&mut loader, usize::MAX);
-                LoadEnd::Log(replayed.map_or_else(Into::into, |_| loader.finish()))
+                LoadEnd::Aof(replayed.map_or_else(Into::into, |_| loader.finish()))
             }
             Err(end) => end,
         };
@@ -105,7 +105,7 @@ impl DataPlane {
             }
             (LoadFor::Start, end) => {
                 end.log_failure(&file.path, &mut self.outbox);
-                self.outbox.give_up(end.last_words());
+                self.outbox.give_up(end.fatal_message());
             }
             (LoadFor::Reload(ticket), LoadEnd::Done(_)) => {
                 let text = "DB reloaded by DEBUG RELOAD";
@@ -169,9 +169,9 @@ impl DataPlane {
         }
         StatusReporter::of(self).report();
         self.outbox.tell_control(ToControl::Heartbeat);
-        self.loading.open_doors(&mut self.outbox);
+        self.loading.accept_clients(&mut self.outbox);
         self.aof
-            .look_for_unread(rdb_path(&self.config), &mut self.outbox);
+            .check_unread(rdb_path(&self.config), &mut self.outbox);
     }
 }
 

@@ -1,13 +1,12 @@
-//! The end of the process: replicas catch up, one of them takes over if that is wanted, data is saved, and only then is
-//! the shell told.
+//! Graceful shutdown: waits for replicas, optionally fails over, saves, and then exits.
 //!
-//! Writes are held back from the moment when it is asked for, so that whatever was answered is in the last file and with
-//! the replicas. If saving fails nothing has happened, and things go on.
+//! Writes are paused from the request on, so that every acknowledged write reaches the final file
+//! and the replicas. If saving fails, the shutdown is canceled.
 //!
-//! With `SHUTDOWN FAILOVER` the first replica that has everything is told, in the stream and as the last thing in it, to
-//! stand for election (`CLUSTER FAILOVER FORCE REPLICAID id`, as Valkey 9 spells it). A replica that reads that has read
-//! everything before it, so no acknowledged write can be lost. When the cluster has made this node a replica, clients that
-//! were held back are told where to go, and the process ends.
+//! `SHUTDOWN FAILOVER` orders the first caught-up replica to start an election, with Valkey 9's
+//! `CLUSTER FAILOVER FORCE REPLICAID id`. The order is the last command in the replication stream,
+//! so no acknowledged write can be lost. Once this node has been demoted, paused clients are
+//! redirected and the process exits.
 
 mod sequence;
 
@@ -22,15 +21,15 @@ use crate::data_plane::execution::call::is_word;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::replication::stream::Stream;
 
-/// A replica gives up as well when it has not been elected within this time.
+/// How long to wait for the chosen replica's election. The replica uses the same timeout.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
 
-const NO_HEIR: &str = "Unable to find a replica to perform an auto failover on shutdown.";
+const NO_CANDIDATE: &str = "Unable to find a replica to perform an auto failover on shutdown.";
 
-/// An end that was asked for, and how far it has come.
+/// The state machine of a shutdown.
 #[derive(Debug, Default)]
 pub(crate) struct Shutdown {
-    /// A signal asked for it; it begins with the next cron turn.
+    /// A request, for example from a signal, that starts on the next cron tick.
     wanted: Option<ShutdownRequest>,
     ending: Option<Ending>,
 }
@@ -38,46 +37,45 @@ pub(crate) struct Shutdown {
 #[derive(Debug)]
 struct Ending {
     request: ShutdownRequest,
-    /// Where the stream stood when writes were held back: a replica that has this has everything.
+    /// The replication offset at which writes were paused, which replicas must reach.
     end: ReplOffset,
     stage: Stage,
-    /// It was taken back when a successor had been named: the process goes on, but not before the roles are settled.
+    /// Whether `SHUTDOWN ABORT` arrived during the failover. Writes stay paused until that ends.
     aborted: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// Replicas may catch up until then.
+    /// Waiting for replicas to catch up, until this deadline.
     Waiting(Instant),
-    /// A replica was told to take our place, and may do so until then.
+    /// Waiting for the chosen replica's election, until this deadline.
     HandingOver(Instant),
-    /// Data is being saved.
     Saving,
 }
 
-/// What follows for the rest of the node.
+/// The next action that a shutdown needs from the data plane.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum ShutdownStep {
-    /// Nothing: something has to happen before, or time to pass.
+    /// Wait for an event or a timeout.
     Wait,
-    /// This replica is told to take over.
-    Appoint(NodeId, ReplicaKey),
-    /// A replica has taken over: clients that were held back learn of it, and then data is saved.
+    /// Order this replica to start an election.
+    OrderFailover(NodeId, ReplicaKey),
+    /// A replica was promoted: redirect the paused clients, then save.
     TakenOver,
-    /// Nothing has to be waited for any more: data is saved.
+    /// Start saving.
     Save,
-    /// The append-only log gets everything that was appended, whatever becomes of it if that is forced.
-    FinishLog { force: bool },
-    /// The AOF is complete: saves the final snapshot, if one is needed.
+    /// Write and sync the AOF. With `force`, an incomplete AOF does not prevent the exit.
+    FinishAof { force: bool },
+    /// The AOF is complete: save the final snapshot, if one is needed.
     SaveSnapshot,
-    /// Nothing holds the process any more.
+    /// Exit the process.
     Exit(ShutdownRequest),
-    /// The process does not end after all.
-    GoOn,
+    /// The shutdown is canceled: resume normal operation.
+    Resume,
 }
 
 impl Shutdown {
-    /// Notes an end that begins later.
+    /// Records a shutdown request that starts later.
     pub(crate) const fn want(&mut self, request: ShutdownRequest) {
         self.wanted = Some(request);
     }
@@ -86,7 +84,7 @@ impl Shutdown {
         self.wanted.take()
     }
 
-    /// Whether an end was asked for and not taken back.
+    /// Returns whether a shutdown is requested or in progress.
     pub(crate) const fn is_wanted(&self) -> bool {
         self.wanted.is_some() || self.has_begun()
     }
@@ -95,7 +93,7 @@ impl Shutdown {
         self.ending.is_some()
     }
 
-    /// Whether a replica was told to take over.
+    /// Returns whether a replica has been ordered to start an election.
     pub(crate) const fn is_handing_over(&self) -> bool {
         matches!(
             self.ending,
@@ -106,32 +104,32 @@ impl Shutdown {
         )
     }
 
-    /// Writes are held back from now on. `patience`: how long replicas may take.
+    /// Starts the shutdown. The caller pauses writes, and replicas have `timeout` to catch up.
     pub(crate) fn begin(
         &mut self,
         mut request: ShutdownRequest,
-        patience: Duration,
+        timeout: Duration,
         primary: &Primary,
         outbox: &mut Outbox,
     ) {
         outbox.log(LogLevel::Notice, "User requested shutdown...");
-        if request.failover && heirs(primary).next().is_none() && !expects_heir(primary) {
-            outbox.log(LogLevel::Warning, NO_HEIR);
+        if request.failover
+            && failover_candidates(primary).next().is_none()
+            && !expects_candidate(primary)
+        {
+            outbox.log(LogLevel::Warning, NO_CANDIDATE);
             request.failover = false;
         }
-        let patience = match request.now {
-            true => Duration::ZERO,
-            false => patience,
-        };
+        let timeout = if request.now { Duration::ZERO } else { timeout };
         self.ending = Some(Ending {
             request,
             end: primary.offset(),
-            stage: Stage::Waiting(outbox.now.instant + patience),
+            stage: Stage::Waiting(outbox.now.instant + timeout),
             aborted: false,
         });
     }
 
-    /// When patience with replicas ends.
+    /// Returns the deadline of the current wait for replicas.
     pub(crate) fn due(&self) -> Option<Instant> {
         match self.ending.as_ref()?.stage {
             Stage::Waiting(until) | Stage::HandingOver(until) => Some(until),
@@ -139,13 +137,13 @@ impl Shutdown {
         }
     }
 
-    /// Looks whether replicas have caught up, one of them has taken over, or they have had their time. Until then none is told
-    /// to take over unless it `may_appoint`.
-    pub(crate) fn look(
+    /// Advances the shutdown once the replicas have caught up, one is promoted, or the deadline
+    /// passes. Before the deadline, a failover is ordered only if `may_fail_over` is set.
+    pub(crate) fn poll(
         &mut self,
         primary: &Primary,
         is_replica: bool,
-        may_appoint: bool,
+        may_fail_over: bool,
         outbox: &mut Outbox,
     ) -> ShutdownStep {
         let now = outbox.now.instant;
@@ -155,9 +153,10 @@ impl Shutdown {
         let (over, end) = (until <= now, ending.end);
         if !ending.request.failover {
             let caught_up = is_replica || primary.replicas().all(|info| info.acked >= end);
-            return match over || caught_up {
-                true => ShutdownStep::Save,
-                false => ShutdownStep::Wait,
+            return if over || caught_up {
+                ShutdownStep::Save
+            } else {
+                ShutdownStep::Wait
             };
         }
         if is_replica {
@@ -172,25 +171,25 @@ impl Shutdown {
             outbox.log(LogLevel::Warning, text);
             return ShutdownStep::Save;
         }
-        if !over && !may_appoint {
+        if !over && !may_fail_over {
             return ShutdownStep::Wait;
         }
-        match heirs(primary).max_by_key(|(_, info)| info.acked) {
+        match failover_candidates(primary).max_by_key(|(_, info)| info.acked) {
             Some((id, info)) if over || info.acked >= end => {
                 ending.stage = Stage::HandingOver(now + ELECTION_MAX);
-                ShutdownStep::Appoint(id, info.key)
+                ShutdownStep::OrderFailover(id, info.key)
             }
             Some(_) => ShutdownStep::Wait,
-            None if !over && expects_heir(primary) => ShutdownStep::Wait,
+            None if !over && expects_candidate(primary) => ShutdownStep::Wait,
             None => {
-                outbox.log(LogLevel::Warning, NO_HEIR);
+                outbox.log(LogLevel::Warning, NO_CANDIDATE);
                 ShutdownStep::Save
             }
         }
     }
 
-    /// Data is saved, the log first. `addresses`: of the replicas, in the order in which `primary` has them; none if this node is
-    /// a replica itself.
+    /// Logs lagging replicas and starts saving, beginning with the AOF. `addresses` is in the order
+    /// of `primary.replicas()`, and is empty on a replica.
     pub(crate) fn begin_saving(
         &mut self,
         primary: &Primary,
@@ -201,7 +200,7 @@ impl Shutdown {
             return ShutdownStep::Wait;
         };
         if ending.aborted {
-            return self.go_on();
+            return self.resume();
         }
         ending.stage = Stage::Saving;
         let mut good = 0;
@@ -227,44 +226,46 @@ impl Shutdown {
             let text = format!("{good} of {all} replicas are in sync when shutting down.");
             outbox.log(LogLevel::Notice, text);
         }
-        ShutdownStep::FinishLog {
+        ShutdownStep::FinishAof {
             force: ending.request.force,
         }
     }
 
-    /// Whether a last snapshot is to be made; `has_points`: that is what save points ask for.
+    /// Returns whether to save a final snapshot. The default is to save if there are save points.
     pub(crate) fn wants_snapshot(&self, has_points: bool) -> bool {
         let save = self.ending.as_ref().and_then(|ending| ending.request.save);
         save.unwrap_or(has_points)
     }
 
-    /// All is saved, or cannot be. Nothing follows if the end was taken back meanwhile.
+    /// Handles the result of the final save. Has no effect if the shutdown was aborted meanwhile.
     pub(crate) fn saved(&mut self, done: bool, outbox: &mut Outbox) -> ShutdownStep {
         let Some(ending) = &self.ending else {
             return ShutdownStep::Wait;
         };
         let request = ending.request;
         if !done {
-            let what = match request.force {
-                true => "Error trying to save the DB. Exit anyway.",
-                false => "Error trying to save the DB, can't exit.",
+            let what = if request.force {
+                "Error trying to save the DB. Exit anyway."
+            } else {
+                "Error trying to save the DB, can't exit."
             };
             outbox.log(LogLevel::Warning, what);
         }
-        match done || request.force {
-            true => ShutdownStep::Exit(request),
-            false => self.refuse(outbox),
+        if done || request.force {
+            ShutdownStep::Exit(request)
+        } else {
+            self.refuse(outbox)
         }
     }
 
-    /// Something that is needed before the end cannot be done.
+    /// Cancels the shutdown because a required step has failed.
     pub(crate) fn refuse(&mut self, outbox: &mut Outbox) -> ShutdownStep {
         let text = "Errors trying to shut down the server. Check the logs for more information.";
         outbox.log(LogLevel::Warning, text);
-        self.go_on()
+        self.resume()
     }
 
-    /// `SHUTDOWN ABORT`. `None` if there is nothing to abort.
+    /// Handles `SHUTDOWN ABORT`. Returns `None` if there is no shutdown to abort.
     pub(crate) fn abort(&mut self, outbox: &mut Outbox) -> Option<ShutdownStep> {
         if !self.is_wanted() {
             return None;
@@ -274,26 +275,26 @@ impl Shutdown {
         let Some(ending) = &mut self.ending else {
             return Some(ShutdownStep::Wait);
         };
-        // A successor that was named may still take over, and what is written here before would be lost: so writes go on when it
-        // has, or when it cannot any more.
+        // The chosen replica may still be promoted, which would lose any write accepted here. Keep
+        // writes paused until it is promoted or its election times out.
         if let Stage::HandingOver(until) = &mut ending.stage {
             if !core::mem::replace(&mut ending.aborted, true) {
-                // Its time began later than ours.
+                // The replica's timeout started later than this node's.
                 *until += ELECTION_MAX;
             }
             return Some(ShutdownStep::Wait);
         }
-        Some(self.go_on())
+        Some(self.resume())
     }
 
-    fn go_on(&mut self) -> ShutdownStep {
+    fn resume(&mut self) -> ShutdownStep {
         self.ending = None;
-        ShutdownStep::GoOn
+        ShutdownStep::Resume
     }
 }
 
-/// Replicas that understand the request to take over: those that said who they are.
-fn heirs(primary: &Primary) -> impl Iterator<Item = (NodeId, ReplicaInfo<'_>)> {
+/// Returns the online replicas that support the failover order, which announce a node ID.
+fn failover_candidates(primary: &Primary) -> impl Iterator<Item = (NodeId, ReplicaInfo<'_>)> {
     primary.replicas().filter_map(|info| {
         let online = info.stage == ReplicaStage::Online && !info.snapshot_only;
         info.node_id.filter(|_| online).map(|id| (id, info))
@@ -302,20 +303,21 @@ fn heirs(primary: &Primary) -> impl Iterator<Item = (NodeId, ReplicaInfo<'_>)> {
 
 /// Returns whether a replica that could take over has been sent its whole snapshot but has not
 /// acknowledged it yet. Such a replica may already report itself ready.
-fn expects_heir(primary: &Primary) -> bool {
+fn expects_candidate(primary: &Primary) -> bool {
     primary.replicas().any(|info| {
         info.stage == ReplicaStage::WaitingForAck && !info.snapshot_only && info.node_id.is_some()
     })
 }
 
-/// Whether a command of our primary's stream is `CLUSTER FAILOVER FORCE REPLICAID` with this id. All its replicas read that.
-pub(crate) fn is_appointment(args: Args<'_>, id: NodeId) -> bool {
+/// Returns whether a replicated `CLUSTER FAILOVER` is `FORCE REPLICAID` with this `id`. All
+/// replicas receive the command.
+pub(crate) fn is_failover_order(args: Args<'_>, id: NodeId) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(2, "force") && is(3, "replicaid") && args.get(4) == Some(id.as_bytes().as_slice())
 }
 
 /// Orders a replica to start an election, as the last command in the replication stream.
-pub(crate) fn appoint(
+pub(crate) fn order_failover(
     id: NodeId,
     name: &str,
     stream: &mut Stream,
@@ -339,34 +341,35 @@ mod tests {
     fn begun(request: ShutdownRequest) -> (Shutdown, Primary, Outbox) {
         let (mut shutdown, mut outbox) = (Shutdown::default(), Outbox::new(Now::default()));
         let primary = Primary::new(PrimaryConfig::default(), 1);
-        let patience = Duration::from_secs(10);
-        shutdown.begin(request, patience, &primary, &mut outbox);
+        let timeout = Duration::from_secs(10);
+        shutdown.begin(request, timeout, &primary, &mut outbox);
         (shutdown, primary, outbox)
     }
 
     #[test]
-    fn without_replicas_data_is_saved_at_once() {
+    fn shutdown_without_replicas_saves_immediately() {
         let (mut shutdown, primary, mut outbox) = begun(ShutdownRequest::default());
-        let step = shutdown.look(&primary, false, true, &mut outbox);
+        let step = shutdown.poll(&primary, false, true, &mut outbox);
         assert_eq!(step, ShutdownStep::Save);
         let step = shutdown.begin_saving(&primary, &[], &mut outbox);
-        assert_eq!(step, ShutdownStep::FinishLog { force: false });
+        assert_eq!(step, ShutdownStep::FinishAof { force: false });
         assert!(shutdown.wants_snapshot(true) && !shutdown.wants_snapshot(false));
         let step = shutdown.saved(true, &mut outbox);
         assert_eq!(step, ShutdownStep::Exit(ShutdownRequest::default()));
     }
 
     #[test]
-    fn what_cannot_be_saved_keeps_the_process_unless_forced() {
+    fn failed_save_cancels_shutdown_unless_forced() {
         for force in [false, true] {
             let request = ShutdownRequest {
                 force,
                 ..ShutdownRequest::default()
             };
             let (mut shutdown, _, mut outbox) = begun(request);
-            let expected = match force {
-                true => ShutdownStep::Exit(request),
-                false => ShutdownStep::GoOn,
+            let expected = if force {
+                ShutdownStep::Exit(request)
+            } else {
+                ShutdownStep::Resume
             };
             assert_eq!(shutdown.saved(false, &mut outbox), expected);
             assert_eq!(shutdown.is_wanted(), force);

@@ -1,8 +1,8 @@
 //! Performs the steps that [`Shutdown`](super::Shutdown) decides on.
 
-use super::{ShutdownStep, appoint};
+use super::{ShutdownStep, order_failover};
 use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::persistence::aof::{LogAtEnd, Surroundings};
+use crate::data_plane::persistence::aof::{AofShutdown, Surroundings};
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 use crate::data_plane::replication::{client_of, replica_address, replica_name};
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, ShutdownRequest, Unblocker};
@@ -23,9 +23,9 @@ impl DataPlane {
             return self.shutdown.want(request);
         }
         request.failover &= self.settings.cluster_enabled && !self.is_replica();
-        let patience = self.settings.saving.shutdown_timeout;
+        let timeout = self.settings.saving.shutdown_timeout;
         self.shutdown
-            .begin(request, patience, &self.primary, &mut self.outbox);
+            .begin(request, timeout, &self.primary, &mut self.outbox);
         self.pause.by_shutdown();
         self.poll_shutdown();
         if self.shutdown.due().is_some() {
@@ -39,11 +39,11 @@ impl DataPlane {
     /// Advances the shutdown after an acknowledgment, a role change or a timeout.
     pub(crate) fn poll_shutdown(&mut self) {
         // A manual failover may be running, and a suspended script would add to the stream later.
-        let may_appoint = !self.pause.for_failover() && !self.scripts.is_suspended();
+        let may_fail_over = !self.pause.for_failover() && !self.scripts.is_suspended();
         let (is_replica, outbox) = (self.is_replica(), &mut self.outbox);
         let step = self
             .shutdown
-            .look(&self.primary, is_replica, may_appoint, outbox);
+            .poll(&self.primary, is_replica, may_fail_over, outbox);
         self.run_shutdown_step(step);
     }
 
@@ -51,9 +51,9 @@ impl DataPlane {
     pub(crate) fn run_shutdown_step(&mut self, step: ShutdownStep) {
         match step {
             ShutdownStep::Wait => {}
-            ShutdownStep::Appoint(id, replica) => {
+            ShutdownStep::OrderFailover(id, replica) => {
                 let name = replica_name(&self.primary, &self.clients, client_of(replica));
-                appoint(
+                order_failover(
                     id,
                     &name,
                     &mut self.stream,
@@ -80,14 +80,14 @@ impl DataPlane {
                     .begin_saving(&self.primary, &addresses, outbox);
                 self.run_shutdown_step(step);
             }
-            ShutdownStep::FinishLog { force } => {
+            ShutdownStep::FinishAof { force } => {
                 let around = Surroundings::new(&self.snapshots, self.is_replica());
                 let end = self.aof.end(force, around, &mut self.outbox);
                 self.follow_up();
                 let step = match end {
-                    LogAtEnd::Safe => ShutdownStep::SaveSnapshot,
-                    LogAtEnd::Waits => ShutdownStep::Wait,
-                    LogAtEnd::Unfinished => self.shutdown.refuse(&mut self.outbox),
+                    AofShutdown::Safe => ShutdownStep::SaveSnapshot,
+                    AofShutdown::Waits => ShutdownStep::Wait,
+                    AofShutdown::Unfinished => self.shutdown.refuse(&mut self.outbox),
                 };
                 self.run_shutdown_step(step);
             }
@@ -109,7 +109,7 @@ impl DataPlane {
                 }
             }
             ShutdownStep::Exit(request) => self.outbox.push(DataEvent::Shutdown(request)),
-            ShutdownStep::GoOn => {
+            ShutdownStep::Resume => {
                 self.aof.resume();
                 self.pause.end_by_shutdown();
                 self.pause.by_handover(false);

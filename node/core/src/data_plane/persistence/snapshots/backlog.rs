@@ -39,7 +39,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(super) struct Backlog {
     limit: usize,
-    /// Bytes that writes have queued for the consumer since the walk last queued any.
+    /// Bytes that writes have queued for the consumer since the keyspace scan last queued any.
     from_writes: usize,
     /// The backlog at the previous check.
     previous: usize,
@@ -58,7 +58,8 @@ impl Backlog {
         }
     }
 
-    /// Records that the walk has queued bytes, which it only does while the queue is short.
+    /// Records that the keyspace scan has queued bytes, which it only does while the queue is
+    /// short.
     pub(super) const fn walk_advanced(&mut self) {
         self.from_writes = 0;
     }
@@ -341,7 +342,7 @@ impl Scheduler<'_> {
             }
             // A failed save would refuse writes until the next save point, so start again instead.
             Some(purpose) => {
-                self.snapshots.line.push_front(purpose);
+                self.snapshots.queue.push_front(purpose);
                 self.begin_next_job();
             }
         }

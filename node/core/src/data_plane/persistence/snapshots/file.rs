@@ -1,7 +1,6 @@
-//! A snapshot on its way into a file: written aside, synced, closed, renamed.
+//! Writes a snapshot to a temporary file, then syncs, closes and renames it.
 //!
-//! The old file stays what it is until the new one is whole and on the disk. After the first error what was written is
-//! removed.
+//! The old file is untouched until the new one is durable. Any error removes the temporary file.
 
 use bytes::Bytes;
 
@@ -10,36 +9,33 @@ use crate::data_plane::persistence::files::DiskPurpose;
 use crate::data_plane::settings::Saving;
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
-/// How many bytes may be on their way to the disk before the snapshot waits for it.
+/// The number of bytes queued for the disk at which the snapshot pauses.
 const OUTSTANDING_MAX: usize = 8 * 1024 * 1024;
-/// What is written between two syncs (`rdb-save-incremental-fsync`, `aof-rewrite-incremental-fsync`), so that the last
-/// one is short.
+/// The number of bytes between incremental fsyncs (`rdb-save-incremental-fsync`,
+/// `aof-rewrite-incremental-fsync`), which keep the final fsync short.
 const SYNC_EVERY: usize = 4 * 1024 * 1024;
 
-/// A step that the disk answers.
+/// A disk operation in writing a snapshot file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum SnapshotStep {
-    /// The file is there.
     Created,
-    /// So many bytes were written.
+    /// A write of this many bytes.
     Written(usize),
-    /// A part is on the disk.
+    /// An incremental fsync.
     SyncedSome,
-    /// All is on the disk.
+    /// The final fsync.
     Synced,
-    /// The file is closed.
     Closed,
-    /// It has its name.
     Renamed,
 }
 
-/// The file.
+/// A snapshot file that is being written.
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
     key: FileKey,
-    /// Where it is written.
-    aside: String,
-    /// The name it gets here; `None`: it is the base of a log, which names it.
+    /// The path of the temporary file.
+    temp_path: String,
+    /// The final path, or `None` for an AOF base file, which the rewrite renames.
     target: Option<String>,
     outstanding: usize,
     unsynced: usize,
@@ -47,15 +43,15 @@ pub(crate) struct SnapshotFile {
 }
 
 impl SnapshotFile {
-    /// Begins a file.
+    /// Requests the creation of the temporary file.
     pub(crate) fn create(
-        aside: String,
+        temp_path: String,
         target: Option<String>,
         saving: &Saving,
         outbox: &mut Outbox,
     ) -> Self {
         let key = outbox.name_file();
-        let path = aside.clone();
+        let path = temp_path.clone();
         let (incremental, create) = match target.clone() {
             Some(replaced) => (
                 saving.incremental_fsync,
@@ -72,7 +68,7 @@ impl SnapshotFile {
         };
         let file = Self {
             key,
-            aside,
+            temp_path,
             target,
             outstanding: 0,
             unsynced: 0,
@@ -82,27 +78,25 @@ impl SnapshotFile {
         file
     }
 
-    /// Whether it is this one.
     pub(crate) fn is(&self, key: FileKey) -> bool {
         self.key == key
     }
 
-    /// Whether it takes more.
+    /// Returns whether the write queue can accept more bytes.
     pub(crate) const fn has_room(&self) -> bool {
         self.outstanding < OUTSTANDING_MAX
     }
 
-    /// How many bytes are on their way to the disk.
+    /// Returns the number of bytes queued for the disk.
     pub(super) const fn outstanding(&self) -> usize {
         self.outstanding
     }
 
-    /// Where it is written until it is complete.
-    pub(super) fn aside(&self) -> &str {
-        &self.aside
+    pub(super) fn temp_path(&self) -> &str {
+        &self.temp_path
     }
 
-    /// Hands bytes to the disk.
+    /// Queues a write, followed by an incremental fsync if one is due.
     pub(crate) fn write(&mut self, bytes: Bytes, outbox: &mut Outbox) {
         let (file, len) = (self.key, bytes.len());
         if len == 0 {
@@ -122,13 +116,13 @@ impl SnapshotFile {
         }
     }
 
-    /// All bytes were handed over.
+    /// Requests the final fsync, after the last write.
     pub(crate) fn finish(&self, outbox: &mut Outbox) {
         let sync = DiskOperation::Sync { file: self.key };
         self.ask(sync, SnapshotStep::Synced, outbox);
     }
 
-    /// The disk did a step: asks for the next one. True when the file is complete and has its name.
+    /// Requests the operation that follows a successful `step`. Returns `true` after the last one.
     pub(crate) fn step_done(&mut self, step: SnapshotStep, outbox: &mut Outbox) -> bool {
         match step {
             SnapshotStep::Created | SnapshotStep::SyncedSome => {}
@@ -141,7 +135,7 @@ impl SnapshotFile {
                 let Some(to) = self.target.clone() else {
                     return true;
                 };
-                let from = self.aside.clone();
+                let from = self.temp_path.clone();
                 let rename = DiskOperation::Rename { from, to };
                 self.ask(rename, SnapshotStep::Renamed, outbox);
             }
@@ -150,26 +144,29 @@ impl SnapshotFile {
         false
     }
 
-    /// Nothing will come of it.
+    /// Closes and removes the temporary file.
     pub(crate) fn discard(self, outbox: &mut Outbox) {
         let file = self.key;
         for operation in [
             DiskOperation::Close { file },
-            DiskOperation::Remove { path: self.aside },
+            DiskOperation::Remove {
+                path: self.temp_path,
+            },
         ] {
             outbox.ask_disk(Lane::Snapshot, operation, DiskPurpose::Cleanup);
         }
     }
 
-    /// What went wrong, in the words that operators' tools look for. `dir`: the working directory.
+    /// Formats an error in the Redis wording that operators' tools match. `dir` is the working
+    /// directory.
     pub(super) fn failure(&self, step: SnapshotStep, error: &DiskError, dir: &str) -> String {
-        let (aside, target) = (&self.aside, self.target.as_deref().unwrap_or_default());
+        let (temp_path, target) = (&self.temp_path, self.target.as_deref().unwrap_or_default());
         match step {
             SnapshotStep::Created => format!(
-                "Failed opening the temp RDB file {aside} (in server root dir {dir}) for saving: {error}"
+                "Failed opening the temp RDB file {temp_path} (in server root dir {dir}) for saving: {error}"
             ),
             SnapshotStep::Renamed => format!(
-                "Error moving temp DB file {aside} on the final destination {target} (in server root dir {dir}): {error}"
+                "Error moving temp DB file {temp_path} on the final destination {target} (in server root dir {dir}): {error}"
             ),
             step => {
                 let what = match step {

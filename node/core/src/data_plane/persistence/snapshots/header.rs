@@ -1,4 +1,4 @@
-//! What stands before the keys of a snapshot: which server wrote it when, and which place in which history it shows.
+//! Writes the part of a snapshot that precedes the keys: AUX fields and function libraries.
 
 use shoal_keyspace::CommandWriter;
 use shoal_rdb::{Family, VERSION_MAX, Writer, WriterConfig};
@@ -9,23 +9,23 @@ use super::Purpose;
 use crate::data_plane::REDIS_VERSION;
 use crate::data_plane::settings::Saving;
 
-/// See the module.
+/// The metadata of a snapshot.
 pub(crate) struct Header<'a> {
     pub(crate) now: Now,
-    /// Of all keys, in bytes.
+    /// The memory used by the keyspace, in bytes.
     pub(crate) memory: usize,
-    /// Which family is to read fields of hashes with a time to live, if there are any and the snapshot is for no particular reader.
+    /// The default encoding (Redis or Valkey) for hash field TTLs, or `None` if no field has a TTL.
     pub(crate) timed_fields: Option<Family>,
-    /// The place that the data shows, if another server could go on from there.
+    /// The replication ID and offset of the data, if a partial resync could resume from there.
     pub(crate) history: Option<History>,
-    /// The database that the stream has selected: a server that goes on with it begins there.
+    /// The database selected in the replication stream, which a partial resync starts in.
     pub(crate) stream_db: u32,
     /// The sources of function libraries.
     pub(crate) functions: Vec<&'a [u8]>,
 }
 
 impl Header<'_> {
-    /// A writer that has this behind it.
+    /// Returns an RDB writer that has written this header.
     pub(crate) fn rdb(&self, purpose: Purpose, saving: &Saving) -> Writer {
         let mut config = WriterConfig {
             compress: saving.compress,
@@ -33,7 +33,7 @@ impl Header<'_> {
             ..WriterConfig::default()
         };
         if matches!(purpose, Purpose::Reload(..)) {
-            // No other server reads it, and what only the newer version knows is not lost.
+            // Only this server reads the file, so use the newest version, which loses nothing.
             config.version = VERSION_MAX;
         }
         if let Some(usual) = self.timed_fields {
@@ -48,7 +48,8 @@ impl Header<'_> {
         aux("used-mem", &self.memory.to_string());
         let history = match purpose {
             Purpose::Sync(sync) | Purpose::SyncByFile(sync) => Some(sync.history),
-            // The stream has not heard of the FLUSHALL yet: a replica that went on from here would keep what is gone.
+            // `FLUSHALL` is not in the stream yet, so this offset would not match the empty
+            // dataset.
             Purpose::Flush => None,
             _ => self.history,
         };
@@ -67,7 +68,7 @@ impl Header<'_> {
         writer
     }
 
-    /// The same in commands.
+    /// Returns a writer for an AOF base file in command format that has written this header.
     pub(crate) fn commands(&self, with_time: bool) -> CommandWriter {
         let mut writer = CommandWriter::new();
         if with_time {

@@ -1,8 +1,8 @@
-//! Snapshots on their way out: into a file, or straight to replicas. One at a time.
+//! Writes snapshots, one at a time, to a file or directly to replicas.
 //!
-//! A job shows the moment when it began, whatever is written meanwhile; the keyspace sees to that. Here it is driven: a
-//! bounded piece per call, for as long as the disk or the replicas have room for more. Another snapshot that is wanted
-//! meanwhile waits in line, or is refused as the reference server refuses.
+//! The keyspace preserves the point-in-time view despite concurrent writes. This module serializes
+//! a bounded piece per call, as long as the disk or the replicas have room. A snapshot requested
+//! meanwhile is queued, or refused where Redis refuses it.
 
 mod backlog;
 mod file;
@@ -35,60 +35,60 @@ use crate::data_plane::settings::Saving;
 use crate::disk::FileKey;
 use crate::messages::Ticket;
 use backlog::{Backlog, Throttle};
-use pace::Stride;
+use pace::StepSize;
 use transfer::Transfer;
 
-/// How much is handed over at a time, at least.
+/// The minimum number of bytes queued for the disk or the replicas at a time.
 const PIECE: usize = 64 * 1024;
 /// The longest single write to a file, so that progress within a large value is visible.
 const WRITE_MAX: usize = 1024 * 1024;
-/// How long after a failure nothing is tried again without being asked for.
+/// The delay before an automatic save is retried after a failure.
 const RETRY_DELAY_SECS: u64 = 5;
-/// How long a command is held back at most.
+/// The maximum time that a command waits for the snapshot to save a large value.
 const HELD_MAX: Duration = Duration::from_secs(1);
 
-/// What a snapshot is made for, and who waits for it.
+/// The reason for a snapshot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Purpose {
     /// `BGSAVE`, or a save point that was reached.
     Background,
-    /// `SAVE`: this client waits.
+    /// `SAVE`, with the ticket of the waiting client.
     Save(Ticket),
-    /// `DEBUG RELOAD`: this client waits, and what was saved is then loaded.
+    /// `DEBUG RELOAD`, which then loads the file, with the ticket of the waiting client.
     Reload(Ticket, ReloadOptions),
-    /// `FLUSHALL`: the file must not keep what is gone.
+    /// `FLUSHALL`, so that the RDB file does not keep the deleted keys.
     Flush,
-    /// The last file before the process ends.
+    /// The final save before a shutdown.
     Shutdown,
-    /// A file for replicas that cannot take a stream of unknown length; otherwise as `BGSAVE`.
+    /// A disk-based full resync, for replicas that need the length first. Also counts as `BGSAVE`.
     SyncByFile(FullSync),
-    /// Straight to replicas, without a file.
+    /// A diskless full resync.
     Sync(FullSync),
-    /// The new base of the append-only log, which then takes it over.
+    /// The base file of an AOF rewrite.
     Rewrite,
 }
 
-/// How `DEBUG RELOAD` loads.
+/// The options of `DEBUG RELOAD`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct ReloadOptions {
-    /// What is there goes first.
+    /// Whether to flush the dataset before loading.
     pub(crate) flush: bool,
-    /// Keys that are there already are replaced.
+    /// Whether loaded keys replace existing ones.
     pub(crate) merge: bool,
 }
 
 impl Purpose {
-    /// Whether it is what the reference server makes in a child process of the kind that `BGSAVE` starts.
+    /// Returns whether Redis would run this snapshot in an RDB child process.
     const fn is_background(self) -> bool {
         matches!(self, Self::Background | Self::SyncByFile(_) | Self::Sync(_))
     }
 
-    /// Whether it becomes the file `dbfilename`.
+    /// Returns whether the snapshot is saved as `dbfilename`.
     const fn is_saved(self) -> bool {
         !matches!(self, Self::Sync(_) | Self::Rewrite)
     }
 
-    /// What of the data is wanted.
+    /// Returns which part of the dataset the snapshot includes.
     const fn filter(self) -> SnapshotFilter {
         match self {
             Self::Sync(sync) | Self::SyncByFile(sync) => sync.request.filter,
@@ -96,7 +96,7 @@ impl Purpose {
         }
     }
 
-    /// Whose servers are to read it, if only one family can.
+    /// Returns the RDB encoding (Redis or Valkey) that the replicas require, if any.
     fn reader(self) -> Option<Family> {
         let (Self::Sync(sync) | Self::SyncByFile(sync)) = self else {
             return None;
@@ -108,64 +108,64 @@ impl Purpose {
     }
 }
 
-/// What a snapshot needs to begin.
+/// The parameters for starting a snapshot.
 pub(crate) struct NewSnapshot {
     pub(crate) purpose: Purpose,
-    /// It has everything behind it that stands before the keys.
+    /// A writer that has already written the header.
     pub(crate) writer: SnapshotWriter,
-    /// Where it goes, unless to replicas.
+    /// The destination file, or `None` for a diskless full resync.
     pub(crate) file: Option<SnapshotFile>,
-    /// How many changes no file has yet.
+    /// The number of changes since the last save.
     pub(crate) unsaved: u64,
     pub(crate) pid: u32,
 }
 
-/// How a snapshot ended.
+/// The result of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ended {
     pub(crate) purpose: Purpose,
-    /// It is complete.
+    /// Whether the snapshot succeeded.
     pub(crate) done: bool,
-    /// How many changes are in a file now that were not before.
+    /// The number of previously unsaved changes that the RDB file now contains.
     pub(crate) saved: u64,
 }
 
-/// What is remembered of snapshots that were saved.
+/// Statistics about earlier saves.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SaveStatus {
-    /// Seconds of the Unix epoch. At the start everything counts as saved.
+    /// The time of the last save in Unix seconds. Initially the startup time.
     pub(crate) last_save: u64,
     /// The same moment on the monotonic clock, from which save points are measured.
     saved_at: Instant,
     /// When the last background save started.
     tried_at: Instant,
-    /// Whether the last one in the background failed.
+    /// Whether the last background save failed.
     pub(crate) failed: bool,
-    /// How long the last one in the background took.
+    /// The duration of the last background snapshot.
     pub(crate) last_took: Option<Duration>,
-    /// The most memory that was kept for the last one in the background, in bytes.
+    /// The peak memory overhead of the last background snapshot, in bytes.
     pub(crate) last_memory: u64,
-    /// As `last_memory`, for the last one that was to become the base of the log.
+    /// The peak memory overhead of the last AOF rewrite, in bytes.
     pub(crate) last_rewrite_memory: u64,
-    /// How many were begun.
+    /// The number of saves started.
     pub(crate) saves: u64,
 }
 
-/// The snapshot that is being made.
+/// The running snapshot.
 #[derive(Debug)]
 struct Job {
     purpose: Purpose,
     started: Now,
-    /// The changes that no file had when it began.
+    /// The number of unsaved changes when the snapshot started.
     unsaved: u64,
-    /// There is more to be written.
+    /// Whether serialization is still in progress.
     writing: bool,
-    /// All of it, if no keys are wanted.
+    /// The complete RDB payload, if the snapshot excludes all keys.
     without_keys: Vec<u8>,
-    /// Keys that the pace knows of.
+    /// The number of keys already charged to `pace`.
     paced: u64,
     pace: Pace,
-    /// The most memory that was kept for it, in bytes.
+    /// The peak memory overhead, in bytes.
     memory_peak: u64,
     file: Option<SnapshotFile>,
     /// The total number of bytes queued for the disk or the replicas.
@@ -178,7 +178,7 @@ struct Job {
 }
 
 impl Job {
-    /// Gives bytes to the disk, or to replicas.
+    /// Queues bytes for the disk or the replicas.
     fn hand_over(&mut self, bytes: Vec<u8>, primary: &mut Primary, outbox: &mut Outbox) {
         self.handed_over += bytes.len() as u64;
         let mut bytes = Bytes::from(bytes);
@@ -206,7 +206,7 @@ impl Job {
         self.handed_over.saturating_sub(self.queued(primary) as u64)
     }
 
-    /// Returns whether the queue is short enough for the walk to continue.
+    /// Returns whether the queue is short enough for the keyspace scan to continue.
     fn has_room(&self, primary: &Primary) -> bool {
         match &self.file {
             Some(file) => file.has_room(),
@@ -215,33 +215,34 @@ impl Job {
     }
 }
 
-/// Commands that wait because they would change a huge value that the snapshot has not written yet.
+/// Tracks commands that are delayed because they would modify a large value not yet in the
+/// snapshot.
 ///
-/// Such a change has to write all of the old value first. The command is held back instead, while the snapshot writes that
-/// value in parts and other clients go on. Not for long: where the snapshot itself has to wait for the disk or a replica, or
-/// where no command can be held (scripts that name other keys than they declared, expiry, the stream of a primary), the value
-/// is written in one go.
+/// Such a command would first have to serialize the whole old value. Instead it waits while the
+/// snapshot writes the value in parts and other clients are served. The value is serialized in one
+/// step if the wait exceeds [`HELD_MAX`], or if the write cannot wait (undeclared keys in a script,
+/// expiry, or the primary's stream).
 #[derive(Debug, Default)]
 struct Holding {
-    /// Since when some are held.
+    /// When the first of the waiting commands was delayed.
     since: Option<Instant>,
-    /// How many large values were written then.
+    /// The number of large values that the snapshot had completed when a command was last delayed.
     written: u64,
-    /// It took too long: the snapshot holds back nothing any more.
+    /// Whether a wait has timed out, after which this snapshot delays no more commands.
     over: bool,
 }
 
-/// The job that runs, those that wait, and what became of earlier ones.
+/// The running snapshot, the queued ones, and save statistics.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     job: Option<Box<Job>>,
-    /// They begin in this order, as soon as nothing else runs.
-    line: VecDeque<Purpose>,
-    /// `BGSAVE` is to begin as soon as it can.
+    /// Snapshots that start in this order after the running one.
+    queue: VecDeque<Purpose>,
+    /// Whether `BGSAVE SCHEDULE` is pending.
     scheduled: bool,
     holding: Holding,
     throttle: Throttle,
-    stride: Stride,
+    step_size: StepSize,
     status: SaveStatus,
     /// The file of a full resync that is being sent to replicas.
     pub(crate) transfer: Transfer,
@@ -251,11 +252,11 @@ impl Snapshots {
     pub(crate) fn new(now: Now) -> Self {
         Self {
             job: None,
-            line: VecDeque::new(),
+            queue: VecDeque::new(),
             scheduled: false,
             holding: Holding::default(),
             throttle: Throttle::default(),
-            stride: Stride::default(),
+            step_size: StepSize::default(),
             transfer: Transfer::default(),
             status: SaveStatus {
                 last_save: seconds(now),
@@ -265,25 +266,25 @@ impl Snapshots {
         }
     }
 
-    /// Whether a snapshot is being made, or about to be.
+    /// Returns whether a snapshot is running or queued.
     pub(crate) fn is_busy(&self) -> bool {
-        self.job.is_some() || !self.line.is_empty()
+        self.job.is_some() || !self.queue.is_empty()
     }
 
-    /// Whether `BGSAVE`, or what the reference server counts as such, is under way.
+    /// Returns whether a `BGSAVE` or a snapshot for a full resync is running or queued.
     pub(crate) fn is_saving_in_background(&self) -> bool {
         let running = self.job.as_ref().map(|job| job.purpose);
-        let mut all = running.iter().chain(&self.line);
+        let mut all = running.iter().chain(&self.queue);
         all.any(|purpose| purpose.is_background())
     }
 
-    /// Since when it runs.
+    /// Returns the start time of the running background snapshot, if any.
     pub(crate) fn background_since(&self) -> Option<Now> {
         let job = self.job.as_ref()?;
         job.purpose.is_background().then_some(job.started)
     }
 
-    /// Whether a snapshot is being made that becomes the base of the append-only log.
+    /// Returns whether the running snapshot is for an AOF rewrite.
     pub(crate) fn is_rewriting(&self) -> bool {
         let job = self.job.as_ref();
         job.is_some_and(|job| job.purpose == Purpose::Rewrite)
@@ -293,16 +294,16 @@ impl Snapshots {
         &self.status
     }
 
-    /// The file of the job, until it has its name.
+    /// Returns the path of the running snapshot's temporary file.
     pub(crate) fn unfinished_file(&self) -> Option<&str> {
         let file = self.job.as_ref()?.file.as_ref()?;
-        Some(file.aside())
+        Some(file.temp_path())
     }
 
-    /// The memory that the snapshot keeps: what forked servers call copy-on-write. In bytes.
+    /// Returns the snapshot's memory overhead in bytes, which corresponds to Redis' copy-on-write
+    /// size.
     ///
-    /// That is what [the keyspace](Keyspace::snapshot_memory) keeps for it, plus the bytes queued
-    /// for the disk or the replicas.
+    /// This is [`Keyspace::snapshot_memory`] plus the bytes queued for the disk or the replicas.
     pub(crate) fn memory(&self, keyspace: &Keyspace) -> u64 {
         let job = self.job.as_ref();
         let queued = job.map_or(0, |job| {
@@ -312,35 +313,34 @@ impl Snapshots {
         (keyspace.snapshot_memory() + queued) as u64
     }
 
-    /// The most that the job has kept so far, in bytes.
+    /// Returns the peak memory overhead of the running snapshot, in bytes.
     pub(crate) fn memory_peak(&self) -> u64 {
         self.job.as_ref().map_or(0, |job| job.memory_peak)
     }
 
-    /// Of so many changes since the last file those that matter: what was before a `FLUSHALL` does not, as its empty file is
-    /// on its way.
+    /// Returns the unsaved `changes`, minus those before a `FLUSHALL` whose save is in progress.
     pub(crate) fn unsaved(&self, changes: u64) -> u64 {
         let flushed = self.job.as_ref();
         let flushed = flushed.filter(|job| job.purpose == Purpose::Flush);
         changes.saturating_sub(flushed.map_or(0, |job| job.unsaved))
     }
 
-    /// `SAVE` counts among what was begun.
+    /// Counts a `SAVE` in the number of saves started.
     pub(crate) const fn count_save(&mut self) {
         self.status.saves += 1;
     }
 
-    /// `BGSAVE SCHEDULE`.
+    /// Handles `BGSAVE SCHEDULE`.
     pub(crate) const fn schedule(&mut self) {
         self.scheduled = true;
     }
 
-    /// Takes that back. False if nothing was scheduled.
+    /// Cancels a scheduled `BGSAVE`. Returns whether there was one.
     pub(crate) const fn unschedule(&mut self) -> bool {
         core::mem::replace(&mut self.scheduled, false)
     }
 
-    /// Whether one is to be saved without being asked for now: a save point is reached, or it was scheduled.
+    /// Returns whether to start a background save now, for a save point or `BGSAVE SCHEDULE`.
     pub(crate) fn is_save_due(
         &mut self,
         changes: u64,
@@ -364,29 +364,29 @@ impl Snapshots {
         self.unschedule()
     }
 
-    /// Whether a snapshot may begin now. If not, it begins when those before it have ended.
-    pub(crate) fn wait_in_line(&mut self, purpose: Purpose) -> bool {
+    /// Queues a snapshot if another is running or queued. Returns `false` if it can start now.
+    pub(crate) fn enqueue_if_busy(&mut self, purpose: Purpose) -> bool {
         let busy = self.is_busy();
         if busy {
-            self.line.push_back(purpose);
+            self.queue.push_back(purpose);
         }
         busy
     }
 
-    /// The first in line, if nothing else runs.
-    pub(crate) fn next_in_line(&mut self) -> Option<Purpose> {
+    /// Dequeues the next snapshot, unless one is running.
+    pub(crate) fn dequeue(&mut self) -> Option<Purpose> {
         if self.job.is_some() {
             return None;
         }
-        self.line.pop_front()
+        self.queue.pop_front()
     }
 
-    /// Those in the background that have not begun will not.
+    /// Removes the background snapshots from the queue.
     pub(crate) fn clear_line(&mut self) {
-        self.line.retain(|waits| !waits.is_background());
+        self.queue.retain(|waits| !waits.is_background());
     }
 
-    /// Begins a snapshot of this moment. Its first piece is written by [`Self::advance`].
+    /// Starts a snapshot of the current dataset. [`Self::advance`] writes its first piece.
     pub(crate) fn begin(&mut self, new: NewSnapshot, keyspace: &mut Keyspace, outbox: &mut Outbox) {
         let (purpose, now, pid) = (new.purpose, outbox.now, new.pid);
         let mut without_keys = Vec::new();
@@ -430,7 +430,7 @@ impl Snapshots {
         outbox.log(LogLevel::Notice, text);
     }
 
-    /// When the job wants to go on; `None` while it waits for the disk or a replica.
+    /// Returns when the snapshot can continue, or `None` while it waits for the disk or a replica.
     pub(crate) fn due(&self, primary: &Primary, saving: &Saving) -> Option<Instant> {
         let job = self.job.as_ref().filter(|job| job.writing)?;
         // `rdb-key-save-delay` must not prolong a pause of writes.
@@ -442,7 +442,8 @@ impl Snapshots {
         job.has_room(primary).then(|| job.pace.next(delay))
     }
 
-    /// Writes a piece, if it is time and there is room. Returns how the job ended, if it did.
+    /// Serializes a piece if one is due and there is room. Returns the result if the snapshot
+    /// ended.
     pub(crate) fn advance(
         &mut self,
         keyspace: &mut Keyspace,
@@ -453,13 +454,13 @@ impl Snapshots {
         let now = outbox.now;
         self.due(primary, saving)
             .filter(|due| *due <= now.instant)?;
-        // Before what was kept is handed over: it is never more than then.
+        // Memory use peaks before the saved old values are queued.
         let memory = self.memory(keyspace);
         let job = self.job.as_mut()?;
         job.memory_peak = job.memory_peak.max(memory);
-        let stride = self.stride.take();
-        // Slow means one key at a time.
-        let budget = if saving.key_delay > 0 { 1 } else { stride };
+        let step_size = self.step_size.take();
+        // `rdb-key-save-delay` applies to each key, so serialize one at a time.
+        let budget = if saving.key_delay > 0 { 1 } else { step_size };
         let more = keyspace.advance_snapshot(now.unix(), budget);
         let done = keyspace.snapshot_progress().map_or(0, |all| all.done);
         job.pace
@@ -486,12 +487,12 @@ impl Snapshots {
         self.end(true, outbox)
     }
 
-    /// The shell says how long the last `handle_timeout` took.
+    /// Records the duration of the last `handle_timeout` call, as measured by the driver.
     pub(crate) fn call_took(&mut self, time: Duration) {
-        self.stride.took(time);
+        self.step_size.took(time);
     }
 
-    /// The disk did a step for a job, or could not. Returns how the job ended, if it did.
+    /// Handles the result of a disk operation. Returns the result if the snapshot ended.
     pub(crate) fn step_done(
         &mut self,
         file: FileKey,
@@ -510,9 +511,10 @@ impl Snapshots {
             }
             return self.end(false, outbox);
         }
-        match known.step_done(step, outbox) {
-            true => self.end(true, outbox),
-            false => None,
+        if known.step_done(step, outbox) {
+            self.end(true, outbox)
+        } else {
+            None
         }
     }
 
@@ -538,9 +540,10 @@ impl Snapshots {
                 Purpose::Sync(_) => "transfer",
                 _ => "saving",
             };
-            let (level, end) = match done {
-                true => (LogLevel::Notice, "terminated with success"),
-                false => (LogLevel::Warning, "error"),
+            let (level, end) = if done {
+                (LogLevel::Notice, "terminated with success")
+            } else {
+                (LogLevel::Warning, "error")
             };
             outbox.log(level, format!("Background {what} {end}"));
         }
@@ -551,7 +554,7 @@ impl Snapshots {
         })
     }
 
-    /// Gives the job up: what was written goes, and a client that waits for it is told nothing.
+    /// Cancels the running snapshot and removes its file, without replying to a waiting client.
     pub(crate) fn stop(&mut self, keyspace: &mut Keyspace, outbox: &mut Outbox) -> Option<Purpose> {
         let job = self.job.take()?;
         keyspace.abort_snapshot();
@@ -562,8 +565,9 @@ impl Snapshots {
         Some(job.purpose)
     }
 
-    /// Whether the job is of no use now that its replicas are gone. A whole file is where files are wanted anyway.
-    pub(crate) fn is_for_nobody(&self, saving: &Saving) -> bool {
+    /// Returns whether the snapshot is useless without its replicas. A disk-based one is still
+    /// useful if save points are configured.
+    pub(crate) fn is_only_for_replicas(&self, saving: &Saving) -> bool {
         let purpose = self.job.as_ref().map(|job| job.purpose);
         match purpose {
             Some(Purpose::Sync(_)) => true,
@@ -577,19 +581,19 @@ impl Snapshots {
         self.job.as_ref().is_some_and(|job| job.writing)
     }
 
-    /// Whether commands have to ask if the job needs what they would change.
+    /// Returns whether writes to large values may have to wait for the snapshot.
     pub(crate) fn is_holding(&self) -> bool {
         !self.holding.over && self.is_writing()
     }
 
-    /// A command waits until the job has this value, which is written next.
+    /// Records that a command waits for `key`, and makes the snapshot serialize that key next.
     pub(crate) fn hold(&mut self, db: usize, key: &[u8], keyspace: &mut Keyspace, now: Now) {
         keyspace.hurry_snapshot(db, key, now.unix());
         self.holding.since.get_or_insert(now.instant);
         self.holding.written = keyspace.snapshot_large_done();
     }
 
-    /// The job went on, or time passed: commands that wait may try again, if there is reason.
+    /// Lets delayed commands retry if a large value has been completed or the wait has timed out.
     pub(crate) fn look_after_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
         let Some(since) = self.holding.since else {
             return;
@@ -608,7 +612,7 @@ impl Snapshots {
     }
 }
 
-/// Seconds of the Unix epoch.
+/// Returns `now` in Unix seconds.
 const fn seconds(now: Now) -> u64 {
     now.unix_micros / 1_000_000
 }

@@ -1,33 +1,31 @@
-//! How fast snapshots are made and loaded, and how much of one in a call.
+//! Rate limiting and step sizing for saving and loading snapshots.
 
 use core::time::Duration;
 
 use shoal_slots::Instant;
 
-/// A call should take no longer.
+/// The step duration above which the step size is halved.
 const LONG: Duration = Duration::from_micros(150);
-/// Nor much less than half of that: each has a price of its own.
+/// The step duration below which the step size is doubled, to amortize the cost of each call.
 const SHORT: Duration = Duration::from_micros(60);
-const LEAST: usize = 1024;
-const MOST: usize = 64 * 1024;
+const STEP_MIN: usize = 1024;
+const STEP_MAX: usize = 64 * 1024;
 
-/// How fast keys are saved or loaded: as fast as can be, unless a test slows it down (`rdb-key-save-delay`,
-/// `key-load-delay`).
+/// Implements the testing options `rdb-key-save-delay` and `key-load-delay`.
 ///
-/// Nothing sleeps: the work goes on when its time has come, and catches up with delays that are shorter than a tick of the
-/// driver's timer.
+/// Delays accumulate in a deadline instead of sleeping, so the average rate is correct even for
+/// delays shorter than the driver's timer resolution.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pace {
     next: Instant,
 }
 
 impl Pace {
-    /// From now on.
     pub(crate) const fn from(now: Instant) -> Self {
         Self { next: now }
     }
 
-    /// When the work may go on. `delay`: what it is by now; without one it goes on at once.
+    /// Returns when work may continue. If the configured `delay` is now 0, that is immediately.
     pub(crate) const fn next(self, delay: i64) -> Instant {
         match delay {
             0 => Instant::ORIGIN,
@@ -35,7 +33,8 @@ impl Pace {
         }
     }
 
-    /// So many keys were done. `delay`: microseconds per key, or if negative, keys per microsecond.
+    /// Charges the delay for `keys` keys. `delay` is in microseconds per key or, if negative, keys
+    /// per microsecond.
     pub(crate) fn spend(&mut self, keys: u64, delay: i64) {
         let per = delay.unsigned_abs();
         let micros = match delay {
@@ -47,43 +46,43 @@ impl Pace {
     }
 }
 
-/// How much of a snapshot is made in one call: what takes about as long as a client should have to wait for it.
+/// The adaptive number of snapshot bytes serialized per call, which bounds client latency.
 ///
-/// What a byte costs depends on the data (small values that compress well cost most) and on the machine, so the shell says how
-/// long a call took, and the next one does more or less.
+/// The cost per byte depends on the machine and the data (small, compressible values cost most), so
+/// the size is adjusted from the call durations that the driver reports.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stride {
+pub(super) struct StepSize {
     bytes: usize,
-    /// The last call made a part of a snapshot.
+    /// Whether the last call serialized part of a snapshot.
     taken: bool,
 }
 
-impl Default for Stride {
+impl Default for StepSize {
     fn default() -> Self {
         Self {
-            // Little for most; it is more after a few calls, and stays so for the next snapshot.
-            bytes: 4 * LEAST,
+            // Start small. The size grows within a few calls and carries over to the next snapshot.
+            bytes: 4 * STEP_MIN,
             taken: false,
         }
     }
 }
 
-impl Stride {
-    /// How many bytes to write now, about.
+impl StepSize {
+    /// Returns the approximate number of bytes to serialize in this call.
     pub(super) const fn take(&mut self) -> usize {
         self.taken = true;
         self.bytes
     }
 
-    /// The last call took so long.
+    /// Adjusts the step size to the duration of the last call.
     pub(super) fn took(&mut self, time: Duration) {
         if !core::mem::take(&mut self.taken) {
             return;
         }
         if time > LONG {
-            self.bytes = (self.bytes / 2).max(LEAST);
+            self.bytes = (self.bytes / 2).max(STEP_MIN);
         } else if time < SHORT {
-            self.bytes = (self.bytes * 2).min(MOST);
+            self.bytes = (self.bytes * 2).min(STEP_MAX);
         }
     }
 }
@@ -93,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_take_their_time_and_parts_of_it() {
+    fn pace_accumulates_whole_and_fractional_delays() {
         let mut pace = Pace::from(Instant::from_micros(1000));
         pace.spend(5, 0);
         assert_eq!(pace.next(0), Instant::ORIGIN);
@@ -104,27 +103,27 @@ mod tests {
         assert_eq!(pace.next(1), Instant::from_micros(1700));
     }
 
-    /// Where it settles if a kilobyte takes so long.
-    fn settled(per_kib: Duration) -> usize {
-        let mut stride = Stride::default();
+    /// Returns the steady-state step size if serializing 1 KiB takes `per_kib`.
+    fn steady_state(per_kib: Duration) -> usize {
+        let mut step_size = StepSize::default();
         for _ in 0..20 {
-            let kib = u32::try_from(stride.take() / 1024).unwrap();
-            stride.took(per_kib * kib);
+            let kib = u32::try_from(step_size.take() / 1024).unwrap();
+            step_size.took(per_kib * kib);
         }
-        stride.bytes
+        step_size.bytes
     }
 
     #[test]
-    fn calls_are_short_whatever_the_data_costs() {
-        assert_eq!(settled(Duration::from_micros(100)), 1024);
-        assert_eq!(settled(Duration::from_micros(20)), 4096);
-        assert_eq!(settled(Duration::from_nanos(10)), MOST);
+    fn stride_adapts_to_serialization_cost() {
+        assert_eq!(steady_state(Duration::from_micros(100)), 1024);
+        assert_eq!(steady_state(Duration::from_micros(20)), 4096);
+        assert_eq!(steady_state(Duration::from_nanos(10)), STEP_MAX);
     }
 
     #[test]
-    fn other_work_says_nothing_of_it() {
-        let mut stride = Stride::default();
-        stride.took(Duration::from_secs(1));
-        assert_eq!(stride.take(), Stride::default().bytes);
+    fn stride_ignores_calls_without_snapshot_work() {
+        let mut step_size = StepSize::default();
+        step_size.took(Duration::from_secs(1));
+        assert_eq!(step_size.take(), StepSize::default().bytes);
     }
 }

@@ -33,7 +33,7 @@ context! {
 impl Scheduler<'_> {
     /// Starts a snapshot, or queues it if another one is running.
     pub(crate) fn want_snapshot(&mut self, purpose: Purpose) {
-        if !self.snapshots.wait_in_line(purpose) {
+        if !self.snapshots.enqueue_if_busy(purpose) {
             self.begin_snapshot(purpose);
         }
     }
@@ -52,8 +52,8 @@ impl Scheduler<'_> {
                 ))
             }
         };
-        let file = paths.map(|(aside, target)| {
-            SnapshotFile::create(aside, target, &self.settings.saving, self.outbox)
+        let file = paths.map(|(temp_path, target)| {
+            SnapshotFile::create(temp_path, target, &self.settings.saving, self.outbox)
         });
         let writer = if purpose == Purpose::Rewrite && self.aof.base_form() == BaseForm::Commands {
             let with_time = self.aof.writes_timestamps();
@@ -170,7 +170,7 @@ impl Scheduler<'_> {
         if self.scripts.is_suspended() {
             return;
         }
-        if let Some(purpose) = self.snapshots.next_in_line() {
+        if let Some(purpose) = self.snapshots.dequeue() {
             self.begin_snapshot(purpose);
         }
         if !self.snapshots.is_busy() {
@@ -230,7 +230,7 @@ impl Scheduler<'_> {
     /// Stops sending a snapshot whose last receiver has disconnected.
     pub(crate) fn sync_abandoned(&mut self) {
         self.snapshots.transfer.stop(self.outbox);
-        if self.snapshots.is_for_nobody(&self.settings.saving) {
+        if self.snapshots.is_only_for_replicas(&self.settings.saving) {
             let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
             self.outbox.log(LogLevel::Notice, text);
             self.kill_job();

@@ -1,4 +1,4 @@
-//! The file of a full synchronisation on its way to replicas that must know its length.
+//! Sends the RDB file of a disk-based full resync to replicas.
 
 use shoal_replication::Primary;
 use shoal_slots::Instant;
@@ -8,19 +8,17 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 
-/// How much is read from the file at once.
+/// The size of one disk read, in bytes.
 const CHUNK: usize = 256 * 1024;
 
-/// A step that the disk answers.
+/// A disk operation in sending the file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum TransferStep {
-    /// The file is open.
     Opened,
-    /// The next part.
     Read,
 }
 
-/// See the module. It stays the same file while others take its name.
+/// The transfer of an RDB file. The file stays open, so a later save does not affect it.
 #[derive(Debug, Default)]
 pub(crate) struct Transfer {
     file: Option<SentFile>,
@@ -31,12 +29,12 @@ struct SentFile {
     key: FileKey,
     len: u64,
     sent: u64,
-    /// A part is being read.
+    /// Whether a disk operation is in progress.
     reading: bool,
 }
 
 impl Transfer {
-    /// Sends this file.
+    /// Starts sending the file at `path`.
     pub(crate) fn begin(&mut self, path: String, outbox: &mut Outbox) {
         let key = outbox.name_file();
         self.file = Some(SentFile {
@@ -49,13 +47,13 @@ impl Transfer {
         ask(key, open, TransferStep::Opened, outbox);
     }
 
-    /// When it wants to go on; `None` while it waits for the disk or a replica.
+    /// Returns when the transfer can continue, or `None` while it waits for the disk or a replica.
     pub(crate) fn due(&self, primary: &Primary, now: Instant) -> Option<Instant> {
         let file = self.file.as_ref()?;
         (!file.reading && primary.snapshot_room() > 0).then_some(now)
     }
 
-    /// Reads on, if there is room for what is read.
+    /// Reads the next chunk if the replicas have room, or completes the transfer.
     pub(crate) fn advance(&mut self, primary: &mut Primary, outbox: &mut Outbox) {
         let Some(file) = self.file.as_mut().filter(|file| !file.reading) else {
             return;
@@ -75,7 +73,7 @@ impl Transfer {
         }
     }
 
-    /// The disk did a step.
+    /// Handles the result of a disk operation.
     pub(crate) fn step_done(
         &mut self,
         key: FileKey,
@@ -107,7 +105,7 @@ impl Transfer {
         self.advance(primary, outbox);
     }
 
-    /// No replica takes it any more.
+    /// Ends the transfer and closes the file.
     pub(crate) fn stop(&mut self, outbox: &mut Outbox) {
         if let Some(file) = self.file.take() {
             let close = DiskOperation::Close { file: file.key };

@@ -1,5 +1,4 @@
-//! A client of another server: commands go out as fast as the other end takes them, and each answer belongs to the oldest
-//! command that has none.
+//! A pipelining RESP client for the migration target, with flow control.
 
 use std::collections::VecDeque;
 
@@ -9,90 +8,92 @@ use shoal_resp::write_command;
 
 use crate::data_plane::execution::call::parse_i64;
 
-/// How much is handed out at once. The time limit of `MIGRATE` is for one such piece.
+/// The size of one write in bytes. The timeout of `MIGRATE` applies to each write.
 pub(super) const PIECE: usize = 64 * 1024;
-/// How much may be on its way to the system. What waits there cannot be called back, and costs memory.
+/// The maximum number of bytes in pending writes, which use memory and cannot be canceled.
 const WINDOW: usize = 4 * PIECE;
-/// What a line is long at most. The reference server's errors are far shorter.
+/// The maximum length of a reply line in bytes. Redis' error replies are far shorter.
 const LINE_MAX: usize = 16 * 1024;
 
-/// What the other server was asked.
+/// The kind of a command that awaits its reply.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(super) enum Asked {
-    /// To accept what begins: `AUTH`, `SELECT`, `CLUSTER SLOTIMPORT BEGIN`.
-    Greeting,
-    /// To take this key, whose payload may be one that only this family reads.
+pub(super) enum Pending {
+    /// A handshake command: `AUTH`, `SELECT` or `CLUSTER SLOTIMPORT BEGIN`.
+    Handshake,
+    /// `RESTORE` of this key, with the server family (Redis or Valkey) if only one reads the
+    /// payload.
     Key(Vec<u8>, Option<Family>),
-    /// To take a piece of a large value.
+    /// A command that transfers part of a large value.
     Piece,
-    /// Something between keys.
-    Word,
+    /// A control command between keys, such as `SELECT` or `CLUSTER SLOTIMPORT COMMIT`.
+    Control,
 }
 
-/// An answer of one line. Whatever is neither success nor an error nor a number is no answer to what we send. The reference
-/// server takes it for success, and deletes a key that some other kind of server never understood.
+/// A single-line reply. Any other reply is a protocol error, whereas Redis treats it as success and
+/// deletes a key that the target may never have stored.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(super) enum Answer {
-    /// It begins with a plus sign.
-    Fine,
-    /// It begins with a minus sign; the rest of it.
+pub(super) enum Reply {
+    /// A simple string.
+    Ok,
+    /// An error, without the leading `-`.
     Error(Vec<u8>),
-    /// It begins with a colon, and a number follows.
+    /// An integer.
     Number(i64),
-    /// The other end does not speak our language.
-    Gibberish,
+    /// A protocol error.
+    Invalid,
 }
 
-impl Answer {
+impl Reply {
     fn parse(line: &[u8]) -> Self {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         match line.split_first() {
-            Some((b'+', _)) => Self::Fine,
+            Some((b'+', _)) => Self::Ok,
             Some((b'-', text)) => Self::Error(text.to_vec()),
-            Some((b':', digits)) => parse_i64(digits).map_or(Self::Gibberish, Self::Number),
-            _ => Self::Gibberish,
+            Some((b':', digits)) => parse_i64(digits).map_or(Self::Invalid, Self::Number),
+            _ => Self::Invalid,
         }
     }
 }
 
-/// See the module.
+/// The output queue and reply parser of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Client {
-    /// Commands that have no answer yet.
-    asked: VecDeque<Asked>,
-    /// The beginning of an answer whose end has not come.
+    /// The commands that await a reply, oldest first.
+    pending: VecDeque<Pending>,
+    /// An incomplete reply line.
     line: Vec<u8>,
-    /// What was not handed out yet.
+    /// Output not yet passed to the driver.
     queue: VecDeque<Bytes>,
-    /// What comes after the queue: small commands share a piece.
+    /// Output that follows `queue`, in which small commands are coalesced.
     tail: Vec<u8>,
-    /// Handed out, and not written yet.
+    /// The number of bytes passed to the driver but not yet written.
     unwritten: usize,
 }
 
 impl Client {
-    pub(super) fn ask(&mut self, asked: Asked, command: &[&[u8]]) {
+    pub(super) fn enqueue(&mut self, pending: Pending, command: &[&[u8]]) {
         write_command(&mut self.tail, command);
-        self.asked.push_back(asked);
+        self.pending.push_back(pending);
     }
 
-    /// A command that is encoded already.
-    pub(super) fn ask_encoded(&mut self, asked: Asked, command: &[u8]) {
+    /// Queues an already encoded command.
+    pub(super) fn enqueue_encoded(&mut self, pending: Pending, command: &[u8]) {
         self.tail.extend_from_slice(command);
-        self.asked.push_back(asked);
+        self.pending.push_back(pending);
     }
 
-    /// A command with a long argument that is not copied: `head` are those before it, `rest` those behind.
-    pub(super) fn ask_around(
+    /// Queues a command whose arguments are `head`, `payload` and `rest`, without copying a large
+    /// `payload`.
+    pub(super) fn enqueue_with_payload(
         &mut self,
-        asked: Asked,
+        pending: Pending,
         head: &[&[u8]],
         payload: Vec<u8>,
         rest: &[&[u8]],
     ) {
         if payload.len() < PIECE {
-            return self.ask(asked, &[head, &[&payload], rest].concat());
+            return self.enqueue(pending, &[head, &[&payload], rest].concat());
         }
         let count = head.len() + 1 + rest.len();
         self.tail
@@ -108,7 +109,7 @@ impl Client {
         for arg in rest {
             self.bulk(arg);
         }
-        self.asked.push_back(asked);
+        self.pending.push_back(pending);
     }
 
     fn bulk(&mut self, arg: &[u8]) {
@@ -118,12 +119,12 @@ impl Client {
         self.tail.extend_from_slice(b"\r\n");
     }
 
-    /// Whether more commands are welcome: there is less than a piece to hand out, and room for it.
+    /// Returns whether less than one write is queued and the send window is open.
     pub(super) fn has_room(&self) -> bool {
         self.unwritten < WINDOW && self.queue.is_empty() && self.tail.len() < PIECE
     }
 
-    /// The next piece to write, if the window allows one.
+    /// Takes the next bytes to write, if the send window allows it.
     pub(super) fn next_piece(&mut self) -> Option<Bytes> {
         if self.unwritten >= WINDOW {
             return None;
@@ -140,38 +141,39 @@ impl Client {
         Some(piece)
     }
 
-    /// So much of what was handed out is with the system.
+    /// Records that the driver has written `count` bytes to the socket.
     pub(super) fn written(&mut self, count: usize) {
         self.unwritten = self.unwritten.saturating_sub(count);
     }
 
-    /// Whether everything is with the system.
+    /// Returns whether all output has been written to the socket.
     pub(super) fn is_written(&self) -> bool {
         self.queue.is_empty() && self.tail.is_empty() && self.unwritten == 0
     }
 
-    /// The next answer in `input`, which is moved on behind it, and what it is an answer to; `None`: its end has not come.
-    pub(super) fn hear(&mut self, input: &mut &[u8]) -> Option<(Option<Asked>, Answer)> {
+    /// Consumes the next reply from `input`, and returns it with the command that it answers.
+    /// Returns `None` if the reply is incomplete.
+    pub(super) fn read_reply(&mut self, input: &mut &[u8]) -> Option<(Option<Pending>, Reply)> {
         let end = input.iter().position(|byte| *byte == b'\n');
         let (piece, after) = input.split_at(end.map_or(input.len(), |end| end + 1));
         *input = after;
         self.line.extend_from_slice(piece);
         if self.line.len() > LINE_MAX {
-            return Some((None, Answer::Gibberish));
+            return Some((None, Reply::Invalid));
         }
         end?;
-        let answer = Answer::parse(&core::mem::take(&mut self.line));
-        Some((self.asked.pop_front(), answer))
+        let answer = Reply::parse(&core::mem::take(&mut self.line));
+        Some((self.pending.pop_front(), answer))
     }
 
-    /// Whether the next answer decides on whether keys may go.
-    pub(super) fn is_greeting(&self) -> bool {
-        self.asked.front() == Some(&Asked::Greeting)
+    /// Returns whether the next reply belongs to the handshake.
+    pub(super) fn is_in_handshake(&self) -> bool {
+        self.pending.front() == Some(&Pending::Handshake)
     }
 
-    /// Whether every command has its answer.
+    /// Returns whether every command has received its reply.
     pub(super) fn is_answered(&self) -> bool {
-        self.asked.is_empty()
+        self.pending.is_empty()
     }
 }
 
@@ -180,29 +182,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_found_however_they_are_cut() {
+    fn replies_parse_at_any_chunk_size() {
         let text = b"+OK\r\n-BUSYKEY Target key name already exists.\r\n+\n";
         for step in 1..=text.len() {
             let (mut client, mut found) = (Client::default(), Vec::new());
-            client.ask(Asked::Greeting, &[b"PING"]);
-            client.ask(Asked::Piece, &[b"PING"]);
+            client.enqueue(Pending::Handshake, &[b"PING"]);
+            client.enqueue(Pending::Piece, &[b"PING"]);
             for mut piece in text.chunks(step) {
                 while !piece.is_empty() {
-                    found.extend(client.hear(&mut piece));
+                    found.extend(client.read_reply(&mut piece));
                 }
             }
             let busy = b"BUSYKEY Target key name already exists.".to_vec();
             let expected = [
-                (Some(Asked::Greeting), Answer::Fine),
-                (Some(Asked::Piece), Answer::Error(busy)),
-                (None, Answer::Fine),
+                (Some(Pending::Handshake), Reply::Ok),
+                (Some(Pending::Piece), Reply::Error(busy)),
+                (None, Reply::Ok),
             ];
             assert_eq!(found, expected);
         }
     }
 
     #[test]
-    fn other_languages_are_not_understood() {
+    fn unexpected_replies_are_protocol_errors() {
         let endless = "+".repeat(LINE_MAX + 1);
         for text in [
             "HTTP/1.1 400 Bad Request\r\n",
@@ -211,18 +213,18 @@ mod tests {
             "$-1\r\n",
             &endless,
         ] {
-            let heard = Client::default().hear(&mut text.as_bytes());
-            assert_eq!(heard, Some((None, Answer::Gibberish)), "{text:?}");
+            let response = Client::default().read_reply(&mut text.as_bytes());
+            assert_eq!(response, Some((None, Reply::Invalid)), "{text:?}");
         }
     }
 
     #[test]
-    fn a_large_payload_goes_out_in_pieces_and_reads_the_same() {
+    fn large_payload_is_split_without_changing_encoding() {
         for len in [0, 10, PIECE - 1, PIECE, 3 * PIECE + 7] {
             let mut client = Client::default();
             let mut restore = |key: &[u8], byte: u8, options: &[&[u8]]| {
                 let head: [&[u8]; 3] = [b"RESTORE", key, b"0"];
-                client.ask_around(Asked::Piece, &head, vec![byte; len], options);
+                client.enqueue_with_payload(Pending::Piece, &head, vec![byte; len], options);
             };
             restore(b"k", b'x', &[b"REPLACE"]);
             restore(b"l", b'y', &[]);
@@ -242,9 +244,9 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_handed_out_than_the_window_holds() {
+    fn pending_output_is_limited_by_send_window() {
         let mut client = Client::default();
-        client.ask_around(Asked::Piece, &[b"RESTORE"], vec![0; 20 * PIECE], &[]);
+        client.enqueue_with_payload(Pending::Piece, &[b"RESTORE"], vec![0; 20 * PIECE], &[]);
         let handed: usize = core::iter::from_fn(|| client.next_piece())
             .map(|piece| piece.len())
             .sum();

@@ -12,18 +12,18 @@ impl DataPlane {
     /// Advances all migrations, and deletes migrated keys unless writes are paused.
     pub(crate) fn advance_migrations(&mut self) {
         while !self.pause.is_active()
-            && let Some(arrived) = self.migrations.next_arrived()
+            && let Some(migrated) = self.migrations.next_migrated()
         {
-            let mut words: Vec<&[u8]> = vec![b"DEL"];
-            words.extend(arrived.keys.iter().map(Vec::as_slice));
+            let mut args: Vec<&[u8]> = vec![b"DEL"];
+            args.extend(migrated.keys.iter().map(Vec::as_slice));
             let request = Request {
-                args: Args::from_slices(&words),
+                args: Args::from_slices(&args),
                 raw: None,
             };
             if let Some(spec) = lookup(b"DEL")
                 && let Handler::Keyspace(run) = spec.handler
             {
-                self.run_unanswered(arrived.client, arrived.db, spec, run, request);
+                self.run_unanswered(migrated.client, migrated.db, spec, run, request);
             }
         }
         let may_pause = !self.scripts.is_suspended();
@@ -58,7 +58,7 @@ impl DataPlane {
     pub(crate) fn end_migrations_for_reload(&mut self) {
         self.migrations
             .fail_slots("Data was reloaded", &mut self.outbox);
-        // The control plane's cleanup would come too late to keep the copies out of the file.
+        // The control plane's cleanup would be too late to keep imported keys out of the file.
         let aborted = self.migrations.imports.aborted_slots();
         let is_copy = |slot: &Slot| self.view.importing(*slot).is_some();
         let copies: SlotSet = aborted.iter().filter(is_copy).collect();

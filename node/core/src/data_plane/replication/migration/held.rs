@@ -1,4 +1,4 @@
-//! Holding back what would change keys that are on their way to another server.
+//! Delays writes to keys that are being migrated.
 
 use std::collections::BTreeMap;
 
@@ -8,24 +8,24 @@ use shoal_slots::{Slot, SlotSet};
 
 use crate::data_plane::execution::MAY_WRITE;
 
-/// The names of keys that must not change. In which database does not matter: `COPY … DB` and its like name only one
-/// of two.
+/// The keys that must not be modified, with reference counts. The database is ignored, because
+/// commands such as `COPY … DB` involve two.
 #[derive(Debug, Default)]
 pub(super) struct HeldKeys {
     keys: BTreeMap<Vec<u8>, usize>,
-    /// Slots that are about to go as a whole.
+    /// The slots in the final phase of an atomic slot migration.
     slots: Option<Box<SlotSet>>,
 }
 
 impl HeldKeys {
-    /// One command may name a key twice.
+    /// Locks `keys` against writes. A key may be added more than once.
     pub(super) fn add(&mut self, keys: &[Vec<u8>]) {
         for key in keys {
             *self.keys.entry(key.clone()).or_default() += 1;
         }
     }
 
-    /// Ends what [`Self::add`] began.
+    /// Reverses [`Self::add`].
     pub(super) fn remove(&mut self, keys: &[Vec<u8>]) {
         for key in keys {
             if let Some(count) = self.keys.get_mut(key) {
@@ -37,7 +37,7 @@ impl HeldKeys {
         }
     }
 
-    /// The slots of which no key must change, from now on. Returns whether they are others than before.
+    /// Replaces the set of slots that are locked against writes. Returns whether it changed.
     pub(super) fn set_slots(&mut self, slots: SlotSet) -> bool {
         let slots = (!slots.is_empty()).then(|| Box::new(slots));
         let changed = self.slots != slots;
@@ -45,8 +45,8 @@ impl HeldKeys {
         changed
     }
 
-    /// Whether a command may change any of them. One that writes and names no keys may change all: `FLUSHALL`,
-    /// `SWAPDB`.
+    /// Returns whether a command may modify a locked key. That includes every write command without
+    /// key arguments, such as `FLUSHALL` and `SWAPDB`.
     pub(super) fn concerns(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
         if !spec.flags.intersects(MAY_WRITE) {
             return false;

@@ -1,15 +1,15 @@
-//! One `MIGRATE` on its way: a machine between a connection and the keys.
+//! The state machine of one `MIGRATE` command.
 //!
-//! A fresh connection is greeted first (`AUTH`, `SELECT`), and no key goes over before both are accepted: the
-//! reference server sends everything at once, and a refused `SELECT` then puts the keys into another database. After
-//! that, keys are packed and sent one after the other while the answers to earlier ones come in.
+//! No key is sent until the target has accepted the handshake (`AUTH`, `SELECT`). Redis pipelines
+//! everything, so a refused `SELECT` puts the keys into the wrong database. After the handshake,
+//! keys are serialized one at a time and pipelined.
 
 use bytes::Bytes;
 use shoal_keyspace::Keyspace;
 use shoal_slots::{Instant, UnixMillis};
 
 use super::request::Request;
-use super::sender::{Heard, Manner, Outcome, Sender};
+use super::sender::{Manner, Outcome, Response, Sender};
 use crate::data_plane::ClientId;
 use crate::link::LinkInput;
 use crate::messages::Ticket;
@@ -18,22 +18,22 @@ const CONNECTING: &str = "IOERR error or timeout connecting to the client";
 const WRITING: &str = "IOERR error or timeout writing to target instance";
 const READING: &str = "IOERR error or timeout reading to target instance";
 
-/// Which keys are wanted where.
+/// The parameters of a `MIGRATE` command, and the client that waits for it.
 #[derive(Debug)]
 pub(crate) struct Order {
     pub(crate) client: ClientId,
     pub(crate) ticket: Ticket,
     pub(crate) request: Request,
-    /// The database of the keys.
+    /// The source database.
     pub(crate) db: usize,
-    /// Those that existed when the command came.
+    /// The requested keys that existed when the command was received.
     pub(crate) keys: Vec<Vec<u8>>,
     pub(crate) manner: Manner,
 }
 
-/// Keys that went over, and are to be deleted here as if their client had done it.
+/// Keys that the target has stored, to be deleted locally on behalf of `client`.
 #[derive(Debug)]
-pub(crate) struct Arrived {
+pub(crate) struct Migrated {
     pub(crate) client: ClientId,
     pub(crate) db: usize,
     pub(crate) keys: Vec<Vec<u8>>,
@@ -41,33 +41,32 @@ pub(crate) struct Arrived {
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Stage {
-    /// The connection is being made.
     Connecting,
-    /// Answers to the greeting are awaited.
-    Greeting,
-    /// Keys go over.
+    /// Waiting for the replies to `AUTH` and `SELECT`.
+    Handshake,
+    /// Sending keys.
     Moving,
 }
 
-/// The machine.
+/// A running `MIGRATE` command.
 #[derive(Debug)]
 pub(super) struct KeyMigration {
     order: Order,
     stage: Stage,
     sender: Sender,
-    /// The next key to be sent.
+    /// The index of the next key to send.
     next: usize,
-    /// Keys that have to be sent once more.
+    /// Keys that must be sent again in another format.
     again: Vec<Vec<u8>>,
-    /// Keys that went over, and are still here.
-    arrived: Vec<Vec<u8>>,
-    /// The first error of the other server.
-    complaint: Option<Vec<u8>>,
+    /// Keys that the target has stored and that are not yet deleted locally.
+    migrated: Vec<Vec<u8>>,
+    /// The first error reply from the target.
+    first_error: Option<Vec<u8>>,
     retried: bool,
-    /// The connection is there, and nothing came over it that was not asked for.
+    /// Whether the connection is open and has received no unsolicited data.
     link_is_good: bool,
     deadline: Instant,
-    /// How it ended, apart from keys that are still to be deleted.
+    /// The result, once known. Keys in `migrated` may still have to be deleted.
     end: Option<Result<(), String>>,
 }
 
@@ -80,8 +79,8 @@ impl KeyMigration {
             sender: Sender::default(),
             next: 0,
             again: Vec::new(),
-            arrived: Vec::new(),
-            complaint: None,
+            migrated: Vec::new(),
+            first_error: None,
             retried: false,
             link_is_good: false,
             deadline,
@@ -93,7 +92,7 @@ impl KeyMigration {
         &self.order
     }
 
-    /// The connection is there; `selected` is the database that it is known to use.
+    /// Starts the handshake. `selected` is the current database of a reused connection.
     pub(super) fn connected(&mut self, now: Instant, selected: Option<i64>) {
         self.progress(now);
         self.link_is_good = true;
@@ -101,16 +100,17 @@ impl KeyMigration {
         self.sender.authenticate(request.credentials.as_ref());
         if selected != Some(request.db) {
             let db = request.db.to_string();
-            self.sender.greet(&[b"SELECT", db.as_bytes()]);
+            self.sender.send_handshake(&[b"SELECT", db.as_bytes()]);
         }
-        self.stage = match self.sender.is_answered() {
-            true => Stage::Moving,
-            false => Stage::Greeting,
+        self.stage = if self.sender.is_answered() {
+            Stage::Moving
+        } else {
+            Stage::Handshake
         };
     }
 
-    /// News of the connection. Returns whether it has to be made anew: it may be that only an old one was closed, and
-    /// nothing was done yet.
+    /// Handles a connection event. Returns `true` to request one reconnection, if the connection
+    /// closed before any key was answered, as a stale cached connection does.
     pub(super) fn handle_link(&mut self, now: Instant, input: LinkInput<'_>) -> bool {
         match input {
             LinkInput::Connected => self.connected(now, None),
@@ -127,28 +127,28 @@ impl KeyMigration {
     fn read(&mut self, now: Instant, mut bytes: &[u8]) {
         self.progress(now);
         while self.end.is_none()
-            && let Some(heard) = self.sender.hear(&mut bytes)
+            && let Some(response) = self.sender.read_reply(&mut bytes)
         {
-            match heard {
-                Heard::Greeted => self.stage = Stage::Moving,
-                Heard::Key(key, Outcome::Arrived) => self.arrived.push(key),
-                Heard::Key(_, Outcome::Refused(text)) => self.complain(text),
-                // An old server, or one that allows us little. What it says of the whole value is what counts.
-                Heard::Key(key, Outcome::Indivisible(_)) => {
+            match response {
+                Response::HandshakeDone => self.stage = Stage::Moving,
+                Response::Key(key, Outcome::Migrated) => self.migrated.push(key),
+                Response::Key(_, Outcome::Refused(text)) => self.record_error(text),
+                // The target is old or restricts commands, so retry with a single `RESTORE`.
+                Response::Key(key, Outcome::Indivisible(_)) => {
                     self.order.manner.divides = false;
                     self.again.push(key);
                 }
-                Heard::Key(key, Outcome::Foreign(_)) => self.again.push(key),
-                Heard::Key(_, Outcome::Skipped) => {}
-                Heard::Refused(text) => {
-                    self.complain(text);
-                    self.end = Some(Err(self.complaint_text()));
+                Response::Key(key, Outcome::Foreign(_)) => self.again.push(key),
+                Response::Key(_, Outcome::Skipped) => {}
+                Response::Refused(text) => {
+                    self.record_error(text);
+                    self.end = Some(Err(self.error_reply()));
                 }
-                Heard::Done | Heard::Unasked | Heard::Gibberish => self.fail(READING),
+                Response::Done | Response::Unsolicited | Response::Invalid => self.fail(READING),
             }
             self.end_if_answered();
         }
-        // Answers to nothing: whatever this is, the next command must not take them for its own.
+        // Do not reuse the connection: the next command would take the extra bytes as replies.
         self.link_is_good &= bytes.is_empty();
     }
 
@@ -165,12 +165,12 @@ impl KeyMigration {
             self.sender = Sender::default();
             self.progress(now);
         } else {
-            self.give_up();
+            self.fail_io();
         }
         retry
     }
 
-    /// Sends keys until there is enough to write.
+    /// Serializes keys until the output queue is full.
     pub(super) fn send(&mut self, keyspace: &Keyspace, now: UnixMillis) {
         if self.stage != Stage::Moving || self.end.is_some() {
             return;
@@ -186,7 +186,7 @@ impl KeyMigration {
                 break;
             }
         }
-        // Nothing is awaited if the last keys were past their time.
+        // No reply is pending if the remaining keys had expired.
         self.end_if_answered();
     }
 
@@ -194,21 +194,21 @@ impl KeyMigration {
         self.sender.next_piece()
     }
 
-    fn complain(&mut self, text: Vec<u8>) {
-        self.complaint.get_or_insert(text);
+    fn record_error(&mut self, text: Vec<u8>) {
+        self.first_error.get_or_insert(text);
     }
 
-    fn complaint_text(&self) -> String {
-        let text = self.complaint.as_deref().unwrap_or_default();
+    fn error_reply(&self) -> String {
+        let text = self.first_error.as_deref().unwrap_or_default();
         let text = String::from_utf8_lossy(text);
         format!("ERR Target instance replied with error: {text}")
     }
 
     fn end_if_answered(&mut self) {
         if self.end.is_none() && self.stage == Stage::Moving && self.is_answered() {
-            self.end = Some(match self.complaint {
+            self.end = Some(match self.first_error {
                 None => Ok(()),
-                Some(_) => Err(self.complaint_text()),
+                Some(_) => Err(self.error_reply()),
             });
         }
     }
@@ -217,28 +217,28 @@ impl KeyMigration {
         self.next >= self.order.keys.len() && self.again.is_empty()
     }
 
-    /// Whether all keys were sent and answered.
+    /// Returns whether all keys were sent and all replies received.
     fn is_answered(&self) -> bool {
         self.is_sent() && self.sender.is_answered()
     }
 
-    /// Nothing happened for too long, or the connection is gone.
-    pub(super) fn give_up(&mut self) {
+    /// Fails with an `IOERR` after a timeout or a disconnection.
+    pub(super) fn fail_io(&mut self) {
         let all_written = self.is_sent() && self.sender.is_written();
         self.fail(match self.stage {
             Stage::Connecting => CONNECTING,
-            Stage::Greeting if self.sender.is_written() => READING,
+            Stage::Handshake if self.sender.is_written() => READING,
             Stage::Moving if all_written => READING,
             _ => WRITING,
         });
     }
 
-    /// Ends it. What the other server complained of before is what the client is told.
+    /// Ends the migration with an error. An earlier error from the target takes precedence.
     fn fail(&mut self, text: &str) {
         if self.end.is_none() {
-            self.end = Some(Err(match self.complaint {
+            self.end = Some(Err(match self.first_error {
                 None => text.to_owned(),
-                Some(_) => self.complaint_text(),
+                Some(_) => self.error_reply(),
             }));
         }
     }
@@ -247,25 +247,26 @@ impl KeyMigration {
         self.deadline = now + self.order.request.timeout;
     }
 
-    /// When it has waited too long; `None` if it waits for nothing from outside.
+    /// Returns when the migration times out, or `None` if it has ended.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.end.is_none().then_some(self.deadline)
     }
 
-    /// The keys that went over since the last call, if they are to be deleted.
-    pub(super) fn take_arrived(&mut self) -> Option<Arrived> {
-        let keys = core::mem::take(&mut self.arrived);
+    /// Takes the keys migrated since the last call. Returns `None` if there are none, or with
+    /// `COPY`.
+    pub(super) fn take_migrated(&mut self) -> Option<Migrated> {
+        let keys = core::mem::take(&mut self.migrated);
         let Order { client, db, .. } = self.order;
         let wanted = !keys.is_empty() && !self.order.request.copy;
-        wanted.then_some(Arrived { client, db, keys })
+        wanted.then_some(Migrated { client, db, keys })
     }
 
-    /// How it ended, once nothing is left to be done.
+    /// Returns the result once the migration has ended and its keys have been taken for deletion.
     pub(super) fn outcome(&self) -> Option<&Result<(), String>> {
-        self.end.as_ref().filter(|_| self.arrived.is_empty())
+        self.end.as_ref().filter(|_| self.migrated.is_empty())
     }
 
-    /// Whether the connection can be used by another command after this one: every answer was taken.
+    /// Returns whether the connection can be reused, which requires that no reply is pending.
     pub(super) fn leaves_link_clean(&self) -> bool {
         self.link_is_good && self.is_answered()
     }

@@ -1,38 +1,39 @@
-//! One large value on its way to another server, in pieces, so that no client waits long on either side.
+//! Migrates one large value in pieces, so that neither server blocks for long.
 //!
-//! The first piece makes the key over there, the others are ordinary commands that add to it, as any server understands
-//! them. Until it is complete the key has a time limit, and only we may be sent there for it: should everything end here, it
-//! goes by itself. If it went before it was complete, later pieces made another one, which has no limit: so the limit is only
-//! ever changed, and that there was one is asked for at the end. When each piece is acknowledged the key gets the time that it
-//! has here, and only then it has arrived.
+//! The first piece creates the key with `RESTORE-ASKING`, and the others extend it with ordinary
+//! commands that any Redis server supports. Clients are not redirected to the incomplete key, and
+//! it has a temporary TTL, so that it expires if the source fails. If it expires early, later
+//! pieces recreate it without a TTL. To detect that, the TTL is only ever updated (`XX`), and the
+//! last command must find one. That command sets the real TTL and completes the migration.
 
 use shoal_keyspace::{Keyspace, Piece, Pieces};
 use shoal_slots::UnixMillis;
 
-use super::client::{Answer, Asked, Client};
+use super::client::{Client, Pending, Reply};
 use super::sender::Outcome;
 
-/// How long an incomplete key may exist, in milliseconds.
-const LIMIT: &[u8] = b"60000";
-/// The limit is renewed after so many bytes.
+/// The temporary TTL of an incomplete key, in milliseconds.
+const TEMPORARY_TTL: &[u8] = b"60000";
+/// The number of bytes after which the temporary TTL is renewed.
 const RENEWED_AFTER: usize = 1024 * 1024;
 const VANISHED: &[u8] = b"ERR the key vanished before it was complete";
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// The first piece was sent.
+    /// Waiting for the reply to the first piece.
     Opening,
-    /// The others go.
+    /// Sending the remaining pieces.
     Flowing,
     /// All pieces were sent.
     Complete,
-    /// The key gets its time.
+    /// Waiting for the reply to the command that sets the real TTL.
     Closing,
-    /// It ends like this, as soon as the key is deleted over there. `told`: that was asked for.
-    Undoing { outcome: Outcome, told: bool },
+    /// Deleting the incomplete key on the target, before ending with `outcome`. `del_sent` is
+    /// whether the `DEL` has been queued.
+    Undoing { outcome: Outcome, del_sent: bool },
 }
 
-/// See the module.
+/// The transfer of one large value.
 #[derive(Debug)]
 pub(super) struct Large {
     db: usize,
@@ -40,13 +41,13 @@ pub(super) struct Large {
     pieces: Pieces,
     expire_at: Option<i64>,
     stage: Stage,
-    /// Answers that are awaited.
+    /// The number of pending replies.
     awaited: usize,
     since_renewal: usize,
 }
 
 impl Large {
-    /// Sends the first piece of a value; `None` if it is better sent as a whole.
+    /// Sends the first piece of a value. Returns `None` if the value should be sent whole.
     pub(super) fn begin(
         keyspace: &Keyspace,
         db: usize,
@@ -57,8 +58,8 @@ impl Large {
     ) -> Option<Self> {
         let (parcel, pieces) = keyspace.divide(db, key, now)?;
         let options: &[&[u8]] = if replace { &[b"REPLACE"] } else { &[] };
-        let head: [&[u8]; 3] = [b"RESTORE-ASKING", key, LIMIT];
-        client.ask_around(Asked::Piece, &head, parcel.payload, options);
+        let head: [&[u8]; 3] = [b"RESTORE-ASKING", key, TEMPORARY_TTL];
+        client.enqueue_with_payload(Pending::Piece, &head, parcel.payload, options);
         Some(Self {
             db,
             key: key.to_vec(),
@@ -70,17 +71,17 @@ impl Large {
         })
     }
 
-    /// Whether there is something to be sent now.
+    /// Returns whether a command can be sent now.
     pub(super) const fn has_work(&self) -> bool {
         match self.stage {
             Stage::Opening | Stage::Closing => false,
             Stage::Flowing => true,
             Stage::Complete => self.awaited == 0,
-            Stage::Undoing { told, .. } => !told,
+            Stage::Undoing { del_sent, .. } => !del_sent,
         }
     }
 
-    /// Packs what is to be sent, as long as more is welcome.
+    /// Queues commands while the client has room.
     pub(super) fn pack(&mut self, keyspace: &Keyspace, now: UnixMillis, client: &mut Client) {
         while self.has_work() && client.has_room() {
             match self.stage {
@@ -89,15 +90,19 @@ impl Large {
                     let at = self.expire_at.map(|at| at.max(1).to_string());
                     let key = self.key.clone();
                     match &at {
-                        Some(at) => self.ask(&[b"PEXPIREAT", &key, at.as_bytes(), b"XX"], client),
-                        None => self.ask(&[b"PERSIST", &key], client),
+                        Some(at) => {
+                            self.enqueue(&[b"PEXPIREAT", &key, at.as_bytes(), b"XX"], client)
+                        }
+                        None => self.enqueue(&[b"PERSIST", &key], client),
                     }
                     self.stage = Stage::Closing;
                 }
-                Stage::Undoing { ref mut told, .. } => {
-                    *told = true;
+                Stage::Undoing {
+                    ref mut del_sent, ..
+                } => {
+                    *del_sent = true;
                     let key = self.key.clone();
-                    self.ask(&[b"DEL", &key], client);
+                    self.enqueue(&[b"DEL", &key], client);
                 }
                 Stage::Opening | Stage::Closing => {}
             }
@@ -108,13 +113,13 @@ impl Large {
         match keyspace.next_piece(self.db, &self.key, &mut self.pieces, now) {
             Piece::Command(command) => {
                 self.since_renewal += command.len();
-                client.ask(Asked::Piece, &[b"ASKING"]);
-                client.ask_encoded(Asked::Piece, &command);
+                client.enqueue(Pending::Piece, &[b"ASKING"]);
+                client.enqueue_encoded(Pending::Piece, &command);
                 self.awaited += 2;
                 if self.since_renewal > RENEWED_AFTER {
                     self.since_renewal = 0;
                     let key = self.key.clone();
-                    self.ask(&[b"PEXPIRE", &key, LIMIT, b"XX"], client);
+                    self.enqueue(&[b"PEXPIRE", &key, TEMPORARY_TTL, b"XX"], client);
                 }
             }
             Piece::End => self.stage = Stage::Complete,
@@ -122,36 +127,36 @@ impl Large {
         }
     }
 
-    fn ask(&mut self, command: &[&[u8]], client: &mut Client) {
-        client.ask(Asked::Piece, &[b"ASKING"]);
-        client.ask(Asked::Piece, command);
+    fn enqueue(&mut self, command: &[&[u8]], client: &mut Client) {
+        client.enqueue(Pending::Piece, &[b"ASKING"]);
+        client.enqueue(Pending::Piece, command);
         self.awaited += 2;
     }
 
-    /// The value has changed: what was sent is of no use.
+    /// Abandons the transfer and schedules the deletion of the incomplete key on the target.
     pub(super) fn undo(&mut self, outcome: Outcome) {
         if !matches!(self.stage, Stage::Undoing { .. }) {
             self.stage = Stage::Undoing {
                 outcome,
-                told: false,
+                del_sent: false,
             };
         }
     }
 
-    /// An answer came. Returns the end, if this is it.
-    pub(super) fn answer(&mut self, answer: Answer) -> Option<Outcome> {
+    /// Handles a reply. Returns the outcome if the transfer has ended.
+    pub(super) fn answer(&mut self, answer: Reply) -> Option<Outcome> {
         self.awaited = self.awaited.saturating_sub(1);
         match (&self.stage, answer) {
-            // Nothing was made over there.
-            (Stage::Opening, Answer::Error(text)) => return Some(Outcome::Refused(text)),
+            // The key was not created, so there is nothing to delete.
+            (Stage::Opening, Reply::Error(text)) => return Some(Outcome::Refused(text)),
             (Stage::Opening, _) => self.stage = Stage::Flowing,
-            (Stage::Undoing { outcome, told }, _) => {
-                return (*told && self.awaited == 0).then(|| outcome.clone());
+            (Stage::Undoing { outcome, del_sent }, _) => {
+                return (*del_sent && self.awaited == 0).then(|| outcome.clone());
             }
-            (Stage::Closing, Answer::Number(1)) => return Some(Outcome::Arrived),
-            (Stage::Closing, Answer::Number(_)) => self.undo(Outcome::Refused(VANISHED.to_vec())),
-            (_, Answer::Error(text)) => self.undo(Outcome::Indivisible(text)),
-            (_, Answer::Fine | Answer::Number(_) | Answer::Gibberish) => {}
+            (Stage::Closing, Reply::Number(1)) => return Some(Outcome::Migrated),
+            (Stage::Closing, Reply::Number(_)) => self.undo(Outcome::Refused(VANISHED.to_vec())),
+            (_, Reply::Error(text)) => self.undo(Outcome::Indivisible(text)),
+            (_, Reply::Ok | Reply::Number(_) | Reply::Invalid) => {}
         }
         None
     }

@@ -1,6 +1,7 @@
-//! Connections to other servers that wait for the next command: the next `MIGRATE` to the same place finds one that is
-//! open, and has its database selected. What a connection may do over there depends on the user that it authenticated as, so it
-//! only serves commands with the same credentials.
+//! A cache of idle `MIGRATE` connections, which keep their selected database.
+//!
+//! Permissions depend on the authenticated user, so a connection is reused only by commands with
+//! the same credentials.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,25 +12,24 @@ use super::keys::Order;
 use super::request::{Credentials, Target};
 use crate::link::DataLinkId;
 
-/// How long a connection is kept that is not used.
+/// How long an idle connection is kept.
 const KEPT_FOR: Duration = Duration::from_secs(10);
-/// How many are kept.
+/// The maximum number of idle connections.
 const KEPT_MAX: usize = 64;
 
-/// A connection that waits.
 #[derive(Clone, Debug)]
 pub(super) struct IdleLink {
     pub(super) link: DataLinkId,
     target: Target,
-    /// What it authenticated with.
+    /// The credentials that the connection authenticated with.
     credentials: Option<Credentials>,
-    /// The database that it has selected.
+    /// The selected database on the target.
     pub(super) db: Option<i64>,
     since: Instant,
 }
 
 impl IdleLink {
-    /// A connection over which this was carried out.
+    /// Creates the cache entry for a connection that has just completed `order`.
     pub(super) fn of(link: DataLinkId, order: &Order, now: Instant) -> Self {
         Self {
             link,
@@ -41,7 +41,6 @@ impl IdleLink {
     }
 }
 
-/// All of them.
 #[derive(Debug, Default)]
 pub(super) struct IdleLinks(BTreeMap<DataLinkId, IdleLink>);
 
@@ -50,24 +49,24 @@ impl IdleLinks {
         self.0.len()
     }
 
-    /// A connection to this place with these credentials: the one that was used last.
+    /// Takes the most recently used connection to `target` with these credentials.
     pub(super) fn take(
         &mut self,
         target: &Target,
         credentials: Option<&Credentials>,
     ) -> Option<IdleLink> {
-        let there =
+        let matches =
             |idle: &&IdleLink| idle.target == *target && idle.credentials.as_ref() == credentials;
         let latest = self
             .0
             .values()
-            .filter(there)
+            .filter(matches)
             .max_by_key(|idle| idle.since)?;
         let link = latest.link;
         self.0.remove(&link)
     }
 
-    /// Keeps a connection; returns one that has to go for it.
+    /// Caches a connection. If the cache is full, evicts and returns the oldest one.
     pub(super) fn keep(&mut self, idle: IdleLink) -> Option<DataLinkId> {
         self.0.insert(idle.link, idle);
         if self.0.len() <= KEPT_MAX {
@@ -81,7 +80,7 @@ impl IdleLinks {
         self.0.remove(&link).is_some()
     }
 
-    /// Those that were not used for too long.
+    /// Removes and returns the connections that have been idle for too long.
     pub(super) fn take_old(&mut self, now: Instant) -> Vec<DataLinkId> {
         let old = |idle: &&IdleLink| now.since(idle.since) > KEPT_FOR;
         let links: Vec<_> = self.0.values().filter(old).map(|idle| idle.link).collect();
@@ -110,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_connection_used_last_is_used_again() {
+    fn take_returns_most_recently_used_connection() {
         let mut links = IdleLinks::default();
         for (number, port, second) in [(1, b"1", 5), (2, b"1", 7), (3, b"2", 9)] {
             assert_eq!(links.keep(idle(number, port, second)), None);
@@ -124,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_serves_only_those_with_its_credentials() {
+    fn take_requires_matching_credentials() {
         let credentials = |password: &[u8]| Credentials {
             user: None,
             password: password.to_vec(),
@@ -142,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn old_connections_and_too_many_of_them_go() {
+    fn expired_and_excess_connections_are_evicted() {
         let mut links = IdleLinks::default();
         for number in 0..KEPT_MAX as u64 {
             assert_eq!(links.keep(idle(number, b"1", number)), None);

@@ -1,27 +1,25 @@
-//! Keys of ours on their way to other servers: `MIGRATE`, and whole slots with `CLUSTER MIGRATESLOTS`.
+//! Moves keys to other servers with `MIGRATE`, and whole slots with `CLUSTER MIGRATESLOTS`.
 //!
-//! The reference server does nothing else during a `MIGRATE`. Here only the client that asked waits: its keys are packed one
-//! after the other, as fast as the other server takes them ([`keys`]), on connections that are kept for a while
-//! ([`links`]). Each key goes through the same steps:
+//! Redis blocks during `MIGRATE`. Here only the calling client waits, while its keys are sent as
+//! fast as the target accepts them ([`keys`]) over cached connections ([`links`]). For each key:
 //!
-//! 1. From the moment the command is accepted no client changes the key: commands that would write to it are held back,
-//!    as during `CLIENT PAUSE`, until it is decided where the key lives ([`held`]). It can still be read, and it can
-//!    still expire or be evicted, which is no worse than if that had happened over there.
-//! 2. It is sent. If the other server refuses it, or cannot be reached, it stays and may be written to again.
-//! 3. When the other server says that it has the key, it is deleted here, and the replicas are told `DEL`. A client that was
-//!    held back then finds it missing, and is sent to the other server if its slot is on the move.
+//! 1. Writes to the key are delayed, as during `CLIENT PAUSE`, until its migration ends ([`held`]).
+//!    It can still be read, and can expire or be evicted, as it could on the target.
+//! 2. The key is sent. If the target refuses it or is unreachable, it stays and is writable again.
+//! 3. Once the target confirms, the key is deleted and `DEL` is propagated. Delayed clients then
+//!    find it missing, and are redirected if its slot is migrating.
 //!
-//! A script waits for the keys that it declared. If it wants to change another one that is on its way, the call fails.
+//! A script waits for its declared keys, and gets an error if it writes to an undeclared key that
+//! is being migrated. No write can therefore reach a key that is about to be deleted.
+//! `MIGRATE … COPY` delays no client.
 //!
-//! So there is never a moment in which a change could go to a copy that is about to vanish. `COPY` holds no client back.
+//! While writes are paused the replication offset must not change, so deletions wait. A node that
+//! is demoted abandons its migrations and keeps the keys not yet deleted, as if it had crashed.
 //!
-//! While writes are paused the stream must stand still, so deletions wait for the end of the pause. A node that becomes
-//! a replica gives up: what was sent and not deleted stays, as if the node had failed in the middle.
-//!
-//! Atomic slot migration ([`slots`]) is spelled as in Valkey 9. The client that asks for it is answered when the target has
-//! agreed, or has not. Clients notice nothing until the slots are somewhere else: no `ASK`, no `TRYAGAIN`, and one short pause
-//! of writes to these slots. If anything fails before the target has taken the slots, they stay here as they are, and the
-//! target throws away what it got ([`imports`]).
+//! Atomic slot migration ([`slots`]) uses Valkey 9's command syntax. The command replies once the
+//! target has accepted or refused. Clients get no `ASK` or `TRYAGAIN`, only one short pause of
+//! writes to the slots. After a failure before the commit, the slots stay here unchanged and the
+//! target discards the keys that it received ([`imports`]).
 
 mod client;
 mod driver;
@@ -46,7 +44,7 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::link::{DataLinkId, LinkInput};
 use crate::slot_migration::{ENDED_MAX, SlotMigration, ranges};
 
-pub(crate) use keys::{Arrived, Order};
+pub(crate) use keys::{Migrated, Order};
 pub(crate) use request::{Credentials, Request, SlotRequest};
 pub(crate) use sender::Manner;
 pub(crate) use slots::SlotOrder;
@@ -57,15 +55,16 @@ use keys::KeyMigration;
 use links::{IdleLink, IdleLinks};
 use slots::SlotExport;
 
-/// Everything that is on its way, and the connections that wait for more.
+/// All running migrations, and the cache of idle connections.
 ///
-/// After whatever happened to it, the plane deletes what [`Self::next_arrived`] names and calls [`Self::advance`].
+/// After each event, the caller deletes the keys from [`Self::next_migrated`] and calls
+/// [`Self::advance`].
 #[derive(Debug, Default)]
 pub(crate) struct Migrations {
     pub(crate) imports: Imports,
     keys: BTreeMap<DataLinkId, KeyMigration>,
     slots: BTreeMap<DataLinkId, SlotExport>,
-    /// Slots that were given away, or were to be; the last one first.
+    /// Finished or failed slot exports, newest first.
     ended: VecDeque<SlotMigration>,
     idle: IdleLinks,
     held: HeldKeys,
@@ -73,18 +72,18 @@ pub(crate) struct Migrations {
 }
 
 impl Migrations {
-    /// The connections to other servers, as INFO counts them.
+    /// Returns the number of `MIGRATE` connections, for `INFO`.
     pub(crate) fn links(&self) -> usize {
         self.keys.len() + self.idle.len()
     }
 
-    /// For `CLUSTER GETSLOTMIGRATIONS`: the slots that this node gives and gave away.
+    /// Returns the running and finished slot exports, for `CLUSTER GETSLOTMIGRATIONS`.
     pub(crate) fn rows(&self) -> Vec<SlotMigration> {
-        let under_way = self.slots.values().map(SlotExport::row);
-        under_way.chain(&self.ended).cloned().collect()
+        let running = self.slots.values().map(SlotExport::row);
+        running.chain(&self.ended).cloned().collect()
     }
 
-    /// Whether some of these slots are being given away.
+    /// Returns whether any of `slots` is being exported.
     pub(crate) fn is_giving(&self, slots: &SlotSet) -> bool {
         let mut rows = self.slots.values().map(SlotExport::row);
         rows.any(|row| row.slots.intersects(slots))
@@ -95,24 +94,24 @@ impl Migrations {
         !self.slots.is_empty() || self.imports.is_active()
     }
 
-    /// Whether there are keys that must not change.
+    /// Returns whether any key or slot is locked against writes.
     pub(crate) fn holds_keys(&self) -> bool {
         !self.held.is_empty()
     }
 
-    /// Whether a command has to wait until it is known where its keys live.
+    /// Returns whether a command must wait because it may modify a key that is being migrated.
     pub(crate) fn holds_back(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
         !self.held.is_empty() && self.held.concerns(spec, args)
     }
 
-    /// When to call [`Self::handle_timeout`] next.
+    /// Returns when to call [`Self::handle_timeout`] next.
     pub(crate) fn due(&self) -> Option<Instant> {
         let keys = self.keys.values().filter_map(KeyMigration::deadline).min();
         let slots = self.slots.values().map(SlotExport::due).min();
         keys.into_iter().chain(slots).min()
     }
 
-    /// `MIGRATE`.
+    /// Starts a `MIGRATE`.
     pub(crate) fn send_keys(&mut self, order: Order, outbox: &mut Outbox) {
         let now = outbox.now.instant;
         let request = &order.request;
@@ -132,9 +131,9 @@ impl Migrations {
         }
     }
 
-    /// `CLUSTER MIGRATESLOTS`.
+    /// Starts a slot export for `CLUSTER MIGRATESLOTS`.
     pub(crate) fn give_slots(&mut self, order: SlotOrder, outbox: &mut Outbox) {
-        let link = self.draw_link();
+        let link = self.next_link_id();
         let (row, host, port) = (&order.row, order.host.clone(), order.port);
         let text = format!(
             "Slot migration {} begins: slots {} to {}",
@@ -148,24 +147,24 @@ impl Migrations {
         self.slots.insert(link, export);
     }
 
-    const fn draw_link(&mut self) -> DataLinkId {
+    const fn next_link_id(&mut self) -> DataLinkId {
         self.next_link += 1;
         DataLinkId(self.next_link)
     }
 
-    /// Makes a connection for keys.
+    /// Requests a new connection for a `MIGRATE`.
     fn dial(&mut self, mut migration: KeyMigration, outbox: &mut Outbox) {
-        let link = self.draw_link();
+        let link = self.next_link_id();
         let target = &migration.order().request.target;
         let host = String::from_utf8_lossy(&target.host).into_owned();
         match target.port() {
             Some(port) => outbox.push(DataEvent::LinkConnect { link, host, port }),
-            None => migration.give_up(),
+            None => migration.fail_io(),
         }
         self.keys.insert(link, migration);
     }
 
-    /// News of a connection.
+    /// Handles an event of a migration's connection.
     pub(crate) fn handle_link(
         &mut self,
         link: DataLinkId,
@@ -185,17 +184,17 @@ impl Migrations {
             && self.idle.forget(link)
             && let LinkInput::Bytes(_) = input
         {
-            // Whatever was said while nothing was asked, the connection is of no use any more.
+            // Unsolicited data makes an idle connection unusable.
             outbox.push(DataEvent::LinkClose { link });
         }
     }
 
-    /// Ends what has waited too long, and sends some of the keys of slots.
+    /// Fails the migrations that have timed out, and sends the next keys of slot exports.
     pub(crate) fn handle_timeout(&mut self, keyspace: &Keyspace, now: Now) {
         let late = |deadline| deadline <= now.instant;
         for migration in self.keys.values_mut() {
             if migration.deadline().is_some_and(late) {
-                migration.give_up();
+                migration.fail_io();
             }
         }
         for export in self.slots.values_mut() {
@@ -203,7 +202,7 @@ impl Migrations {
         }
     }
 
-    /// A key was touched.
+    /// Records that a key was modified, so that slot exports send it again.
     pub(crate) fn touch(&mut self, db: usize, key: &[u8]) {
         if !self.slots.is_empty() {
             let slot = Slot::of_key(key);
@@ -213,14 +212,14 @@ impl Migrations {
         }
     }
 
-    /// Another view is in force.
+    /// Updates the slot exports after the cluster view has changed.
     pub(crate) fn saw_view(&mut self, view: &ClusterView, now: Now) {
         for export in self.slots.values_mut() {
             export.saw_view(view, now);
         }
     }
 
-    /// Slots stay here, unless their target may already have taken them.
+    /// Cancels all slot exports, except those whose target may already own the slots.
     pub(crate) fn call_off_slots(
         &mut self,
         state: &'static str,
@@ -228,7 +227,7 @@ impl Migrations {
         outbox: &mut Outbox,
     ) {
         for export in self.slots.values_mut() {
-            export.call_off(outbox.now, state, message);
+            export.cancel(outbox.now, state, message);
         }
         outbox.then(Followup::AdvanceMigrations);
     }
@@ -239,25 +238,25 @@ impl Migrations {
         self.imports.abort_all(reason, outbox);
     }
 
-    /// This node is no primary any more: nothing is deleted, and no client is told `OK`.
+    /// Fails all outgoing migrations after this node is demoted. No more keys are deleted.
     pub(crate) fn abandon(&mut self, text: &str, outbox: &mut Outbox) {
         for export in self.slots.values_mut() {
             export.end(outbox.now, "failed", "This node is no primary any more");
         }
-        self.settle_slots(outbox);
+        self.update_exports(outbox);
         for (link, migration) in core::mem::take(&mut self.keys) {
             outbox.push(DataEvent::LinkClose { link });
             self.finish(migration.order(), Err(text), outbox);
         }
     }
 
-    /// Keys that are to be deleted here because they are over there.
-    pub(crate) fn next_arrived(&mut self) -> Option<Arrived> {
-        self.keys.values_mut().find_map(KeyMigration::take_arrived)
+    /// Takes the next batch of migrated keys, which the caller must delete.
+    pub(crate) fn next_migrated(&mut self) -> Option<Migrated> {
+        self.keys.values_mut().find_map(KeyMigration::take_migrated)
     }
 
-    /// Does what is due: sends what there is room for, and ends what is done. `may_pause`: nothing that writes stands still
-    /// in the middle.
+    /// Sends pending output and completes finished migrations. A slot export may pause writes only
+    /// if `may_pause` is set, which means that no script is suspended.
     pub(crate) fn advance(&mut self, keyspace: &Keyspace, may_pause: bool, outbox: &mut Outbox) {
         for (&link, migration) in &mut self.keys {
             loop {
@@ -286,7 +285,7 @@ impl Migrations {
                 outbox.push(DataEvent::LinkWrite { link, bytes });
             }
         }
-        self.settle_slots(outbox);
+        self.update_exports(outbox);
     }
 
     fn keep_or_close(&mut self, link: DataLinkId, migration: &KeyMigration, outbox: &mut Outbox) {
@@ -301,7 +300,7 @@ impl Migrations {
         }
     }
 
-    /// All keys are decided on: they may be written to again, if they are still here, and their client goes on.
+    /// Unlocks the keys of a finished `MIGRATE` and replies to its client.
     fn finish(&mut self, order: &Order, outcome: Result<(), &str>, outbox: &mut Outbox) {
         if !order.request.copy {
             self.held.remove(&order.keys);
@@ -316,13 +315,12 @@ impl Migrations {
         outbox.answer(order.ticket, reply);
     }
 
-    /// Answers the clients whose targets have agreed, forgets migrations that have ended, and holds back writes to slots that
-    /// are about to go.
-    fn settle_slots(&mut self, outbox: &mut Outbox) {
+    /// Replies to waiting clients, removes finished slot exports, and updates the locked slots.
+    fn update_exports(&mut self, outbox: &mut Outbox) {
         if self.slots.is_empty() {
             return;
         }
-        self.answer_askers(outbox);
+        self.answer_requesters(outbox);
         let ended =
             |(link, export): (&DataLinkId, &SlotExport)| export.has_ended().then_some(*link);
         let ended: Vec<DataLinkId> = self.slots.iter().filter_map(ended).collect();
@@ -347,14 +345,15 @@ impl Migrations {
         }
     }
 
-    /// Answers `CLUSTER MIGRATESLOTS` when all targets have agreed, or have had their time to refuse; or when one has refused.
-    fn answer_askers(&mut self, outbox: &mut Outbox) {
+    /// Replies to `CLUSTER MIGRATESLOTS` once a target refuses, or all have accepted or let the
+    /// time to refuse pass.
+    fn answer_requesters(&mut self, outbox: &mut Outbox) {
         let links: Vec<DataLinkId> = self.slots.keys().copied().collect();
         for link in links {
             let Some(export) = self.slots.get_mut(&link) else {
                 continue;
             };
-            let Some(asker) = export.take_answered(outbox.now) else {
+            let Some(requester) = export.take_answered(outbox.now) else {
                 continue;
             };
             let mut reply = Vec::new();
@@ -370,16 +369,20 @@ impl Migrations {
                     ranges(&row.slots),
                     row.target
                 ));
-            } else if self.slots.values().any(|job| job.asker() == Some(asker)) {
+            } else if self
+                .slots
+                .values()
+                .any(|job| job.requester() == Some(requester))
+            {
                 continue;
             } else {
                 writer.ok();
             }
-            outbox.answer(asker, reply);
+            outbox.answer(requester, reply);
         }
     }
 
-    /// Closes connections that were not used for too long.
+    /// Closes the connections that have been idle for too long.
     pub(crate) fn close_idle_links(&mut self, outbox: &mut Outbox) {
         for link in self.idle.take_old(outbox.now.instant) {
             outbox.push(DataEvent::LinkClose { link });

@@ -1,5 +1,5 @@
-//! What `MIGRATE` and `CLUSTER MIGRATESLOTS` are asked to do: their arguments, looked at in the order in which the reference
-//! servers complain.
+//! Parses the arguments of `MIGRATE` and `CLUSTER MIGRATESLOTS`, reporting errors in the same order
+//! as Redis and Valkey.
 
 use core::time::Duration;
 
@@ -8,12 +8,12 @@ use shoal_slots::{ClusterView, NodeId, Role, Slot, SlotSet, ViewNode};
 
 use crate::data_plane::execution::call::{NOT_AN_INTEGER, SYNTAX, is_word, parse_i64};
 
-const TWO_PLACES: &str =
+const KEY_WITH_KEYS_OPTION: &str =
     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string";
-/// What a timeout of zero and less means.
+/// The timeout used if the argument is zero or negative.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 
-/// Another server, as the command names it. Connections are kept by these words, unresolved.
+/// The unresolved host and port arguments, which are also the key of the connection cache.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Target {
     pub(crate) host: Vec<u8>,
@@ -21,31 +21,31 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// The port; `None` if no connection can have it.
+    /// Returns the port, or `None` if the argument is not a valid port number.
     pub(crate) fn port(&self) -> Option<u16> {
         core::str::from_utf8(&self.port).ok()?.parse().ok()
     }
 }
 
-/// The name and the password that the other server wants.
+/// The `AUTH` arguments for the target.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Credentials {
     pub(crate) user: Option<Vec<u8>>,
     pub(crate) password: Vec<u8>,
 }
 
-/// `MIGRATE` without its keys.
+/// The arguments of `MIGRATE`, except for the keys.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Request {
     pub(crate) target: Target,
-    /// The database over there. The other server says whether it exists.
+    /// The destination database, which the target validates.
     pub(crate) db: i64,
-    /// How long nothing may happen.
+    /// The maximum time without I/O progress.
     pub(crate) timeout: Duration,
     pub(crate) copy: bool,
     pub(crate) replace: bool,
     pub(crate) credentials: Option<Credentials>,
-    /// Where the keys begin among the arguments.
+    /// The index of the first key argument.
     pub(crate) first_key: usize,
     pub(crate) keys: usize,
 }
@@ -85,7 +85,7 @@ impl Request {
                 self.replace = true;
             } else if is_word(word, "AUTH") {
                 let password = following(1)?;
-                // As the reference server has it, a name that was given before stays.
+                // As in Redis, the user name of an earlier `AUTH2` is kept.
                 let user = self.credentials.take().and_then(|given| given.user);
                 self.credentials = Some(Credentials { user, password });
                 at += 1;
@@ -95,7 +95,7 @@ impl Request {
                 at += 2;
             } else if is_word(word, "KEYS") {
                 if args.get(3).is_some_and(|key| !key.is_empty()) {
-                    return Err(TWO_PLACES);
+                    return Err(KEY_WITH_KEYS_OPTION);
                 }
                 self.first_key = at + 1;
                 self.keys = args.len() - self.first_key;
@@ -109,7 +109,7 @@ impl Request {
     }
 }
 
-/// `CLUSTER MIGRATESLOTS`: slots, and the node that is to have them.
+/// The slots and target node of one `SLOTSRANGE` clause of `CLUSTER MIGRATESLOTS`.
 #[derive(Clone, Debug)]
 pub(crate) struct SlotRequest {
     pub(crate) slots: SlotSet,
@@ -119,7 +119,7 @@ pub(crate) struct SlotRequest {
 }
 
 impl SlotRequest {
-    /// Reads `SLOTSRANGE first last … NODE id …`, from the third argument on.
+    /// Parses `SLOTSRANGE first last … NODE id …`, starting at the third argument.
     pub(crate) fn parse(
         args: Args<'_>,
         view: &ClusterView,
@@ -149,11 +149,14 @@ impl SlotRequest {
 fn expect(args: Args<'_>, index: usize, word: &str) -> Result<(), String> {
     let arg = args.get(index).unwrap_or_default();
     let keyword = arg.split(|byte| *byte == 0).next();
-    let there = keyword.is_some_and(|keyword| is_word(keyword, word));
-    there.then_some(()).ok_or_else(|| "ERR syntax error".into())
+    let matches = keyword.is_some_and(|keyword| is_word(keyword, word));
+    matches
+        .then_some(())
+        .ok_or_else(|| "ERR syntax error".into())
 }
 
-/// The ranges behind a `SLOTSRANGE`; moves on behind them. `all`: those of the whole command.
+/// Parses the ranges after `SLOTSRANGE` and advances `next` past them. `all` accumulates the slots
+/// of the whole command, to detect duplicates.
 fn ranges(
     args: Args<'_>,
     next: &mut usize,
@@ -226,27 +229,27 @@ fn target<'v>(id: &[u8], view: &'v ClusterView) -> Result<&'v ViewNode, String> 
 mod tests {
     use super::*;
 
-    fn parse(words: &str) -> Result<Request, &'static str> {
-        let words: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
-        Request::parse(Args::from_slices(&words))
+    fn parse(args: &str) -> Result<Request, &'static str> {
+        let args: Vec<&[u8]> = args.split(' ').map(str::as_bytes).collect();
+        Request::parse(Args::from_slices(&args))
     }
 
     #[test]
-    fn complaints_come_in_the_order_of_the_reference_server() {
-        for (words, text) in [
+    fn parse_errors_have_same_precedence_as_redis() {
+        for (args, text) in [
             ("migrate h 1 k x y auth", SYNTAX),
             ("migrate h 1 k x y auth2 a", SYNTAX),
-            ("migrate h 1 k x y copy keys a", TWO_PLACES),
+            ("migrate h 1 k x y copy keys a", KEY_WITH_KEYS_OPTION),
             ("migrate h 1 k x y sideways", SYNTAX),
             ("migrate h 1 k x 9", NOT_AN_INTEGER),
             ("migrate h 1 k 0 y", NOT_AN_INTEGER),
         ] {
-            assert_eq!(parse(words), Err(text), "{words}");
+            assert_eq!(parse(args), Err(text), "{args}");
         }
     }
 
     #[test]
-    fn options_are_understood_in_any_case_and_order() {
+    fn options_parse_in_any_case_and_order() {
         let request = parse("migrate h 7 k 3 -5 Replace auth secret COPY").unwrap();
         assert_eq!((request.db, request.timeout), (3, TIMEOUT_DEFAULT));
         assert!(request.copy && request.replace);

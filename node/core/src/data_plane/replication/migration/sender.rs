@@ -1,72 +1,72 @@
-//! Keys on their way over one connection: as a whole, or in pieces if their values are large.
+//! Sends keys over one connection, each with a single `RESTORE` or, if large, in pieces.
 
 use bytes::Bytes;
 use shoal_keyspace::Keyspace;
 use shoal_rdb::Family;
 use shoal_slots::UnixMillis;
 
-use super::client::{Answer, Asked, Client};
+use super::client::{Client, Pending, Reply};
 use super::large::Large;
 use super::request::Credentials;
 
-/// An empty string as RDB writes it, for keys that are gone: they are restored with a time in the past.
+/// An RDB-encoded empty string. Restoring it with an expiry time in the past deletes a key.
 const EMPTY: [u8; 2] = [0, 0];
 const PAYLOAD_VERSION: u16 = 10;
-/// What servers say of payloads that are of the other family.
+/// Parts of the errors with which Redis and Valkey reject each other's payload formats.
 const UNREADABLE: [&str; 2] = ["DUMP payload version", "Bad data format"];
 
-/// What became of a key.
+/// The result of sending one key.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Outcome {
-    /// It is over there.
-    Arrived,
-    /// The other server complained.
+    /// The target has stored the key.
+    Migrated,
+    /// The target replied with this error.
     Refused(Vec<u8>),
-    /// It complained of a piece. It may be that it takes the value as a whole.
+    /// The target rejected a piece, but may accept the value in a single `RESTORE`.
     Indivisible(Vec<u8>),
-    /// It does not read this payload. It may be that it reads the next one, which is for the other family.
+    /// The target rejected the payload format, but may accept that of the other server family.
     Foreign(Vec<u8>),
-    /// There is no such key here any more, or it has changed.
+    /// The key was deleted or modified locally during the transfer.
     Skipped,
 }
 
-/// What the other server said.
+/// The meaning of a reply from the target.
 #[derive(Debug)]
-pub(super) enum Heard {
-    /// It accepts what begins: keys may go.
-    Greeted,
-    /// What became of a key.
+pub(super) enum Response {
+    /// The handshake succeeded, so keys can be sent.
+    HandshakeDone,
+    /// The transfer of a key has ended.
     Key(Vec<u8>, Outcome),
-    /// What was said between keys was done.
+    /// A control command succeeded.
     Done,
-    /// Something that is about no key was refused.
+    /// A handshake or control command failed with this error.
     Refused(Vec<u8>),
-    /// An answer to nothing.
-    Unasked,
-    /// It does not speak our language.
-    Gibberish,
+    /// A reply arrived while no command was pending.
+    Unsolicited,
+    /// The reply is invalid or has an unexpected type.
+    Invalid,
 }
 
-/// How keys are made over there.
+/// The command and options with which keys are restored on the target.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Manner {
     pub(crate) command: &'static [u8],
     pub(crate) replace: bool,
-    /// Large values may go in pieces.
+    /// Whether large values may be sent in pieces.
     pub(crate) divides: bool,
 }
 
-/// See the module.
+/// Serializes keys for one connection and interprets the replies.
 #[derive(Debug, Default)]
 pub(super) struct Sender {
     client: Client,
-    /// The key that goes in pieces. No other follows before it has arrived.
+    /// The value being sent in pieces. No other key is sent until it is finished.
     large: Option<Large>,
     was_answered: bool,
-    /// Who gets hashes whose fields have times to live, of which each family has a form of its own. The answer to the first one
-    /// tells; until then it is whom our own payloads are for.
+    /// The encoding (Redis or Valkey) for hash field TTLs, once the target has rejected the other.
+    /// `None` means this node's default.
     family: Option<Family>,
-    /// The family whose form was refused last.
+    /// The encoding that the target rejected last.
     refused: Option<Family>,
 }
 
@@ -76,21 +76,21 @@ impl Sender {
             let mut command: Vec<&[u8]> = vec![b"AUTH"];
             command.extend(credentials.user.as_deref());
             command.push(&credentials.password);
-            self.greet(&command);
+            self.send_handshake(&command);
         }
     }
 
-    /// Asks for something that must be accepted before keys may go.
-    pub(super) fn greet(&mut self, command: &[&[u8]]) {
-        self.client.ask(Asked::Greeting, command);
+    /// Queues a handshake command, which must succeed before keys are sent.
+    pub(super) fn send_handshake(&mut self, command: &[&[u8]]) {
+        self.client.enqueue(Pending::Handshake, command);
     }
 
-    /// Says something that is about no key.
-    pub(super) fn say(&mut self, command: &[&[u8]]) {
-        self.client.ask(Asked::Word, command);
+    /// Queues a control command, which transfers no key.
+    pub(super) fn send_control(&mut self, command: &[&[u8]]) {
+        self.client.enqueue(Pending::Control, command);
     }
 
-    /// Whether another key may follow. Sends more of a large value first.
+    /// Continues any large value, and returns whether another key can be sent.
     pub(super) fn takes_key(&mut self, keyspace: &Keyspace, now: UnixMillis) -> bool {
         if !self.client.has_room() {
             return false;
@@ -101,7 +101,7 @@ impl Sender {
         self.large.is_none()
     }
 
-    /// Sends a key, or the first piece of its value. False: there is no such key.
+    /// Queues a key, or the first piece of its value. Returns `false` if the key does not exist.
     pub(super) fn send(
         &mut self,
         keyspace: &Keyspace,
@@ -125,8 +125,8 @@ impl Sender {
         true
     }
 
-    /// Deletes a key over there in the way in which others are sent.
-    pub(super) fn send_gone(&mut self, key: &[u8], manner: Manner) {
+    /// Deletes a key on the target by restoring it as already expired.
+    pub(super) fn send_deletion(&mut self, key: &[u8], manner: Manner) {
         let payload = shoal_rdb::dump::seal(EMPTY.to_vec(), PAYLOAD_VERSION);
         self.restore(key, manner, payload, Some(1));
     }
@@ -140,51 +140,53 @@ impl Sender {
             (false, false) => &[],
         };
         let head = [manner.command, key, ttl.as_bytes()];
-        let asked = Asked::Key(key.to_vec(), shoal_rdb::dump::family(&payload));
-        self.client.ask_around(asked, &head, payload, options);
+        let pending = Pending::Key(key.to_vec(), shoal_rdb::dump::family(&payload));
+        self.client
+            .enqueue_with_payload(pending, &head, payload, options);
     }
 
-    /// A key has changed. If it is the one that goes in pieces, those that were sent are of no use.
+    /// Records that `key` was modified, which abandons its transfer if it is being sent in pieces.
     pub(super) fn touch(&mut self, key: &[u8]) {
         if let Some(large) = self.large.as_mut().filter(|large| large.key == key) {
             large.undo(Outcome::Skipped);
         }
     }
 
-    /// The next thing that is said in `input`, which is moved on behind it.
-    pub(super) fn hear(&mut self, input: &mut &[u8]) -> Option<Heard> {
+    /// Consumes replies from `input` until one produces an event.
+    pub(super) fn read_reply(&mut self, input: &mut &[u8]) -> Option<Response> {
         while !input.is_empty() {
-            let Some((asked, answer)) = self.client.hear(input) else {
+            let Some((pending, answer)) = self.client.read_reply(input) else {
                 continue;
             };
-            self.was_answered |= matches!(asked, Some(Asked::Key(..) | Asked::Piece));
-            return Some(match (asked, answer) {
-                (_, Answer::Gibberish) => Heard::Gibberish,
-                (Some(Asked::Piece), answer) => {
+            self.was_answered |= matches!(pending, Some(Pending::Key(..) | Pending::Piece));
+            return Some(match (pending, answer) {
+                (_, Reply::Invalid) => Response::Invalid,
+                (Some(Pending::Piece), answer) => {
                     let Some((key, outcome)) = self.piece_answered(answer) else {
                         continue;
                     };
-                    Heard::Key(key, outcome)
+                    Response::Key(key, outcome)
                 }
-                (_, Answer::Number(_)) => Heard::Gibberish,
-                (Some(Asked::Key(key, _)), Answer::Fine) => Heard::Key(key, Outcome::Arrived),
-                (Some(Asked::Key(key, family)), Answer::Error(text)) => {
-                    Heard::Key(key, self.key_refused(family, text))
+                (_, Reply::Number(_)) => Response::Invalid,
+                (Some(Pending::Key(key, _)), Reply::Ok) => Response::Key(key, Outcome::Migrated),
+                (Some(Pending::Key(key, family)), Reply::Error(text)) => {
+                    Response::Key(key, self.key_refused(family, text))
                 }
-                (Some(Asked::Greeting), Answer::Fine) if self.client.is_greeting() => continue,
-                (Some(Asked::Greeting), Answer::Fine) => Heard::Greeted,
-                (Some(Asked::Word), Answer::Fine) => Heard::Done,
-                (_, Answer::Error(text)) => Heard::Refused(text),
-                (None, Answer::Fine) => Heard::Unasked,
+                (Some(Pending::Handshake), Reply::Ok) if self.client.is_in_handshake() => continue,
+                (Some(Pending::Handshake), Reply::Ok) => Response::HandshakeDone,
+                (Some(Pending::Control), Reply::Ok) => Response::Done,
+                (_, Reply::Error(text)) => Response::Refused(text),
+                (None, Reply::Ok) => Response::Unsolicited,
             });
         }
         None
     }
 
-    /// A payload was refused. If only one family reads it, the other server may be of the other one.
+    /// Classifies a `RESTORE` error, and switches encodings if the target may be of the other
+    /// family.
     fn key_refused(&mut self, family: Option<Family>, mut text: Vec<u8>) -> Outcome {
-        let said = String::from_utf8_lossy(&text);
-        let unreadable = UNREADABLE.iter().any(|words| said.contains(words));
+        let message = String::from_utf8_lossy(&text);
+        let unreadable = UNREADABLE.iter().any(|args| message.contains(args));
         let Some(family) = family.filter(|_| unreadable) else {
             return Outcome::Refused(text);
         };
@@ -201,8 +203,8 @@ impl Sender {
         Outcome::Foreign(text)
     }
 
-    /// Returns the end of the value that goes in pieces, if this is it.
-    fn piece_answered(&mut self, answer: Answer) -> Option<(Vec<u8>, Outcome)> {
+    /// Handles the reply to a piece. Returns the key and its outcome if the transfer has ended.
+    fn piece_answered(&mut self, answer: Reply) -> Option<(Vec<u8>, Outcome)> {
         let outcome = self.large.as_mut()?.answer(answer)?;
         let large = self.large.take()?;
         Some((large.key, outcome))
@@ -212,32 +214,32 @@ impl Sender {
         self.client.next_piece()
     }
 
-    /// So much of what was handed out is with the system.
+    /// Records that the driver has written `count` bytes to the socket.
     pub(super) fn written(&mut self, count: usize) {
         self.client.written(count);
     }
 
-    /// Whether everything is with the system.
+    /// Returns whether all output has been written to the socket.
     pub(super) fn is_written(&self) -> bool {
         self.large.is_none() && self.client.is_written()
     }
 
-    /// Whether something can be sent now; `keys`: there are more of them.
+    /// Returns whether anything can be sent now. `keys` is whether the caller has more keys.
     pub(super) fn has_work(&self, keys: bool) -> bool {
         self.client.has_room() && self.large.as_ref().map_or(keys, Large::has_work)
     }
 
-    /// Whether a large value is on its way.
+    /// Returns whether a large value is being sent in pieces.
     pub(super) const fn is_dividing(&self) -> bool {
         self.large.is_some()
     }
 
-    /// Whether an answer about a key came.
+    /// Returns whether the target has replied to any key or piece.
     pub(super) const fn was_answered(&self) -> bool {
         self.was_answered
     }
 
-    /// Whether everything that was sent has its answer.
+    /// Returns whether no reply is pending and no large value is unfinished.
     pub(super) fn is_answered(&self) -> bool {
         self.large.is_none() && self.client.is_answered()
     }

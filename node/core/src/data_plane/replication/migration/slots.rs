@@ -1,14 +1,14 @@
-//! One atomic migration on the side that gives the slots: a machine between a connection and the keys.
+//! The source's state machine for one atomic slot migration.
 //!
-//! Every key of the slots is sent once, slot by slot. A key that is touched after that is sent again, as it is then;
-//! so what is over there differs from what is here only by keys that are remembered for that. When no key is left to
-//! send, writes to the slots are held back, what was touched meanwhile is sent, and when every answer is there the
-//! target gets the word to take the slots.
+//! All keys are sent slot by slot. A key that is modified afterwards is marked dirty and sent
+//! again, so the target differs from the source only in dirty keys. When no key is left, writes to
+//! the slots are paused and the last dirty keys are sent. Once all replies have arrived, the source
+//! sends `CLUSTER SLOTIMPORT COMMIT`.
 //!
-//! A slot goes with what it has in all databases; the target is told `SELECT` where the next key is in another one.
+//! A slot includes its keys in all databases, with `SELECT` sent as needed.
 //!
-//! What is sent is always the whole state of one key, and a key that is gone is sent with a time in the past, so
-//! sending twice does no harm.
+//! Sending is idempotent: each transfer carries the whole state of a key, and a deleted key is
+//! restored with an expiry time in the past.
 
 use core::time::Duration;
 use std::collections::{BTreeSet, VecDeque};
@@ -18,18 +18,18 @@ use shoal_keyspace::Keyspace;
 use shoal_slots::{ClusterView, Instant, Now, Slot, SlotSet};
 
 use super::request::Credentials;
-use super::sender::{Heard, Manner, Outcome, Sender};
+use super::sender::{Manner, Outcome, Response, Sender};
 use crate::link::LinkInput;
 use crate::messages::Ticket;
 use crate::slot_migration::SlotMigration;
 
-/// How long nothing may happen on the connection.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The target gives up when it does not hear of us for ten of these.
-const ALIVE_EVERY: Duration = Duration::from_secs(1);
-/// When keys are touched faster than they can be sent, writes are held back nevertheless after this.
+/// The maximum time without I/O progress.
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
+/// The keepalive interval. The target aborts the import after ten intervals of silence.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum time to resend dirty keys before writes are paused regardless.
 const CATCH_UP_MAX: Duration = Duration::from_secs(10);
-/// The client that asked for the migration is told that it goes on if the target has not refused it by then.
+/// `CLUSTER MIGRATESLOTS` replies `OK` if the target has not refused within this time.
 const REFUSAL_MAX: Duration = Duration::from_secs(1);
 const MANNER: Manner = Manner {
     command: b"RESTORE-ASKING",
@@ -37,53 +37,51 @@ const MANNER: Manner = Manner {
     divides: true,
 };
 
-/// Which slots are wanted where.
+/// The parameters of a slot export.
 #[derive(Debug)]
 pub(crate) struct SlotOrder {
     pub(crate) row: SlotMigration,
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) credentials: Option<Credentials>,
-    /// Waits to hear whether the target agrees.
-    pub(crate) asker: Ticket,
+    /// The client that waits for the target to accept or refuse.
+    pub(crate) requester: Ticket,
     pub(crate) node_timeout: Duration,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Stage {
-    /// The connection is being made.
     Connecting,
-    /// Answers are awaited before keys may go: to `AUTH`, and to what prepares the target.
-    Greeting,
-    /// Keys go over.
+    /// Waiting for the replies to `AUTH` and `CLUSTER SLOTIMPORT BEGIN`.
+    Handshake,
+    /// Sending keys while writes continue.
     Sending,
-    /// Writes are held back, the last keys go over.
+    /// Sending the last dirty keys while writes to the slots are paused.
     Paused,
-    /// The word was given.
+    /// `COMMIT` has been sent.
     Committing,
-    /// The target said that the slots are its own; we wait until the cluster says so too.
+    /// The target has confirmed `COMMIT`. Waiting for the cluster view to show the new owner.
     Granted,
-    /// It is over.
     Ended,
 }
 
-/// The machine.
+/// A running export of slots to one target.
 #[derive(Debug)]
 pub(super) struct SlotExport {
     row: SlotMigration,
     credentials: Option<Credentials>,
     stage: Stage,
-    asker: Option<Ticket>,
+    requester: Option<Ticket>,
     refusal_by: Instant,
     remaining: Remaining,
     sender: Sender,
-    /// The database of the last key that was sent, which the connection uses.
+    /// The database selected on the connection.
     selected: usize,
-    /// When all keys had been sent once.
+    /// When the first pass over all keys ended.
     walked: Option<Instant>,
     deadline: Instant,
     alive_at: Instant,
-    /// After the word: when to stop waiting for its outcome.
+    /// The deadline for learning the outcome, once `COMMIT` has been sent.
     outcome_by: Option<Instant>,
     node_timeout: Duration,
 }
@@ -95,13 +93,13 @@ impl SlotExport {
             row: order.row,
             credentials: order.credentials,
             stage: Stage::Connecting,
-            asker: Some(order.asker),
+            requester: Some(order.requester),
             refusal_by: now + REFUSAL_MAX,
             sender: Sender::default(),
             selected: 0,
             walked: None,
-            deadline: now + PATIENCE,
-            alive_at: now + ALIVE_EVERY,
+            deadline: now + IO_TIMEOUT,
+            alive_at: now + KEEPALIVE_INTERVAL,
             outcome_by: None,
             node_timeout: order.node_timeout,
         }
@@ -115,19 +113,20 @@ impl SlotExport {
         self.row
     }
 
-    /// The client that still waits to hear whether the targets agree.
-    pub(super) const fn asker(&self) -> Option<Ticket> {
-        self.asker
+    /// Returns the client that still waits for the reply to `CLUSTER MIGRATESLOTS`.
+    pub(super) const fn requester(&self) -> Option<Ticket> {
+        self.requester
     }
 
-    /// The same, once this target has agreed or refused, or has had its time for that.
+    /// Takes the waiting client once the target has accepted or refused, or [`REFUSAL_MAX`] has
+    /// passed.
     pub(super) fn take_answered(&mut self, now: Now) -> Option<Ticket> {
-        let preparing = matches!(self.stage, Stage::Connecting | Stage::Greeting);
+        let preparing = matches!(self.stage, Stage::Connecting | Stage::Handshake);
         let answered = !preparing || self.refusal_by <= now.instant;
-        self.asker.take_if(|_| answered)
+        self.requester.take_if(|_| answered)
     }
 
-    /// Whether writes to its slots are to be held back.
+    /// Returns whether writes to the slots must be paused.
     pub(super) const fn holds(&self) -> bool {
         matches!(
             self.stage,
@@ -135,7 +134,7 @@ impl SlotExport {
         )
     }
 
-    /// Whether the target may already have taken the slots.
+    /// Returns whether the target may already own the slots.
     const fn is_decided(&self) -> bool {
         matches!(self.stage, Stage::Committing | Stage::Granted)
     }
@@ -144,7 +143,7 @@ impl SlotExport {
         self.stage == Stage::Ended
     }
 
-    /// News of the connection.
+    /// Handles a connection event.
     pub(super) fn handle_link(&mut self, now: Now, input: LinkInput<'_>) {
         match input {
             LinkInput::Connected => self.connected(now),
@@ -153,12 +152,12 @@ impl SlotExport {
                 self.sender.written(count);
             }
             LinkInput::Bytes(bytes) => self.read(now, bytes),
-            // After the word it is for the cluster to say what became of it.
-            LinkInput::Closed => self.call_off(now, "failed", "The connection to the target ended"),
+            // After `COMMIT` this has no effect, and the cluster view decides the outcome.
+            LinkInput::Closed => self.cancel(now, "failed", "The connection to the target ended"),
         }
     }
 
-    /// The target is prepared.
+    /// Sends the handshake that starts the import on the target.
     fn connected(&mut self, now: Now) {
         self.progress(now);
         self.sender.authenticate(self.credentials.as_ref());
@@ -170,33 +169,35 @@ impl SlotExport {
         command.push(self.row.name.as_bytes());
         command.push(self.row.source.as_bytes());
         command.extend(numbers.iter().map(String::as_bytes));
-        self.sender.greet(&command);
-        self.stage = Stage::Greeting;
+        self.sender.send_handshake(&command);
+        self.stage = Stage::Handshake;
     }
 
     fn read(&mut self, now: Now, mut bytes: &[u8]) {
         self.progress(now);
         self.row.heard = now.unix();
         while self.stage != Stage::Ended
-            && let Some(heard) = self.sender.hear(&mut bytes)
+            && let Some(heard) = self.sender.read_reply(&mut bytes)
         {
             match heard {
-                Heard::Greeted => self.enter(Stage::Sending, "snapshotting", now),
-                Heard::Key(_, Outcome::Arrived) => {}
-                // It went in pieces, and no other key followed it.
-                Heard::Key(key, Outcome::Skipped) => self.remaining.postpone(self.selected, key),
-                // Targets read what we write, unless they are older.
-                Heard::Key(
+                Response::HandshakeDone => self.enter(Stage::Sending, "snapshotting", now),
+                Response::Key(_, Outcome::Migrated) => {}
+                // No key is sent during a large value, so `selected` is still this key's database.
+                Response::Key(key, Outcome::Skipped) => self.remaining.postpone(self.selected, key),
+                // There is no fallback format: only an older target rejects this node's payloads.
+                Response::Key(
                     _,
                     Outcome::Refused(text) | Outcome::Indivisible(text) | Outcome::Foreign(text),
                 )
-                | Heard::Refused(text) => self.refused(&text, now),
-                Heard::Done if self.stage == Stage::Committing => {
+                | Response::Refused(text) => self.refused(&text, now),
+                Response::Done if self.stage == Stage::Committing => {
                     self.enter(Stage::Granted, "failover-granted", now);
                 }
-                Heard::Done => {}
-                Heard::Unasked => self.end(now, "failed", "The target answered what was not asked"),
-                Heard::Gibberish => {
+                Response::Done => {}
+                Response::Unsolicited => {
+                    self.end(now, "failed", "The target answered what was not asked")
+                }
+                Response::Invalid => {
                     self.end(now, "failed", "The target does not speak our language");
                 }
             }
@@ -206,7 +207,7 @@ impl SlotExport {
     fn refused(&mut self, text: &[u8], now: Now) {
         let text = String::from_utf8_lossy(text);
         let message = match self.stage {
-            Stage::Greeting if text.contains("SLOTIMPORT") => {
+            Stage::Handshake if text.contains("SLOTIMPORT") => {
                 "It is another kind of server. Move its slots with redis-cli --cluster reshard."
                     .to_owned()
             }
@@ -215,7 +216,7 @@ impl SlotExport {
         self.end(now, "failed", &message);
     }
 
-    /// A key changed, or is gone.
+    /// Records that a key was modified or deleted.
     pub(super) fn touch(&mut self, slot: Slot, db: usize, key: &[u8]) {
         if self.row.slots.contains(slot) && !self.is_decided() {
             self.remaining.touch(slot, db, key);
@@ -225,7 +226,7 @@ impl SlotExport {
         }
     }
 
-    /// Another view is in force: the slots may have arrived, or may be lost in other ways.
+    /// Ends the export if the new cluster view shows that the slots have changed owner.
     pub(super) fn saw_view(&mut self, view: &ClusterView, now: Now) {
         let owner = |slot: Slot| view.table().owner(slot);
         let target = |slot: Slot| {
@@ -242,12 +243,12 @@ impl SlotExport {
             .any(|slot| owner(slot) != Some(view.myself()))
         {
             let text = "The slots are not served by this node any more";
-            self.call_off(now, "failed", text);
+            self.cancel(now, "failed", text);
         }
     }
 
-    /// Goes on to the next stage, if this one has done its work. `may_pause`: nothing that writes stands still in
-    /// the middle.
+    /// Pauses writes or commits, if the current stage is complete. Writes are paused only if
+    /// `may_pause` is set, which means that no script is suspended.
     pub(super) fn advance(&mut self, now: Now, may_pause: bool) {
         if !matches!(self.stage, Stage::Sending | Stage::Paused) || self.sender.is_dividing() {
             return;
@@ -264,22 +265,23 @@ impl SlotExport {
             self.enter(Stage::Paused, "failover-paused", now);
         }
         if self.stage == Stage::Paused && untouched && self.sender.is_answered() {
-            self.say(b"COMMIT");
+            self.send_control(b"COMMIT");
             self.outcome_by = Some(now.instant + 2 * self.node_timeout);
             self.enter(Stage::Committing, "failover-granted", now);
         }
     }
 
-    fn say(&mut self, word: &[u8]) {
+    fn send_control(&mut self, word: &[u8]) {
         let name = self.row.name.as_bytes();
-        self.sender.say(&[b"CLUSTER", b"SLOTIMPORT", word, name]);
+        self.sender
+            .send_control(&[b"CLUSTER", b"SLOTIMPORT", word, name]);
     }
 
     pub(super) fn next_piece(&mut self) -> Option<Bytes> {
         self.sender.next_piece()
     }
 
-    /// Looks at the clock, and sends some of the keys: others get their turn in between.
+    /// Handles timeouts and keepalives, and sends a bounded batch of keys.
     pub(super) fn handle_timeout(&mut self, keyspace: &Keyspace, now: Now) {
         let late = |deadline: Instant| deadline <= now.instant;
         match self.stage {
@@ -290,8 +292,8 @@ impl SlotExport {
             Stage::Ended | Stage::Committing | Stage::Granted => {}
             _ if late(self.deadline) => self.end(now, "failed", "The target is silent"),
             Stage::Sending | Stage::Paused if late(self.alive_at) => {
-                self.alive_at = now.instant + ALIVE_EVERY;
-                self.say(b"ALIVE");
+                self.alive_at = now.instant + KEEPALIVE_INTERVAL;
+                self.send_control(b"ALIVE");
             }
             _ => {}
         }
@@ -304,15 +306,16 @@ impl SlotExport {
         {
             if db != self.selected {
                 self.selected = db;
-                self.sender.say(&[b"SELECT", db.to_string().as_bytes()]);
+                self.sender
+                    .send_control(&[b"SELECT", db.to_string().as_bytes()]);
             }
             if !self.sender.send(keyspace, db, &key, MANNER, now) {
-                self.sender.send_gone(&key, MANNER);
+                self.sender.send_deletion(&key, MANNER);
             }
         }
     }
 
-    /// When to call [`Self::handle_timeout`] next.
+    /// Returns when to call [`Self::handle_timeout`] next.
     pub(super) fn due(&self) -> Instant {
         match self.outcome_by {
             Some(outcome) => outcome,
@@ -320,13 +323,13 @@ impl SlotExport {
             None if matches!(self.stage, Stage::Sending | Stage::Paused) => {
                 self.deadline.min(self.alive_at)
             }
-            None if self.asker.is_some() => self.deadline.min(self.refusal_by),
-            // There is no migration yet over there that could be told that we are alive.
+            None if self.requester.is_some() => self.deadline.min(self.refusal_by),
+            // No keepalive is sent before the target has accepted the import.
             None => self.deadline,
         }
     }
 
-    /// Whether there are keys to be sent, and room for them.
+    /// Returns whether there are keys to send and room to queue them.
     fn has_work(&self) -> bool {
         matches!(self.stage, Stage::Sending | Stage::Paused)
             && self.sender.has_work(!self.remaining.is_empty())
@@ -338,8 +341,8 @@ impl SlotExport {
         self.row.updated = now.unix();
     }
 
-    /// Ends it, unless the target may already have taken the slots.
-    pub(super) fn call_off(&mut self, now: Now, state: &'static str, message: &str) {
+    /// Ends the export, unless the target may already own the slots.
+    pub(super) fn cancel(&mut self, now: Now, state: &'static str, message: &str) {
         if !self.is_decided() {
             self.end(now, state, message);
         }
@@ -353,21 +356,21 @@ impl SlotExport {
     }
 
     fn progress(&mut self, now: Now) {
-        self.deadline = now.instant + PATIENCE;
+        self.deadline = now.instant + IO_TIMEOUT;
     }
 }
 
-/// A key, behind the number of its database.
+/// A database number and a key.
 type Located = (usize, Vec<u8>);
 
-/// Which keys still have to go over: every key of the slots once, and then again those that were touched.
+/// The keys still to send: first every key of the slots, then the dirty keys.
 #[derive(Debug)]
 struct Remaining {
-    /// Slots whose keys were not listed yet.
+    /// Slots whose keys have not been listed yet.
     ahead: SlotSet,
     /// Keys of the current slot that were not sent yet.
     listed: VecDeque<Located>,
-    /// Keys that were touched after they were sent.
+    /// Dirty keys, which were modified after their slot was listed.
     touched: BTreeSet<Located>,
 }
 
@@ -380,14 +383,14 @@ impl Remaining {
         }
     }
 
-    /// A key has to go again, if its slot had its turn. Otherwise it goes with its slot.
+    /// Marks a key as dirty, unless its slot has yet to be listed.
     fn touch(&mut self, slot: Slot, db: usize, key: &[u8]) {
         if !self.ahead.contains(slot) {
             self.touched.insert((db, key.to_vec()));
         }
     }
 
-    /// A key that could not go goes later.
+    /// Marks a key as dirty because its transfer was abandoned.
     fn postpone(&mut self, db: usize, key: Vec<u8>) {
         self.touched.insert((db, key));
     }
@@ -406,7 +409,7 @@ impl Remaining {
         self.listed.pop_front().or_else(|| self.touched.pop_first())
     }
 
-    /// Whether every key has had its turn once.
+    /// Returns whether the first pass over all keys is complete.
     fn is_walked(&self) -> bool {
         self.ahead.is_empty() && self.listed.is_empty()
     }
