@@ -28,7 +28,7 @@ impl DataPlane {
                 Unblocker::of(self).redirect_blocked();
                 self.pubsub
                     .unsubscribe_lost_slots(&self.view, &mut self.clients, &mut self.outbox);
-                self.migrations.saw_view(&self.view, self.outbox.now);
+                self.migrations.view_changed(&self.view, self.outbox.now);
                 self.advance_migrations();
                 self.slot_stats.forget_lost(&self.view);
                 if self.loading.role_known() {
@@ -77,7 +77,7 @@ impl DataPlane {
             ToData::AwaitOffset(offset) => {
                 if let Some(upstream) = &mut self.upstream {
                     upstream.await_offset(offset);
-                    if upstream.has_arrived() {
+                    if upstream.reached_awaited_offset() {
                         StatusReporter::of(self).report();
                     }
                 }

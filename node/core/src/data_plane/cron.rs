@@ -8,7 +8,7 @@ use shoal_slots::Instant;
 
 use super::dataset::{MemoryUsers, expire::ExpireCycle, large_payloads::LargePayloads};
 use super::persistence::snapshots::{BacklogGauge, Scheduler};
-use super::persistence::{aof::Surroundings, loading::FullResync};
+use super::persistence::{aof::AofContext, loading::FullResync};
 use super::replication::{StatusReporter, handover::synced_replicas, slot_changes::SlotReplicator};
 use super::stats::hot_keys::Totals;
 use super::{DataPlane, Notifier, PrimaryLink, Settings, Unblocker};
@@ -144,13 +144,12 @@ impl DataPlane {
         let books = MemoryUsers::of(self).books();
         self.memory.note_peak(&books);
         self.migrations.close_idle_links(&mut self.outbox);
-        let around = Surroundings::new(&self.snapshots, self.is_replica());
+        let around = AofContext::new(&self.snapshots, self.is_replica());
         self.aof.cron(self.is_loading(), around, &mut self.outbox);
-        self.snapshots
-            .look_after_held(&self.keyspace, &mut self.outbox);
+        self.snapshots.poll_held(&self.keyspace, &mut self.outbox);
         let timeout = self.settings.lost_data_patience;
         let (primary, outbox) = (&mut self.primary, &mut self.outbox);
-        self.lost_data.look(&self.view, timeout, primary, outbox);
+        self.lost_data.poll(&self.view, timeout, primary, outbox);
         Scheduler::of(self).begin_due_snapshots();
         if self.settings.cluster_enabled {
             SlotReplicator::of(self).poll();

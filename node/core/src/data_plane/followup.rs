@@ -2,7 +2,7 @@
 
 use super::DataPlane;
 use super::outbox::Followup;
-use super::persistence::aof::LogLoader;
+use super::persistence::aof::AofLoader;
 use super::persistence::files::rdb_path;
 use super::persistence::loading::{Accepted, Content, Duplicates, LoadFor, RdbLoader};
 use super::persistence::shutdown::ShutdownStep;
@@ -50,10 +50,10 @@ impl DataPlane {
                 Followup::DropRewriteSnapshot => Scheduler::of(self).drop_rewrite_snapshot(),
                 Followup::LoadLogFile { path, old, part } => {
                     let accepted = Accepted::new(&self.keyspace, &self.settings, &self.config);
-                    let loader = LogLoader::new(accepted, self.settings.databases, old);
-                    let content = Content::Log(Box::new(loader));
+                    let loader = AofLoader::new(accepted, self.settings.databases, old);
+                    let content = Content::Aof(Box::new(loader));
                     self.loading
-                        .open(path, LoadFor::Log, content, part, &mut self.outbox);
+                        .open(path, LoadFor::Aof, content, part, &mut self.outbox);
                 }
                 Followup::LoadSavedSnapshot => {
                     let accepted = Accepted::new(&self.keyspace, &self.settings, &self.config);
@@ -82,7 +82,7 @@ impl DataPlane {
                             .note_empty_start(&self.view, timeout, &mut self.outbox);
                     }
                     self.begin_service(None);
-                    self.aof.tidy(&mut self.outbox);
+                    self.aof.remove_history(&mut self.outbox);
                 }
                 Followup::ReloadLog => {
                     self.keyspace.flush(None);

@@ -100,7 +100,7 @@ impl Step {
                 plane.clients.evict(&mut plane.outbox);
             }
             Self::Barrier => plane.clients.recheck_barrier(),
-            Self::Aof => plane.flush_log(),
+            Self::Aof => plane.flush_aof(),
             Self::LazyFree => {
                 if self.is_pending(plane) {
                     let garbage = plane.keyspace.graveyard_mut().take();
@@ -108,7 +108,7 @@ impl Step {
                 }
             }
             Self::Buffers => {
-                plane.stream.give_back_buffer(SCRATCH_CAPACITY_MAX);
+                plane.stream.shrink_buffer(SCRATCH_CAPACITY_MAX);
                 if self.is_pending(plane) {
                     plane.clients.sink = Vec::new();
                 }

@@ -260,6 +260,7 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
     });
     settings.timeout = config.repl_timeout();
     // Otherwise Valkey 9 sends an older RDB format, or nothing if a value does not fit that format.
-    settings.announce_version = Some(super::replication::slot_changes::UNDERSTOOD.to_owned());
+    settings.announce_version =
+        Some(super::replication::slot_changes::ANNOUNCED_VERSION.to_owned());
     settings
 }

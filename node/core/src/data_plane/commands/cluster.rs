@@ -137,7 +137,7 @@ fn check_migrations(
     view: &ClusterView,
     keyspace: &mut Keyspace,
 ) -> Result<(), String> {
-    let is_exporting = |slot| migrations.is_giving(&core::iter::once(slot).collect());
+    let is_exporting = |slot| migrations.is_exporting(&core::iter::once(slot).collect());
     if slot_to_set(request).is_some_and(is_exporting) {
         return Err("ERR Slot export in progress.".into());
     }

@@ -11,7 +11,7 @@ use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::aof::Surroundings;
+use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::settings::{self, Settings};
@@ -170,7 +170,7 @@ impl DataPlane {
         self.slot_stats.switch(self.settings.slot_stats);
         self.watch_memory();
         Notifier::of(self).limit_tracking_table();
-        let around = Surroundings::new(&self.snapshots, self.is_replica());
+        let around = AofContext::new(&self.snapshots, self.is_replica());
         let (options, dir) = (self.config.append_only(), self.config.dir());
         let starting = self.loading.is_starting();
         self.aof

@@ -8,7 +8,7 @@ use shoal_slots::{ClusterView, Slot};
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::replication::migration::{
-    Credentials, Manner, Migrations, Order, Request, SlotOrder, SlotRequest,
+    Credentials, KeyMigrationSpec, Migrations, Request, RestoreOptions, SlotExportSpec, SlotRequest,
 };
 use crate::data_plane::replication::slot_changes::SlotChanges;
 use crate::data_plane::{Clients, DataPlane, Outbox, PrimaryLink};
@@ -30,7 +30,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .filter(|key| keyspace.look_up(db, key, call.now.unix(), effects))
         .map(<[u8]>::to_vec)
         .collect();
-    plane.propagate_effects_of_nobody();
+    plane.propagate_background_effects();
     if keys.is_empty() {
         plane.clients.reply(call.client).simple("NOKEY");
         return Flow::Next;
@@ -39,7 +39,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     // here meanwhile. A named user may have no other permission than `RESTORE`.
     let is_open = plane.view.migrating(Slot::of_key(&keys[0])).is_some();
     let has_user = (request.credentials.as_ref()).is_some_and(|it| it.user.is_some());
-    let manner = Manner {
+    let restore = RestoreOptions {
         command: if plane.settings.cluster_enabled {
             b"RESTORE-ASKING"
         } else {
@@ -50,13 +50,13 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     };
     let ticket = plane.outbox.draw_ticket();
     plane.clients.block(call.client, Blocked::Migrate(ticket));
-    let order = Order {
+    let order = KeyMigrationSpec {
         client: call.client,
         ticket,
         request,
         db,
         keys,
-        manner,
+        restore,
     };
     plane.migrations.send_keys(order, &mut plane.outbox);
     plane.advance_migrations();
@@ -82,7 +82,7 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
         Ok(requests) => requests,
         Err(text) => return cx.clients.error(call.client, &text),
     };
-    let busy = |request: &SlotRequest| cx.migrations.is_giving(&request.slots);
+    let busy = |request: &SlotRequest| cx.migrations.is_exporting(&request.slots);
     if requests.iter().any(busy) {
         let text = "ERR I am already migrating some of these slots.";
         return cx.clients.error(call.client, text);
@@ -97,15 +97,15 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
         cx.clients.reply(call.client).ok();
         return Flow::Next;
     }
-    let asker = cx.outbox.draw_ticket();
-    cx.clients.block(call.client, Blocked::Migrate(asker));
+    let requester = cx.outbox.draw_ticket();
+    cx.clients.block(call.client, Blocked::Migrate(requester));
     let credentials = cx.config.masterauth().map(|password| Credentials {
         user: cx.config.masteruser(),
         password,
     });
     let now = call.now.unix();
     for request in requests {
-        let order = SlotOrder {
+        let order = SlotExportSpec {
             row: SlotMigration {
                 name: draw_name(cx.rng),
                 exports: true,
@@ -124,7 +124,7 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
             requester,
             node_timeout: cx.config.cluster_node_timeout(),
         };
-        cx.migrations.give_slots(order, cx.outbox);
+        cx.migrations.export_slots(order, cx.outbox);
     }
     Flow::Stop
 }
@@ -135,6 +135,6 @@ fn draw_name(rng: &mut impl Rng) -> String {
 
 /// `CLUSTER CANCELSLOTMIGRATIONS`. Does not undo a migration that the target may have committed.
 pub(crate) fn cancelslotmigrations(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flow {
-    cx.migrations.call_off_slots("cancelled", "", cx.outbox);
+    cx.migrations.cancel_exports("cancelled", "", cx.outbox);
     cx.clients.ok(call.client)
 }

@@ -4,7 +4,7 @@ use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::persistence::aof::Surroundings;
+use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 
 const IN_PROGRESS: &str = "ERR Background save already in progress";
@@ -58,7 +58,7 @@ fn cancel_bgsave(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
         cx.outbox.log(LogLevel::Notice, text);
         match cx.snapshots.background_since() {
             Some(_) => cx.stop_background_save(),
-            None => cx.snapshots.clear_line(),
+            None => cx.snapshots.clear_queue(),
         }
         "Background saving cancelled"
     } else if cx.snapshots.unschedule() {
@@ -80,7 +80,7 @@ pub(crate) fn bgrewriteaof(cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
         let text = "ERR Background append only file rewriting already in progress";
         return cx.clients.error(call.client, text);
     }
-    let around = Surroundings::new(cx.snapshots, cx.upstream.is_some());
+    let around = AofContext::new(cx.snapshots, cx.upstream.is_some());
     let done = if cx.snapshots.is_saving_in_background() || executing {
         cx.aof.schedule_rewrite();
         "scheduled"

@@ -12,7 +12,9 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_i64};
 use crate::data_plane::persistence::{lost_data::LostData, shutdown::order_failover};
-use crate::data_plane::replication::handover::{Handover, Patience, Target, synced_replicas};
+use crate::data_plane::replication::handover::{
+    FailoverTimeout, Handover, Target, synced_replicas,
+};
 use crate::data_plane::replication::slot_changes::SlotReplicator;
 use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
 use crate::data_plane::{
@@ -86,7 +88,7 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     let offset = i64::try_from(offset(cx.primary, cx.upstream.as_deref()).0).unwrap_or(i64::MAX);
     if let Some(upstream) = &cx.upstream {
-        let (host, port, state) = (upstream.host.clone(), upstream.port, upstream.state_word());
+        let (host, port, state) = (upstream.host.clone(), upstream.port, upstream.state_name());
         let offset = if upstream.is_up() { offset } else { -1 };
         let mut reply = cx.clients.reply(call.client);
         reply.array(5);
@@ -164,7 +166,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let (primary, now) = (&mut plane.primary, call.now.instant);
     let successor = plane
         .lost_data
-        .hear_claim(key_of(call.client), &name, request, primary, now);
+        .handle_psync(key_of(call.client), &name, request, primary, now);
     let source = match successor {
         Some(_) => Upstream::None,
         None => source_of(&plane.into()),
@@ -336,7 +338,7 @@ fn begin_failover(cx: ReplicationContext<'_>, call: &Call<'_>) -> Result<(), &'s
     }
     let request = FailoverRequest::parse(call)?;
     let target = failover_target(&cx, &request)?;
-    let patience = request.timeout.map(|timeout| Patience {
+    let patience = request.timeout.map(|timeout| FailoverTimeout {
         until: call.now.instant + timeout,
         force: request.force,
     });

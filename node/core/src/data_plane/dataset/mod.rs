@@ -38,7 +38,7 @@ impl DataPlane {
                 let now = self.outbox.now.unix();
                 self.own_keys
                     .expire(now, &mut self.keyspace, &mut self.effects);
-                self.propagate_effects_of_nobody();
+                self.propagate_background_effects();
             }
         }
         if !self.expiry.is_enabled() || self.is_replica() || self.pause.is_active() {
@@ -50,7 +50,7 @@ impl DataPlane {
         let mut work = self
             .expiry
             .expire_keys(cycle, effort, now, keyspace, effects);
-        self.propagate_effects_of_nobody();
+        self.propagate_background_effects();
         while let Some(db) =
             self.expiry
                 .expire_fields(&mut work, now, &mut self.keyspace, &mut self.effects)
@@ -62,7 +62,7 @@ impl DataPlane {
                     Propagator::of(self).command(db, &args);
                 }
             }
-            self.propagate_effects_of_nobody();
+            self.propagate_background_effects();
         }
         self.watch_memory();
     }
@@ -138,7 +138,7 @@ impl DataPlane {
             Propagator::of(self).delete(*db, key, lazy);
         }
         self.clients.eviction_output.set_share(Some((1, 1)));
-        self.propagate_effects_of_nobody();
+        self.propagate_background_effects();
         self.clients.eviction_output.set_share(None);
         if result == EvictResult::Done {
             self.watch_memory();

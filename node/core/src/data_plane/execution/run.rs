@@ -165,7 +165,7 @@ impl DataPlane {
             || !matches!(self.effects.propagation, Propagation::Verbatim)
             || self.keyspace.is_attended()
         {
-            self.repeat_effects(client, db, spec, request);
+            self.propagate_effects(client, db, spec, request);
         }
     }
 

@@ -5,7 +5,7 @@
 use shoal_config::Config;
 use shoal_slots::Now;
 
-use super::aof::{AofPurpose, Surroundings, Unread};
+use super::aof::{AofContext, AofPurpose, Unread};
 use super::loading::{FullResync, LoadStep};
 use super::snapshots::{Scheduler, SnapshotStep, TransferStep};
 use crate::data_plane::DataPlane;
@@ -74,10 +74,10 @@ impl DataPlane {
                     file.step_done(step, result, &mut plane.access, clients, outbox);
                 }
                 DiskPurpose::Aof(purpose) => {
-                    let around = Surroundings::new(&plane.snapshots, plane.is_replica());
+                    let context = AofContext::new(&plane.snapshots, plane.is_replica());
                     plane
                         .aof
-                        .handle_result(purpose, result, took, around, &mut plane.outbox);
+                        .handle_result(purpose, result, took, context, &mut plane.outbox);
                 }
                 DiskPurpose::Unread(what) => {
                     let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();

@@ -92,7 +92,7 @@ impl LostData {
 
     /// Records a replica's `PSYNC`. Returns its node ID if it is chosen for a partial resync and a
     /// failover.
-    pub(crate) fn hear_claim(
+    pub(crate) fn handle_psync(
         &mut self,
         replica: ReplicaKey,
         host: &str,
@@ -125,7 +125,7 @@ impl LostData {
     }
 
     /// Advances recovery after a timeout, or ends it if no replica has the data.
-    pub(crate) fn look(
+    pub(crate) fn poll(
         &mut self,
         view: &ClusterView,
         timeout: Duration,

@@ -8,15 +8,15 @@ pub(crate) mod shutdown;
 pub(crate) mod snapshots;
 
 use super::{DataPlane, Unblocker};
-use aof::Surroundings;
+use aof::AofContext;
 
 impl DataPlane {
     /// Writes the AOF buffer. Called at the end of every call from outside.
     #[inline]
-    pub(crate) fn flush_log(&mut self) {
+    pub(crate) fn flush_aof(&mut self) {
         if self.aof.wants_flush() {
-            let around = Surroundings::new(&self.snapshots, self.is_replica());
-            self.aof.flush(around, &mut self.outbox);
+            let context = AofContext::new(&self.snapshots, self.is_replica());
+            self.aof.flush(context, &mut self.outbox);
             if self.outbox.has_followups() {
                 self.follow_up();
             }

@@ -29,7 +29,7 @@ impl fmt::Display for Target {
 
 /// The `TIMEOUT` and `FORCE` options of `FAILOVER`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct FailoverTimeout {
     pub(crate) until: Instant,
     /// Whether to fail over at the deadline even if the replica lags, instead of aborting.
     pub(crate) force: bool,
@@ -43,7 +43,7 @@ pub(crate) enum Handover {
     /// Waiting for the target, or any replica, to acknowledge the whole stream.
     Waiting {
         target: Option<Target>,
-        timeout: Option<Patience>,
+        timeout: Option<FailoverTimeout>,
     },
     /// Waiting for this replica to accept `PSYNC … FAILOVER`.
     Offered(Target),
@@ -88,7 +88,7 @@ impl Handover {
     pub(crate) fn begin(
         &mut self,
         target: Option<Target>,
-        timeout: Option<Patience>,
+        timeout: Option<FailoverTimeout>,
         outbox: &mut Outbox,
     ) {
         let text = match &target {

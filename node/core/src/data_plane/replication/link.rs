@@ -39,7 +39,7 @@ impl DataPlane {
         if upstream.needs_client_id() {
             upstream.set_client_id(self.clients.draw_number(), self.outbox.now);
         }
-        if was_up != upstream.is_up() || upstream.has_arrived() {
+        if was_up != upstream.is_up() || upstream.reached_awaited_offset() {
             StatusReporter::of(self).report();
         }
         self.follow_up();

@@ -1,7 +1,7 @@
 //! Replication: the role of this node, the link to its primary, its replicas, and migrations.
 //!
-//! The protocol is implemented by [`shoal_replication`]. This module connects its two state machines
-//! to the keyspace, the snapshots and the clients.
+//! [`shoal_replication`] implements the protocol. This module connects its two state machines to
+//! the keyspace, the snapshots and the clients.
 
 pub(crate) mod apply;
 pub(crate) mod handover;

@@ -278,7 +278,7 @@ impl PrimaryLink {
     }
 
     /// Returns `true`, once, when the offset from [`Self::await_offset`] has been reached.
-    pub(crate) fn has_arrived(&mut self) -> bool {
+    pub(crate) fn reached_awaited_offset(&mut self) -> bool {
         let offset = self.offset();
         self.awaited.take_if(|awaited| *awaited <= offset).is_some()
     }
@@ -329,7 +329,7 @@ impl PrimaryLink {
     }
 
     /// Returns the link state as `ROLE` reports it.
-    pub(crate) fn state_word(&self) -> &'static str {
+    pub(crate) fn state_name(&self) -> &'static str {
         match self.link.link() {
             LinkState::Down => "connect",
             LinkState::Connecting if self.link.is_in_handshake() => "handshake",

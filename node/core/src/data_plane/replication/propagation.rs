@@ -14,7 +14,7 @@ use crate::data_plane::{
 
 impl DataPlane {
     /// Propagates the effects of a client's command: its writes, expired keys and touched keys.
-    pub(crate) fn repeat_effects(
+    pub(crate) fn propagate_effects(
         &mut self,
         client: ClientId,
         db: usize,
@@ -50,7 +50,7 @@ impl DataPlane {
     }
 
     /// Propagates the effects of expiry or eviction.
-    pub(crate) fn propagate_effects_of_nobody(&mut self) {
+    pub(crate) fn propagate_background_effects(&mut self) {
         if !self.effects.events.is_empty() {
             let events = core::mem::take(&mut self.effects.events);
             Notifier::of(self).publish_events(&events);
@@ -112,12 +112,12 @@ impl<'a> Propagator<'a> {
     #[inline]
     fn effects(self, db: usize, spec: &CommandSpec, request: Request<'_>) {
         let (effects, (stream, mut to)) = (self.effects, self.split());
-        stream.repeat(effects, db, spec, request, &mut to);
+        stream.propagate(effects, db, spec, request, &mut to);
     }
 
     fn expired(self) {
         let (effects, (stream, mut to)) = (self.effects, self.split());
-        stream.repeat_expired(effects, &mut to);
+        stream.propagate_expired(effects, &mut to);
     }
 
     #[inline]

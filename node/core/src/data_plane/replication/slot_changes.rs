@@ -21,7 +21,7 @@ use crate::messages::{Ticket, ToControl};
 
 /// The Valkey version that this node announces as a replica. A Valkey 9 primary fails over on
 /// shutdown only if all its replicas announce 9.0.0.
-pub(crate) const UNDERSTOOD: &str = "9.0.0";
+pub(crate) const ANNOUNCED_VERSION: &str = "9.0.0";
 
 /// The first major version of Valkey whose replicas accept `CLUSTER SETSLOT`.
 const MAJOR_MIN: u32 = 8;

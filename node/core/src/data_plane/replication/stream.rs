@@ -19,12 +19,12 @@ const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
 /// The destinations of a propagated command. Scripts select them with `redis.set_repl`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) struct Told {
+pub(crate) struct Destinations {
     pub(crate) replicas: bool,
     pub(crate) log: bool,
 }
 
-impl Default for Told {
+impl Default for Destinations {
     fn default() -> Self {
         Self {
             replicas: true,
@@ -45,15 +45,15 @@ pub(crate) struct Listeners<'a> {
 
 impl Listeners<'_> {
     #[inline]
-    fn tell(&mut self, db: u32, command: &[u8], told: Told) {
-        if told.replicas {
+    fn send(&mut self, db: u32, command: &[u8], destinations: Destinations) {
+        if destinations.replicas {
             self.primary.feed(db, command);
             if let Some(slot_stats) = &mut self.slot_stats {
                 let copies = self.primary.replicas().count() as u64;
                 slot_stats.count_sent(None, command.len() as u64 * copies);
             }
         }
-        if told.log {
+        if destinations.log {
             self.aof.command(self.now, db, command);
         }
     }
@@ -72,9 +72,9 @@ pub(crate) struct Stream {
     /// The encoded commands of the open unit. The end also serves as scratch space for encoding.
     bytes: Vec<u8>,
     /// The database, end offset in `bytes` and destinations of each buffered command.
-    commands: Vec<(u32, usize, Told)>,
+    commands: Vec<(u32, usize, Destinations)>,
     /// The destinations of subsequent commands.
-    told: Told,
+    destinations: Destinations,
     has_grown: bool,
 }
 
@@ -97,14 +97,18 @@ impl Stream {
         if let Some(&(db, ..)) = self.commands.first().filter(|_| framed) {
             // Redis 7.0 sends `SELECT` before `MULTI`, and later versions send it after.
             if to.options.encodings_of_7_0 {
-                to.tell(db, MULTI, Told::default());
+                to.send(db, MULTI, Destinations::default());
             } else {
                 to.feed_frame(MULTI);
             }
         }
         let mut start = 0;
-        for &(db, end, told) in &self.commands {
-            to.tell(db, self.bytes.get(start..end).unwrap_or_default(), told);
+        for &(db, end, destinations) in &self.commands {
+            to.send(
+                db,
+                self.bytes.get(start..end).unwrap_or_default(),
+                destinations,
+            );
             start = end;
         }
         if framed {
@@ -115,12 +119,12 @@ impl Stream {
     }
 
     /// Sets the destinations of a script's subsequent writes.
-    pub(crate) const fn tell(&mut self, told: Told) {
-        self.told = told;
+    pub(crate) const fn set_destinations(&mut self, destinations: Destinations) {
+        self.destinations = destinations;
     }
 
     /// Propagates the effects of a command, as one unit if there are several.
-    pub(crate) fn repeat(
+    pub(crate) fn propagate(
         &mut self,
         effects: &Effects,
         db: usize,
@@ -133,7 +137,7 @@ impl Stream {
             self.begin_unit();
         }
         if !effects.expired.is_empty() {
-            self.repeat_expired(effects, to);
+            self.propagate_expired(effects, to);
         }
         if effects.dirty > 0 {
             match &effects.propagation {
@@ -160,7 +164,7 @@ impl Stream {
     }
 
     /// Propagates the deletion of expired keys.
-    pub(crate) fn repeat_expired(&mut self, effects: &Effects, to: &mut Listeners<'_>) {
+    pub(crate) fn propagate_expired(&mut self, effects: &Effects, to: &mut Listeners<'_>) {
         let command: &[u8] = if to.options.lazy_expire {
             b"UNLINK"
         } else {
@@ -177,9 +181,10 @@ impl Stream {
         self.has_grown = true;
         if self.is_open {
             self.bytes.extend_from_slice(command);
-            self.commands.push((db, self.bytes.len(), self.told));
+            self.commands
+                .push((db, self.bytes.len(), self.destinations));
         } else {
-            to.tell(db, command, Told::default());
+            to.send(db, command, Destinations::default());
         }
     }
 
@@ -194,10 +199,11 @@ impl Stream {
     fn written(&mut self, db: u32, start: usize, to: &mut Listeners<'_>) {
         self.has_grown = true;
         if self.is_open {
-            self.commands.push((db, self.bytes.len(), self.told));
+            self.commands
+                .push((db, self.bytes.len(), self.destinations));
         } else {
             let command = self.bytes.get(start..).unwrap_or_default();
-            to.tell(db, command, Told::default());
+            to.send(db, command, Destinations::default());
             self.bytes.truncate(start);
         }
     }
@@ -231,7 +237,7 @@ impl Stream {
     }
 
     /// Frees the buffer if it is unused and its capacity exceeds `kept_max` bytes.
-    pub(crate) fn give_back_buffer(&mut self, kept_max: usize) {
+    pub(crate) fn shrink_buffer(&mut self, kept_max: usize) {
         if !self.is_open && self.bytes.capacity() > kept_max {
             self.bytes = Vec::new();
         }

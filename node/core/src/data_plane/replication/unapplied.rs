@@ -80,7 +80,7 @@ impl Unapplied {
         matches!(self.cause, Cause::Unknown | Cause::Data)
     }
 
-    /// Like [`Self::implies_divergence`], but tolerates data conflicts on a replica with local changes.
+    /// Like [`Self::implies_divergence`], but tolerates data conflicts caused by local changes.
     fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
         match self.cause {
             Cause::Unknown => true,

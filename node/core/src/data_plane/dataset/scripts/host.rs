@@ -28,7 +28,7 @@ use crate::data_plane::execution::run::reads_all_keys;
 use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::execution::{Request, only_key};
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
-use crate::data_plane::replication::stream::Told;
+use crate::data_plane::replication::stream::Destinations;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// The length of a time slice in interpreter ticks, of 100,000 Lua instructions each.
@@ -277,7 +277,7 @@ impl<'a> Host<'a> {
         if !call.to_replicas && !call.to_log {
             plane.effects.propagation = Propagation::Nothing;
         }
-        plane.stream.tell(Told {
+        plane.stream.set_destinations(Destinations {
             replicas: call.to_replicas,
             log: call.to_log,
         });
@@ -287,7 +287,7 @@ impl<'a> Host<'a> {
         };
         plane.after_handler(self.state.client, spec, request, self.state.db);
         Notifier::of(plane).track_reads(self.state.client, Some(self.state.db), spec, call.args);
-        plane.stream.tell(Told::default());
+        plane.stream.set_destinations(Destinations::default());
         let failed = reply.first() == Some(&b'-');
         if let Some(began) = began {
             Recorder::of(plane).end_timing(self.state.client, spec, call.args, began, failed);

@@ -27,7 +27,7 @@ use shoal_slots::{Instant, Now, ReplOffset, UnixMillis};
 use super::group_commit::GroupCommit;
 use super::output::{Output, Retry};
 use super::unsynced::{Ages, StreamMarks};
-use super::{AofPurpose, Surroundings};
+use super::{AofContext, AofPurpose};
 use crate::data_plane::DataEvent;
 use crate::data_plane::clients::replies::barrier::{Position, Progress};
 use crate::data_plane::commands::info::{Lines, lines};
@@ -215,11 +215,11 @@ impl Appender {
     }
 
     /// Requests the write and the fsync that are due. Called after every event-loop iteration.
-    pub(super) fn flush(&mut self, around: Surroundings, outbox: &mut Outbox) {
+    pub(super) fn flush(&mut self, context: AofContext, outbox: &mut Outbox) {
         if !self.wants_flush() {
             return;
         }
-        let suspended = self.syncs_are_suspended(around.snapshot);
+        let suspended = self.syncs_are_suspended(context.snapshot);
         // Sync first, because with `always` no new write starts until earlier ones are synced.
         if !suspended && self.output.wants_sync() && self.is_sync_due(outbox.now) {
             self.sync(outbox);
@@ -227,7 +227,7 @@ impl Appender {
         if self.output.ready() > 0 && !self.is_postponed(suspended, outbox.now.instant) {
             self.write(outbox);
         }
-        self.watch(around, outbox);
+        self.watch(context, outbox);
     }
 
     fn syncs_are_suspended(&self, snapshot: bool) -> bool {
@@ -297,10 +297,10 @@ impl Appender {
 
     /// Pauses or resumes client writes, to bound both the buffer size and the age of unsynced
     /// changes when the disk is slow. Redis blocks its event loop instead.
-    pub(super) fn watch(&mut self, around: Surroundings, outbox: &mut Outbox) {
+    pub(super) fn watch(&mut self, context: AofContext, outbox: &mut Outbox) {
         let (buffered, late) = (
             self.output.buffered(),
-            self.is_sync_late(around, outbox.now),
+            self.is_sync_late(context, outbox.now),
         );
         let slow = if self.slow {
             late || buffered >= BUFFERED_MAX / 2
@@ -323,12 +323,12 @@ impl Appender {
     }
 
     /// Returns whether an unsynced change is older than `everysec` allows.
-    fn is_sync_late(&mut self, around: Surroundings, now: Now) -> bool {
+    fn is_sync_late(&mut self, context: AofContext, now: Now) -> bool {
         let promised = self.fsync == AppendFsync::Everysec
-            && !self.syncs_are_suspended(around.snapshot)
+            && !self.syncs_are_suspended(context.snapshot)
             // After an error writes are refused anyway, and a replica cannot pause its primary.
             && self.error().is_none()
-            && !around.replica;
+            && !context.replica;
         if !promised || self.output.file().is_none() {
             self.ages.forget();
             return false;
@@ -626,8 +626,8 @@ impl Appender {
 
     /// Requests the next write or fsync before a shutdown. Returns `true` once the AOF is fully
     /// synced, or cannot be written.
-    pub(super) fn finish(&mut self, around: Surroundings, outbox: &mut Outbox) -> bool {
-        self.flush(around, outbox);
+    pub(super) fn finish(&mut self, context: AofContext, outbox: &mut Outbox) -> bool {
+        self.flush(context, outbox);
         if self.output.file().is_none() || !self.output.is_behind() {
             return true;
         }

@@ -144,7 +144,7 @@ impl Default for Transaction {
 
 /// An incremental parser for one AOF file.
 #[derive(Debug)]
-pub(crate) struct LogLoader {
+pub(crate) struct AofLoader {
     stage: Stage,
     rdb: Accepted,
     databases: usize,
@@ -159,7 +159,7 @@ pub(crate) struct LogLoader {
     done: u64,
 }
 
-impl LogLoader {
+impl AofLoader {
     pub(crate) fn new(rdb: Accepted, databases: usize, old: bool) -> Self {
         Self {
             stage: Stage::Start(Vec::new()),

@@ -27,7 +27,7 @@ use shoal_slots::{Instant, ReplOffset, UnixMillis};
 use appender::{Appender, State};
 use chain::{Continuation, Step};
 use files::Files;
-pub(crate) use loader::{AofDamage, AofEnd, AofItem, LogLoader};
+pub(crate) use loader::{AofDamage, AofEnd, AofItem, AofLoader};
 use rewrite::Rewrite;
 use start::{AofLoad, Outcome, Progress, Reason, StartStep};
 pub(crate) use unread::Unread;
@@ -65,7 +65,7 @@ pub(crate) enum AofPurpose {
 
 /// The node state outside the AOF that affects its behavior.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Surroundings {
+pub(crate) struct AofContext {
     /// A snapshot is being written.
     pub(crate) snapshot: bool,
     /// A snapshot for `BGSAVE` or a full resync is running or queued.
@@ -74,7 +74,7 @@ pub(crate) struct Surroundings {
     pub(crate) replica: bool,
 }
 
-impl Surroundings {
+impl AofContext {
     pub(crate) fn new(snapshots: &Snapshots, replica: bool) -> Self {
         Self {
             snapshot: snapshots.is_busy(),
@@ -260,8 +260,8 @@ impl Aof {
     // Timers and disk results.
 
     /// Requests the write and the fsync that are due. Called after every event-loop iteration.
-    pub(crate) fn flush(&mut self, around: Surroundings, outbox: &mut Outbox) {
-        if around.replica && self.appender.is_overflowing() {
+    pub(crate) fn flush(&mut self, context: AofContext, outbox: &mut Outbox) {
+        if context.replica && self.appender.is_overflowing() {
             let text = "The AOF cannot be written and its buffer is full: discarding the buffer. \
                         The AOF is out of date until it can be rewritten.";
             outbox.log(LogLevel::Warning, text);
@@ -270,7 +270,7 @@ impl Aof {
             }
             self.appender.abandon_file(outbox);
         }
-        self.appender.flush(around, outbox);
+        self.appender.flush(context, outbox);
     }
 
     /// Returns `true` if appended commands can be written to the file now.
@@ -285,10 +285,10 @@ impl Aof {
     }
 
     /// Runs the periodic work. No rewrite begins while `loading`, as the dataset is incomplete.
-    pub(crate) fn cron(&mut self, loading: bool, around: Surroundings, outbox: &mut Outbox) {
+    pub(crate) fn cron(&mut self, loading: bool, context: AofContext, outbox: &mut Outbox) {
         self.appender.retry(outbox);
-        self.appender.flush(around, outbox);
-        if loading || self.is_loading() || self.is_rewriting() || around.snapshot {
+        self.appender.flush(context, outbox);
+        if loading || self.is_loading() || self.is_rewriting() || context.snapshot {
             return;
         }
         let growth = self.growth();
@@ -316,7 +316,7 @@ impl Aof {
         purpose: AofPurpose,
         result: DiskResult,
         took: Duration,
-        around: Surroundings,
+        context: AofContext,
         outbox: &mut Outbox,
     ) {
         let Self {
@@ -338,14 +338,14 @@ impl Aof {
                 appender.synced(file, target, result, took, outbox)
             }
         };
-        appender.watch(around, outbox);
+        appender.watch(context, outbox);
         if succeeded {
             rewrite.poll_cut(appender, files, outbox)
         } else {
             rewrite.cut_failed(appender, files, outbox)
         }
         self.poll_reload(outbox);
-        if self.appender.is_ending() && self.appender.finish(around, outbox) {
+        if self.appender.is_ending() && self.appender.finish(context, outbox) {
             self.appender.set_ending(false);
             outbox.then(Followup::ContinueShutdown);
         }
@@ -378,7 +378,7 @@ impl Aof {
         options: AppendOnly,
         directory: String,
         starting: bool,
-        around: Surroundings,
+        context: AofContext,
         outbox: &mut Outbox,
     ) {
         let (was, is) = (self.appender.state() != State::Off, options.enabled);
@@ -388,15 +388,15 @@ impl Aof {
             return;
         }
         match (was, is) {
-            (false, true) => self.switch_on(around, outbox),
+            (false, true) => self.switch_on(context, outbox),
             (true, false) => self.switch_off(outbox),
             _ => {}
         }
         if !self.is_rewriting() {
-            self.tidy(outbox);
+            self.remove_history(outbox);
         }
         // A stricter `appendfsync` may require an fsync now.
-        self.flush(around, outbox);
+        self.flush(context, outbox);
     }
 
     /// Sets the process ID, which appears in temporary file names.
@@ -410,20 +410,20 @@ impl Aof {
     }
 
     /// Handles `CONFIG SET appendonly yes` by starting a rewrite that creates the base file.
-    fn switch_on(&mut self, around: Surroundings, outbox: &mut Outbox) {
+    fn switch_on(&mut self, context: AofContext, outbox: &mut Outbox) {
         self.appender.wait_for_base(outbox);
         if self.is_rewriting() {
             let text = "AOF was enabled but there is already an AOF rewriting in background. Stopping background AOF \
                         and starting a rewrite now.";
             outbox.log(LogLevel::Notice, text);
             self.cancel_rewrite(outbox);
-        } else if around.snapshot {
+        } else if context.snapshot {
             let text = "AOF was enabled but there is already another background operation. An AOF background was \
                         scheduled to start when possible.";
             outbox.log(LogLevel::Notice, text);
             return self.rewrite.set_scheduled(true);
         }
-        if !self.begin_rewrite(around, outbox) {
+        if !self.begin_rewrite(context, outbox) {
             self.rewrite.set_scheduled(true);
         }
     }
@@ -441,11 +441,11 @@ impl Aof {
     }
 
     /// Rebuilds the AOF, if it is enabled, after a full resync has replaced the dataset.
-    pub(crate) fn restart(&mut self, around: Surroundings, outbox: &mut Outbox) {
+    pub(crate) fn restart(&mut self, context: AofContext, outbox: &mut Outbox) {
         if self.appender.state() != State::Off {
             self.switch_off(outbox);
             self.appender.forget_stream();
-            self.switch_on(around, outbox);
+            self.switch_on(context, outbox);
         }
     }
 
@@ -453,7 +453,7 @@ impl Aof {
     pub(crate) fn end(
         &mut self,
         force: bool,
-        around: Surroundings,
+        context: AofContext,
         outbox: &mut Outbox,
     ) -> AofShutdown {
         if self.appender.state() == State::Off {
@@ -462,7 +462,7 @@ impl Aof {
         if self.appender.has_discarded() {
             // A replica recovers the discarded writes from its primary. A primary would restart
             // without them and then replace its replicas' data.
-            if !force && !around.replica {
+            if !force && !context.replica {
                 let text = "The AOF is out of date and has not been rewritten yet, can't exit. \
                             Free disk space and try again, or use SHUTDOWN FORCE to lose the data.";
                 outbox.log(LogLevel::Warning, text);
@@ -489,7 +489,7 @@ impl Aof {
         let text = "Calling fsync() on the AOF file.";
         outbox.log(LogLevel::Notice, text);
         self.appender.set_ending(true);
-        if self.appender.finish(around, outbox) {
+        if self.appender.finish(context, outbox) {
             self.appender.set_ending(false);
             return AofShutdown::Safe;
         }
@@ -509,9 +509,9 @@ impl Aof {
     }
 
     /// Starts a rewrite. Returns `false` if that is not possible now.
-    pub(crate) fn begin_rewrite(&mut self, around: Surroundings, outbox: &mut Outbox) -> bool {
+    pub(crate) fn begin_rewrite(&mut self, context: AofContext, outbox: &mut Outbox) -> bool {
         let (appender, files) = (&self.appender, &mut self.files);
-        !around.saving && self.rewrite.begin(appender, files, outbox)
+        !context.saving && self.rewrite.begin(appender, files, outbox)
     }
 
     fn cancel_rewrite(&mut self, outbox: &mut Outbox) {
@@ -533,7 +533,7 @@ impl Aof {
     }
 
     /// Deletes the history files, which a rewrite has superseded.
-    pub(crate) fn tidy(&mut self, outbox: &mut Outbox) {
+    pub(crate) fn remove_history(&mut self, outbox: &mut Outbox) {
         self.files
             .remove_history(Continuation::HistoryRemoved, outbox);
     }

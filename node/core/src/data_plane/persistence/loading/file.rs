@@ -9,7 +9,7 @@ use super::chunks::Chunks;
 use super::rdb::{LoadError, RdbLoader};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::aof::{AofEnd, LogLoader};
+use crate::data_plane::persistence::aof::{AofEnd, AofLoader};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::data_plane::persistence::snapshots::Pace;
 use crate::data_plane::settings::Saving;
@@ -36,7 +36,7 @@ pub(crate) enum LoadFor {
     /// `DEBUG RELOAD`, with the ticket of the waiting client.
     Reload(Ticket),
     /// One of the AOF's files.
-    Log,
+    Aof,
     /// A full resync whose snapshot was first stored on disk.
     Primary,
 }
@@ -45,7 +45,7 @@ pub(crate) enum LoadFor {
 #[derive(Debug)]
 pub(crate) enum Content {
     Rdb(Box<RdbLoader>),
-    Log(Box<LogLoader>),
+    Aof(Box<AofLoader>),
 }
 
 impl Content {
@@ -53,7 +53,7 @@ impl Content {
     fn keys(&self) -> u64 {
         match self {
             Self::Rdb(loader) => loader.keys(),
-            Self::Log(loader) => loader.done(),
+            Self::Aof(loader) => loader.done(),
         }
     }
 }

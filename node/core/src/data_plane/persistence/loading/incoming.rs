@@ -104,8 +104,8 @@ pub(crate) enum ResyncStep {
     Wait,
     /// Discard the old dataset and its replication history.
     MakeRoom,
-    /// Validate these function libraries, and call [`IncomingSnapshot::functions_accepted`] on success.
-    /// The byte offset is for error messages.
+    /// Validate these function libraries, and call [`IncomingSnapshot::functions_accepted`] on
+    /// success. The byte offset is for error messages.
     TryFunctions(Vec<Bytes>, u64),
     /// Discard the old dataset and load this file.
     LoadFile(String),

@@ -4,7 +4,7 @@ use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
 use shoal_resp::Args;
 
 use crate::data_plane::execution::MAY_WRITE;
-use crate::data_plane::persistence::aof::{Aof, AofDamage, AofEnd, AofItem, LogLoader};
+use crate::data_plane::persistence::aof::{Aof, AofDamage, AofEnd, AofItem, AofLoader};
 use crate::data_plane::replication::unapplied::{OnError, Unapplied};
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, Outbox};
 
@@ -19,7 +19,7 @@ impl DataPlane {
     /// Returns the reason why the rest of the file must not be read.
     pub(super) fn replay_chunk(
         &mut self,
-        loader: &mut LogLoader,
+        loader: &mut AofLoader,
         bytes: &[u8],
         budget: usize,
     ) -> Result<bool, AofEnd> {
@@ -41,7 +41,7 @@ impl DataPlane {
     /// Replays up to `budget` commands. Returns whether more of the input may remain.
     pub(super) fn replay_commands(
         &mut self,
-        loader: &mut LogLoader,
+        loader: &mut AofLoader,
         budget: usize,
     ) -> Result<bool, AofDamage> {
         for _ in 0..budget {

@@ -12,7 +12,7 @@ use super::{Accepted, Duplicates, LoadError, LoadFor, Loading, RdbLoader};
 use crate::data_plane::dataset::large_payloads::LargePayloads;
 use crate::data_plane::dataset::{own_keys::OwnKeys, scripts::Scripting};
 use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::persistence::aof::{Aof, Surroundings};
+use crate::data_plane::persistence::aof::{Aof, AofContext};
 use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
 use crate::data_plane::persistence::snapshots::{Scheduler, SnapshotStep, Snapshots};
 use crate::data_plane::replication::{slot_changes::open_slots, stream::Stream};
@@ -220,8 +220,8 @@ impl FullResync<'_> {
                 self.outbox.log(LogLevel::Warning, text);
             }
         }
-        let around = Surroundings::new(self.snapshots, self.upstream.is_some());
-        self.aof.restart(around, self.outbox);
+        let context = AofContext::new(self.snapshots, self.upstream.is_some());
+        self.aof.restart(context, self.outbox);
         let Some(link) = &mut self.upstream else {
             return;
         };

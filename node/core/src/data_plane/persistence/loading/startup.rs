@@ -60,7 +60,7 @@ impl DataPlane {
                     .load(keyspace, functions, budget, &mut self.outbox)
                     .map_err(LoadEnd::Damaged)
             }
-            Content::Log(loader) => self
+            Content::Aof(loader) => self
                 .replay_chunk(loader, &bytes, budget)
                 .map_err(LoadEnd::Aof),
         };
@@ -81,7 +81,7 @@ impl DataPlane {
                     Err(error) => LoadEnd::Damaged(error),
                 }
             }
-            Ok(Content::Log(mut loader)) => {
+            Ok(Content::Aof(mut loader)) => {
                 loader.begin_commands();
                 let replayed = self.replay_commands(&mut loader, usize::MAX);
                 LoadEnd::Aof(replayed.map_or_else(Into::into, |_| loader.finish()))
@@ -90,7 +90,7 @@ impl DataPlane {
         };
         self.watch_memory();
         match (file.purpose, end) {
-            (LoadFor::Log, end) => self.aof.file_ended(end, file.took, &mut self.outbox),
+            (LoadFor::Aof, end) => self.aof.file_ended(end, file.took, &mut self.outbox),
             (LoadFor::Start, LoadEnd::Missing) => {
                 let timeout = self.settings.lost_data_patience;
                 self.lost_data

@@ -2,7 +2,7 @@
 
 use super::{ShutdownStep, order_failover};
 use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::persistence::aof::{AofShutdown, Surroundings};
+use crate::data_plane::persistence::aof::{AofContext, AofShutdown};
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 use crate::data_plane::replication::{client_of, replica_address, replica_name};
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, ShutdownRequest, Unblocker};
@@ -81,8 +81,8 @@ impl DataPlane {
                 self.run_shutdown_step(step);
             }
             ShutdownStep::FinishAof { force } => {
-                let around = Surroundings::new(&self.snapshots, self.is_replica());
-                let end = self.aof.end(force, around, &mut self.outbox);
+                let context = AofContext::new(&self.snapshots, self.is_replica());
+                let end = self.aof.end(force, context, &mut self.outbox);
                 self.follow_up();
                 let step = match end {
                     AofShutdown::Safe => ShutdownStep::SaveSnapshot,

@@ -382,7 +382,7 @@ impl Snapshots {
     }
 
     /// Removes the background snapshots from the queue.
-    pub(crate) fn clear_line(&mut self) {
+    pub(crate) fn clear_queue(&mut self) {
         self.queue.retain(|waits| !waits.is_background());
     }
 
@@ -471,7 +471,7 @@ impl Snapshots {
             job.backlog.walk_advanced();
         }
         if more {
-            self.look_after_held(keyspace, outbox);
+            self.poll_held(keyspace, outbox);
             return None;
         }
         let rest = keyspace.finish_snapshot();
@@ -594,7 +594,7 @@ impl Snapshots {
     }
 
     /// Lets delayed commands retry if a large value has been completed or the wait has timed out.
-    pub(crate) fn look_after_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
+    pub(crate) fn poll_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
         let Some(since) = self.holding.since else {
             return;
         };

@@ -9,7 +9,7 @@ use shoal_keyspace::Keyspace;
 use shoal_slots::{Instant, UnixMillis};
 
 use super::request::Request;
-use super::sender::{Manner, Outcome, Response, Sender};
+use super::sender::{Outcome, Response, RestoreOptions, Sender};
 use crate::data_plane::ClientId;
 use crate::link::LinkInput;
 use crate::messages::Ticket;
@@ -20,7 +20,7 @@ const READING: &str = "IOERR error or timeout reading to target instance";
 
 /// The parameters of a `MIGRATE` command, and the client that waits for it.
 #[derive(Debug)]
-pub(crate) struct Order {
+pub(crate) struct KeyMigrationSpec {
     pub(crate) client: ClientId,
     pub(crate) ticket: Ticket,
     pub(crate) request: Request,
@@ -28,7 +28,7 @@ pub(crate) struct Order {
     pub(crate) db: usize,
     /// The requested keys that existed when the command was received.
     pub(crate) keys: Vec<Vec<u8>>,
-    pub(crate) manner: Manner,
+    pub(crate) restore: RestoreOptions,
 }
 
 /// Keys that the target has stored, to be deleted locally on behalf of `client`.
@@ -51,7 +51,7 @@ enum Stage {
 /// A running `MIGRATE` command.
 #[derive(Debug)]
 pub(super) struct KeyMigration {
-    order: Order,
+    order: KeyMigrationSpec,
     stage: Stage,
     sender: Sender,
     /// The index of the next key to send.
@@ -71,7 +71,7 @@ pub(super) struct KeyMigration {
 }
 
 impl KeyMigration {
-    pub(super) fn new(order: Order, now: Instant) -> Self {
+    pub(super) fn new(order: KeyMigrationSpec, now: Instant) -> Self {
         let deadline = now + order.request.timeout;
         Self {
             order,
@@ -88,7 +88,7 @@ impl KeyMigration {
         }
     }
 
-    pub(super) const fn order(&self) -> &Order {
+    pub(super) const fn order(&self) -> &KeyMigrationSpec {
         &self.order
     }
 
@@ -135,7 +135,7 @@ impl KeyMigration {
                 Response::Key(_, Outcome::Refused(text)) => self.record_error(text),
                 // The target is old or restricts commands, so retry with a single `RESTORE`.
                 Response::Key(key, Outcome::Indivisible(_)) => {
-                    self.order.manner.divides = false;
+                    self.order.restore.divides = false;
                     self.again.push(key);
                 }
                 Response::Key(key, Outcome::Foreign(_)) => self.again.push(key),
@@ -176,11 +176,11 @@ impl KeyMigration {
             return;
         }
         while self.sender.takes_key(keyspace, now) {
-            let Order { db, manner, .. } = self.order;
+            let KeyMigrationSpec { db, restore, .. } = self.order;
             if let Some(key) = self.again.pop() {
-                self.sender.send(keyspace, db, &key, manner, now);
+                self.sender.send(keyspace, db, &key, restore, now);
             } else if let Some(key) = self.order.keys.get(self.next) {
-                self.sender.send(keyspace, db, key, manner, now);
+                self.sender.send(keyspace, db, key, restore, now);
                 self.next += 1;
             } else {
                 break;
@@ -256,7 +256,7 @@ impl KeyMigration {
     /// `COPY`.
     pub(super) fn take_migrated(&mut self) -> Option<Migrated> {
         let keys = core::mem::take(&mut self.migrated);
-        let Order { client, db, .. } = self.order;
+        let KeyMigrationSpec { client, db, .. } = self.order;
         let wanted = !keys.is_empty() && !self.order.request.copy;
         wanted.then_some(Migrated { client, db, keys })
     }

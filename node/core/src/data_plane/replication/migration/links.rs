@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use shoal_slots::Instant;
 
-use super::keys::Order;
+use super::keys::KeyMigrationSpec;
 use super::request::{Credentials, Target};
 use crate::link::DataLinkId;
 
@@ -30,7 +30,7 @@ pub(super) struct IdleLink {
 
 impl IdleLink {
     /// Creates the cache entry for a connection that has just completed `order`.
-    pub(super) fn of(link: DataLinkId, order: &Order, now: Instant) -> Self {
+    pub(super) fn of(link: DataLinkId, order: &KeyMigrationSpec, now: Instant) -> Self {
         Self {
             link,
             target: order.request.target.clone(),

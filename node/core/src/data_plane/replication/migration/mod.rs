@@ -44,10 +44,10 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::link::{DataLinkId, LinkInput};
 use crate::slot_migration::{ENDED_MAX, SlotMigration, ranges};
 
-pub(crate) use keys::{Migrated, Order};
+pub(crate) use keys::{KeyMigrationSpec, Migrated};
 pub(crate) use request::{Credentials, Request, SlotRequest};
-pub(crate) use sender::Manner;
-pub(crate) use slots::SlotOrder;
+pub(crate) use sender::RestoreOptions;
+pub(crate) use slots::SlotExportSpec;
 
 use held::HeldKeys;
 use imports::Imports;
@@ -84,7 +84,7 @@ impl Migrations {
     }
 
     /// Returns whether any of `slots` is being exported.
-    pub(crate) fn is_giving(&self, slots: &SlotSet) -> bool {
+    pub(crate) fn is_exporting(&self, slots: &SlotSet) -> bool {
         let mut rows = self.slots.values().map(SlotExport::row);
         rows.any(|row| row.slots.intersects(slots))
     }
@@ -112,7 +112,7 @@ impl Migrations {
     }
 
     /// Starts a `MIGRATE`.
-    pub(crate) fn send_keys(&mut self, order: Order, outbox: &mut Outbox) {
+    pub(crate) fn send_keys(&mut self, order: KeyMigrationSpec, outbox: &mut Outbox) {
         let now = outbox.now.instant;
         let request = &order.request;
         if !request.copy {
@@ -132,7 +132,7 @@ impl Migrations {
     }
 
     /// Starts a slot export for `CLUSTER MIGRATESLOTS`.
-    pub(crate) fn give_slots(&mut self, order: SlotOrder, outbox: &mut Outbox) {
+    pub(crate) fn export_slots(&mut self, order: SlotExportSpec, outbox: &mut Outbox) {
         let link = self.next_link_id();
         let (row, host, port) = (&order.row, order.host.clone(), order.port);
         let text = format!(
@@ -213,14 +213,14 @@ impl Migrations {
     }
 
     /// Updates the slot exports after the cluster view has changed.
-    pub(crate) fn saw_view(&mut self, view: &ClusterView, now: Now) {
+    pub(crate) fn view_changed(&mut self, view: &ClusterView, now: Now) {
         for export in self.slots.values_mut() {
-            export.saw_view(view, now);
+            export.view_changed(view, now);
         }
     }
 
     /// Cancels all slot exports, except those whose target may already own the slots.
-    pub(crate) fn call_off_slots(
+    pub(crate) fn cancel_exports(
         &mut self,
         state: &'static str,
         message: &str,
@@ -234,7 +234,7 @@ impl Migrations {
 
     /// Fails the slot migrations in both directions, because keys were removed in bulk.
     pub(crate) fn fail_slots(&mut self, reason: &str, outbox: &mut Outbox) {
-        self.call_off_slots("failed", reason, outbox);
+        self.cancel_exports("failed", reason, outbox);
         self.imports.abort_all(reason, outbox);
     }
 
@@ -301,7 +301,7 @@ impl Migrations {
     }
 
     /// Unlocks the keys of a finished `MIGRATE` and replies to its client.
-    fn finish(&mut self, order: &Order, outcome: Result<(), &str>, outbox: &mut Outbox) {
+    fn finish(&mut self, order: &KeyMigrationSpec, outcome: Result<(), &str>, outbox: &mut Outbox) {
         if !order.request.copy {
             self.held.remove(&order.keys);
             outbox.then(Followup::ReleaseHeld);

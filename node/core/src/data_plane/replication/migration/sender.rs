@@ -49,7 +49,7 @@ pub(super) enum Response {
 
 /// The command and options with which keys are restored on the target.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Manner {
+pub(crate) struct RestoreOptions {
     pub(crate) command: &'static [u8],
     pub(crate) replace: bool,
     /// Whether large values may be sent in pieces.
@@ -107,12 +107,12 @@ impl Sender {
         keyspace: &Keyspace,
         db: usize,
         key: &[u8],
-        manner: Manner,
+        restore: RestoreOptions,
         now: UnixMillis,
     ) -> bool {
-        if manner.divides && keyspace.is_divisible(db, key, now) {
+        if restore.divides && keyspace.is_divisible(db, key, now) {
             let client = &mut self.client;
-            self.large = Large::begin(keyspace, db, key, manner.replace, now, client);
+            self.large = Large::begin(keyspace, db, key, restore.replace, now, client);
             if self.large.is_some() {
                 return true;
             }
@@ -121,25 +121,31 @@ impl Sender {
         let Some(parcel) = keyspace.pack_for(family, db, key, now) else {
             return false;
         };
-        self.restore(key, manner, parcel.payload, parcel.expire_at);
+        self.restore(key, restore, parcel.payload, parcel.expire_at);
         true
     }
 
     /// Deletes a key on the target by restoring it as already expired.
-    pub(super) fn send_deletion(&mut self, key: &[u8], manner: Manner) {
+    pub(super) fn send_deletion(&mut self, key: &[u8], restore: RestoreOptions) {
         let payload = shoal_rdb::dump::seal(EMPTY.to_vec(), PAYLOAD_VERSION);
-        self.restore(key, manner, payload, Some(1));
+        self.restore(key, restore, payload, Some(1));
     }
 
-    fn restore(&mut self, key: &[u8], manner: Manner, payload: Vec<u8>, expire_at: Option<i64>) {
+    fn restore(
+        &mut self,
+        key: &[u8],
+        restore: RestoreOptions,
+        payload: Vec<u8>,
+        expire_at: Option<i64>,
+    ) {
         let ttl = expire_at.map_or(0, |at| at.max(1)).to_string();
-        let options: &[&[u8]] = match (manner.replace, expire_at.is_some()) {
+        let options: &[&[u8]] = match (restore.replace, expire_at.is_some()) {
             (true, true) => &[b"REPLACE", b"ABSTTL"],
             (true, false) => &[b"REPLACE"],
             (false, true) => &[b"ABSTTL"],
             (false, false) => &[],
         };
-        let head = [manner.command, key, ttl.as_bytes()];
+        let head = [restore.command, key, ttl.as_bytes()];
         let pending = Pending::Key(key.to_vec(), shoal_rdb::dump::family(&payload));
         self.client
             .enqueue_with_payload(pending, &head, payload, options);

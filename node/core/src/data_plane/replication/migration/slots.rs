@@ -18,7 +18,7 @@ use shoal_keyspace::Keyspace;
 use shoal_slots::{ClusterView, Instant, Now, Slot, SlotSet};
 
 use super::request::Credentials;
-use super::sender::{Manner, Outcome, Response, Sender};
+use super::sender::{Outcome, Response, RestoreOptions, Sender};
 use crate::link::LinkInput;
 use crate::messages::Ticket;
 use crate::slot_migration::SlotMigration;
@@ -31,7 +31,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const CATCH_UP_MAX: Duration = Duration::from_secs(10);
 /// `CLUSTER MIGRATESLOTS` replies `OK` if the target has not refused within this time.
 const REFUSAL_MAX: Duration = Duration::from_secs(1);
-const MANNER: Manner = Manner {
+const RESTORE: RestoreOptions = RestoreOptions {
     command: b"RESTORE-ASKING",
     replace: true,
     divides: true,
@@ -39,7 +39,7 @@ const MANNER: Manner = Manner {
 
 /// The parameters of a slot export.
 #[derive(Debug)]
-pub(crate) struct SlotOrder {
+pub(crate) struct SlotExportSpec {
     pub(crate) row: SlotMigration,
     pub(crate) host: String,
     pub(crate) port: u16,
@@ -87,7 +87,7 @@ pub(super) struct SlotExport {
 }
 
 impl SlotExport {
-    pub(super) fn new(order: SlotOrder, now: Instant) -> Self {
+    pub(super) fn new(order: SlotExportSpec, now: Instant) -> Self {
         Self {
             remaining: Remaining::all_of(order.row.slots.clone()),
             row: order.row,
@@ -227,7 +227,7 @@ impl SlotExport {
     }
 
     /// Ends the export if the new cluster view shows that the slots have changed owner.
-    pub(super) fn saw_view(&mut self, view: &ClusterView, now: Now) {
+    pub(super) fn view_changed(&mut self, view: &ClusterView, now: Now) {
         let owner = |slot: Slot| view.table().owner(slot);
         let target = |slot: Slot| {
             let node = owner(slot).and_then(|index| view.node(index));
@@ -309,8 +309,8 @@ impl SlotExport {
                 self.sender
                     .send_control(&[b"SELECT", db.to_string().as_bytes()]);
             }
-            if !self.sender.send(keyspace, db, &key, MANNER, now) {
-                self.sender.send_deletion(&key, MANNER);
+            if !self.sender.send(keyspace, db, &key, RESTORE, now) {
+                self.sender.send_deletion(&key, RESTORE);
             }
         }
     }
