@@ -125,10 +125,10 @@ impl DataPlane {
         if let Some(request) = self.shutdown.take_wanted() {
             self.begin_shutdown(request);
         }
-        self.stats.sample(now.instant, self.timing.turns());
-        self.timing.calm_down(now.instant, &self.settings);
+        self.stats.sample(now.instant, self.timing.iterations());
+        self.timing.resume_grouping(now.instant, &self.settings);
         let totals = Totals::of(&self.timing, &self.stats, &self.process);
-        self.hot_keys.pass_time(now.instant, totals);
+        self.hot_keys.expire(now.instant, totals);
         let ticks_per_second = 1_000_000 / self.settings.cron_period.as_micros().max(1);
         let ticks_per_second = usize::try_from(ticks_per_second).unwrap_or(10).max(1);
         let timeout = self.settings.timeout;

@@ -453,12 +453,12 @@ impl DataPlane {
         // Bypass `run_call`, which would perform deferred work on this thread.
         self.outbox.now = now;
         self.update_slow_path();
-        self.timing.begin_turn(self.stats.commands);
+        self.timing.begin_iteration(self.stats.commands);
         self.inline = Inline::Running;
         self.process_inputs(buffer, inputs);
         self.inline = Inline::Off;
         self.reconcile_clients();
-        self.timing.end_turn(now.instant, self.stats.commands);
+        self.timing.end_iteration(now.instant, self.stats.commands);
         self.deferred = self.pending_work();
         self.needs_catch_up()
             || self.outbox.has_queued()

@@ -160,7 +160,7 @@ impl DataPlane {
     /// Like [`Self::turn`], and counts the call in the event-loop statistics.
     pub(crate) fn run_timed_call(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
         self.turn(now, |plane| {
-            plane.timing.begin_turn(plane.stats.commands);
+            plane.timing.begin_iteration(plane.stats.commands);
             work(plane);
         });
     }
@@ -190,7 +190,7 @@ impl DataPlane {
             step.run(self);
         }
         let now = self.outbox.now.instant;
-        self.timing.end_turn(now, self.stats.commands);
+        self.timing.end_iteration(now, self.stats.commands);
     }
 
     fn run_resumed_clients(&mut self) {

@@ -61,7 +61,7 @@ pub(crate) struct Settings {
     pub(crate) saving: Saving,
     pub(crate) thresholds: Thresholds,
     /// The `hotkey-*` options.
-    pub(crate) hot_keys: hot_keys::Wanted,
+    pub(crate) hot_keys: hot_keys::HotKeyOptions,
     /// `latency-tracking-info-percentiles`
     pub(crate) percentiles: Vec<f64>,
     /// How long a node that has lost its data waits for a replica with a copy. Zero disables this.
@@ -120,7 +120,7 @@ impl Settings {
             notifications: Notifications::of(config),
             saving: Saving::of(config),
             thresholds: Thresholds::of(config),
-            hot_keys: hot_keys::Wanted::of(config),
+            hot_keys: hot_keys::HotKeyOptions::of(config),
             percentiles: config.percentiles(),
             lost_data_patience: config.cluster_lost_data_patience(),
         }

@@ -75,7 +75,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 /// `CONFIG RESETSTAT`.
 pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.stats.reset();
-    plane.hot_keys.count_anew();
+    plane.hot_keys.reset_sampling();
     plane.clients.reset_stats();
     plane.access.reset_stats();
     plane.timing.reset();

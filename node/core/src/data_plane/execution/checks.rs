@@ -226,7 +226,7 @@ impl DataPlane {
                     let (nanos, unsent) = (self.timing.last_nanos(), session.unsent());
                     self.slot_stats.end(spec, counted, nanos, unsent);
                 }
-                None => self.slot_stats.put_off(),
+                None => self.slot_stats.cancel(),
             }
         }
         if first {
@@ -240,7 +240,7 @@ impl DataPlane {
     pub(crate) fn finish_command(&mut self, client: ClientId, start: usize) -> bool {
         self.stats.commands += 1;
         // Account for `DEBUG SLEEP`, which the driver performs only after this call.
-        self.outbox.pass_time(self.timing.wake_up());
+        self.outbox.pass_time(self.timing.take_sleep());
         self.clients.count_error_at(client, start);
         let Some(session) = self.clients.get_mut(client) else {
             return true;

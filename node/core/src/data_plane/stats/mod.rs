@@ -6,7 +6,7 @@ pub(crate) mod timing;
 
 use core::time::Duration;
 use shoal_slots::Instant;
-use timing::Turns;
+use timing::Iterations;
 
 /// The counters since startup or the last `CONFIG RESETSTAT`.
 #[derive(Debug, Default)]
@@ -31,10 +31,12 @@ pub(crate) struct Stats {
 
 impl Stats {
     /// Updates the moving averages from the current counters.
-    pub(crate) fn sample(&mut self, now: Instant, turns: &Turns) {
+    pub(crate) fn sample(&mut self, now: Instant, iterations: &Iterations) {
         let rates = &mut self.rates;
-        rates.turns.sample(now, turns.count);
-        rates.turn_nanos.sample(turns.nanos, turns.count);
+        rates.iterations.sample(now, iterations.count);
+        rates
+            .iteration_nanos
+            .sample(iterations.nanos, iterations.count);
         rates.commands.sample(now, self.commands);
         rates.input.sample(now, self.net_input);
         rates.output.sample(now, self.net_output);
@@ -61,8 +63,8 @@ pub(crate) struct Rates {
     pub(crate) output: Rate,
     pub(crate) repl_input: Rate,
     pub(crate) repl_output: Rate,
-    pub(crate) turns: Rate,
-    pub(crate) turn_nanos: Quotient,
+    pub(crate) iterations: Rate,
+    pub(crate) iteration_nanos: Quotient,
 }
 
 /// One counter's rate per second, averaged over the last 16 samples.

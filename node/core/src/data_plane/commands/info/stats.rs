@@ -68,11 +68,11 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "client_output_buffer_limit_disconnections": plane.clients.closes.by_output_limit,
         "reply_buffer_shrinks": 0,
         "reply_buffer_expands": 0,
-        "eventloop_cycles": plane.timing.turns().count,
-        "eventloop_duration_sum": plane.timing.turns().nanos / 1000,
-        "eventloop_duration_cmd_sum": plane.timing.turns().command_nanos / 1000,
-        "instantaneous_eventloop_cycles_per_sec": stats.rates.turns.per_second(),
-        "instantaneous_eventloop_duration_usec": stats.rates.turn_nanos.average() / 1000,
+        "eventloop_cycles": plane.timing.iterations().count,
+        "eventloop_duration_sum": plane.timing.iterations().nanos / 1000,
+        "eventloop_duration_cmd_sum": plane.timing.iterations().command_nanos / 1000,
+        "instantaneous_eventloop_cycles_per_sec": stats.rates.iterations.per_second(),
+        "instantaneous_eventloop_duration_usec": stats.rates.iteration_nanos.average() / 1000,
         "acl_access_denied_auth": plane.access.denials().auth,
         "acl_access_denied_cmd": plane.access.denials().commands,
         "acl_access_denied_key": plane.access.denials().keys,
@@ -85,12 +85,12 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
 }
 
 pub(super) fn debug(timing: &Timing) -> Lines {
-    let turns = timing.turns();
+    let iterations = timing.iterations();
     lines! {
         "eventloop_duration_aof_sum": 0,
-        "eventloop_duration_cron_sum": turns.cron_nanos / 1000,
-        "eventloop_duration_max": turns.nanos_max / 1000,
-        "eventloop_cmd_per_cycle_max": turns.commands_max,
+        "eventloop_duration_cron_sum": iterations.cron_nanos / 1000,
+        "eventloop_duration_max": iterations.nanos_max / 1000,
+        "eventloop_cmd_per_cycle_max": iterations.commands_max,
     }
 }
 

@@ -39,7 +39,7 @@ impl HotKeysContext<'_> {
     /// Closes an expired window or session, and returns the current totals.
     fn catch_up(&mut self, call: &Call<'_>) -> Totals {
         let totals = Totals::of(self.timing, self.stats, self.process);
-        self.hot_keys.pass_time(call.now.instant, totals);
+        self.hot_keys.expire(call.now.instant, totals);
         totals
     }
 

@@ -28,7 +28,7 @@ const COUNTERS_PER_KEY: usize = 8;
 
 /// The `hotkey-*` options.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub(crate) struct Wanted {
+pub(crate) struct HotKeyOptions {
     /// The number of keys to report. 0 disables continuous tracking.
     keys: usize,
     /// The mean number of commands per sample.
@@ -37,7 +37,7 @@ pub(crate) struct Wanted {
     window: Duration,
 }
 
-impl Wanted {
+impl HotKeyOptions {
     pub(crate) fn of(config: &Config) -> Self {
         let percent = config.read(options::HOTKEY_SAMPLING_PERCENTAGE).max(1);
         Self {
@@ -70,7 +70,7 @@ pub(crate) struct Totals {
 impl Totals {
     pub(crate) const fn of(timing: &Timing, stats: &Stats, process: &ProcessFacts) -> Self {
         Self {
-            command_nanos: timing.turns().command_nanos,
+            command_nanos: timing.iterations().command_nanos,
             net_bytes: stats.net_input + stats.net_output,
             cpu_user: process.cpu_user,
             cpu_sys: process.cpu_sys,
@@ -105,7 +105,7 @@ impl Sampler {
 /// Continuous hot key tracking over fixed time windows.
 #[derive(Debug)]
 struct Window {
-    wanted: Wanted,
+    wanted: HotKeyOptions,
     sampler: Sampler,
     since: Instant,
     top: Top,
@@ -121,7 +121,7 @@ struct HotKey {
 }
 
 impl Window {
-    fn new(wanted: Wanted, now: Instant) -> Self {
+    fn new(wanted: HotKeyOptions, now: Instant) -> Self {
         Self {
             wanted,
             sampler: Sampler::new(wanted.every),
@@ -132,7 +132,7 @@ impl Window {
     }
 
     /// Starts the next window if the current one has expired.
-    fn pass_time(&mut self, now: Instant) {
+    fn expire(&mut self, now: Instant) {
         let length = now.since(self.since);
         if length < self.wanted.window {
             return;
@@ -213,7 +213,7 @@ pub(crate) struct HotKeys {
 }
 
 impl HotKeys {
-    pub(crate) fn new(wanted: Wanted, now: Instant) -> Self {
+    pub(crate) fn new(wanted: HotKeyOptions, now: Instant) -> Self {
         let mut hot_keys = Self {
             next: u64::MAX,
             window: None,
@@ -224,7 +224,7 @@ impl HotKeys {
     }
 
     /// Applies the options, and restarts the window if they have changed.
-    pub(crate) fn follow(&mut self, wanted: Wanted, now: Instant) {
+    pub(crate) fn follow(&mut self, wanted: HotKeyOptions, now: Instant) {
         let known = self.window.as_ref().map(|window| window.wanted);
         if known != Some(wanted) {
             let counts = wanted.keys > 0;
@@ -269,7 +269,7 @@ impl HotKeys {
     }
 
     /// Restarts the sampling schedule after the command counter has been reset.
-    pub(crate) fn count_anew(&mut self) {
+    pub(crate) fn reset_sampling(&mut self) {
         if let Some(window) = &mut self.window {
             window.sampler.next = 0;
         }
@@ -280,9 +280,9 @@ impl HotKeys {
     }
 
     /// Closes an expired window or session. Called on each cron tick and before reporting.
-    pub(crate) fn pass_time(&mut self, now: Instant, totals: Totals) {
+    pub(crate) fn expire(&mut self, now: Instant, totals: Totals) {
         if let Some(window) = &mut self.window {
-            window.pass_time(now);
+            window.expire(now);
         }
         if let Some(session) = &mut self.session
             && session.end.is_none()

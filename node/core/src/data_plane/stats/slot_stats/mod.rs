@@ -51,9 +51,9 @@ impl SlotStats {
     pub(crate) fn switch(&mut self, on: bool) {
         if on {
             self.accounts
-                .resize(usize::from(SLOT_COUNT), Usage::default())
+                .resize(usize::from(SLOT_COUNT), Usage::default());
         } else {
-            *self = Self::default()
+            *self = Self::default();
         }
     }
 
@@ -106,7 +106,7 @@ impl SlotStats {
     }
 
     /// Cancels the measurement of a command that blocked. It is charged when it runs again.
-    pub(crate) const fn put_off(&mut self) {
+    pub(crate) const fn cancel(&mut self) {
         self.current_slot = None;
     }
 

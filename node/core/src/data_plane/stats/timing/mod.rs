@@ -61,13 +61,13 @@ pub(crate) struct Timing {
     /// The pending `DEBUG SLEEP` time, which is added to stopwatch readings.
     slept: Duration,
     /// The stopwatch reading and the command count at the start of the current iteration.
-    turn: Option<(u64, u64)>,
+    iteration: Option<(u64, u64)>,
     /// The stopwatch reading at the start of the current group of fast commands.
     quick_since: Option<u64>,
     /// The time at which a group of fast commands last exceeded the slow log threshold.
     slow_group_at: Option<Instant>,
     commands: CommandStats,
-    turns: Turns,
+    iterations: Iterations,
     /// Indexed by [`LogKind`].
     logs: [CommandLog; 3],
     events: events::Events,
@@ -83,7 +83,7 @@ impl core::fmt::Debug for Timing {
 
 /// Statistics of event-loop iterations, covering only time in the data plane, in nanoseconds.
 #[derive(Debug, Default)]
-pub(crate) struct Turns {
+pub(crate) struct Iterations {
     pub(crate) count: u64,
     pub(crate) nanos: u64,
     pub(crate) nanos_max: u64,
@@ -92,7 +92,7 @@ pub(crate) struct Turns {
     pub(crate) commands_max: u64,
 }
 
-impl Turns {
+impl Iterations {
     /// Records an iteration.
     fn add(&mut self, nanos: u64, commands: u64) {
         self.count += 1;
@@ -168,21 +168,21 @@ impl Timing {
 
     /// Starts an event-loop iteration, so that the preceding idle time is charged to no command.
     /// `commands` is the total number of commands executed so far.
-    pub(crate) fn begin_turn(&mut self, commands: u64) {
+    pub(crate) fn begin_iteration(&mut self, commands: u64) {
         let now = self.read();
         self.quick_since = now;
-        self.turn = Some((now.unwrap_or(0), commands));
+        self.iteration = Some((now.unwrap_or(0), commands));
     }
 
     /// Finishes an event-loop iteration.
-    pub(crate) fn end_turn(&mut self, at: Instant, commands: u64) {
-        let Some((began, commands_before)) = self.turn.take() else {
+    pub(crate) fn end_iteration(&mut self, at: Instant, commands: u64) {
+        let Some((began, commands_before)) = self.iteration.take() else {
             return;
         };
         let now = self.read();
         self.end_fast_group(at, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
-        self.turns
+        self.iterations
             .add(nanos, commands.saturating_sub(commands_before));
     }
 
@@ -241,7 +241,7 @@ impl Timing {
         failed: bool,
     ) -> Option<Slow> {
         self.last_nanos = nanos;
-        self.turns.command_nanos += nanos;
+        self.iterations.command_nanos += nanos;
         self.commands
             .count(spec, failed, nanos, self.thresholds.distributions);
         let kind = if spec.flags.contains(CommandFlags::FAST) {
@@ -262,7 +262,7 @@ impl Timing {
 
     /// Records a command with the duration that [`Self::guess`] returned.
     pub(crate) fn count_guessed(&mut self, spec: &'static CommandSpec, nanos: u64, failed: bool) {
-        self.turns.command_nanos += nanos;
+        self.iterations.command_nanos += nanos;
         self.commands
             .count(spec, failed, nanos, self.thresholds.distributions);
     }
@@ -333,7 +333,7 @@ impl Timing {
 
     /// Records a cron tick that started at the stopwatch reading `began`.
     pub(crate) fn end_cron(&mut self, began: Option<u64>) {
-        self.turns.cron_nanos += self.since(began);
+        self.iterations.cron_nanos += self.since(began);
     }
 
     /// Returns the nanoseconds elapsed since the stopwatch reading `began`.
@@ -356,7 +356,7 @@ impl Timing {
     }
 
     /// Returns and clears the pending `DEBUG SLEEP` time.
-    pub(crate) const fn wake_up(&mut self) -> Duration {
+    pub(crate) const fn take_sleep(&mut self) -> Duration {
         core::mem::replace(&mut self.slept, Duration::ZERO)
     }
 
@@ -370,7 +370,7 @@ impl Timing {
         let nanos = now
             .zip(since)
             .map_or(0, |(now, since)| now.saturating_sub(since));
-        self.turns.command_nanos += nanos;
+        self.iterations.command_nanos += nanos;
         self.commands.divide(nanos, self.thresholds.distributions);
         if self.is_slow(nanos) {
             self.slow_group_at = Some(at);
@@ -379,7 +379,7 @@ impl Timing {
     }
 
     /// Resumes shared measurements after [`DETAILED_TIMING_PERIOD`]. Called on each cron tick.
-    pub(crate) fn calm_down(&mut self, at: Instant, settings: &Settings) {
+    pub(crate) fn resume_grouping(&mut self, at: Instant, settings: &Settings) {
         let has_expired = |since: Instant| at.since(since) >= DETAILED_TIMING_PERIOD;
         if self.slow_group_at.is_some_and(has_expired) {
             self.slow_group_at = None;
@@ -398,7 +398,7 @@ impl Timing {
     /// `CONFIG RESETSTAT`.
     pub(crate) fn reset(&mut self) {
         self.commands.reset();
-        self.turns = Turns::default();
+        self.iterations = Iterations::default();
     }
 
     /// Returns the duration of the last individually timed command.
@@ -410,8 +410,8 @@ impl Timing {
         &self.commands
     }
 
-    pub(crate) const fn turns(&self) -> &Turns {
-        &self.turns
+    pub(crate) const fn iterations(&self) -> &Iterations {
+        &self.iterations
     }
 
     fn is_slow(&self, nanos: u64) -> bool {
