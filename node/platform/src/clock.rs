@@ -1,27 +1,25 @@
-//! The only place that asks what time it is.
-//!
-//! Both threads read the same clock with the same origin, so that instants in messages between the planes
-//! mean the same to both.
+//! The system clocks. The control plane and the data plane share one [`Clock`] origin, so the
+//! instants in their messages are comparable.
 
 use std::time::{Instant as SystemInstant, SystemTime, UNIX_EPOCH};
 
 use shoal_slots::{Instant, Now};
 
-/// The process' clocks.
+/// The monotonic clock and the wall clock of the process.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: SystemInstant,
 }
 
 impl Clock {
-    /// Starts the monotonic clock. Called once.
+    /// Starts the monotonic clock at zero. Call it once, and share copies of the result.
     pub fn start() -> Self {
         Self {
             origin: SystemInstant::now(),
         }
     }
 
-    /// Both clocks.
+    /// Returns the current monotonic time and Unix time.
     #[inline]
     pub fn now(self) -> Now {
         Now {
@@ -30,7 +28,7 @@ impl Clock {
         }
     }
 
-    /// The monotonic one alone.
+    /// Returns the current monotonic time.
     #[inline]
     pub fn instant(self) -> Instant {
         let micros = self.origin.elapsed().as_micros();
@@ -43,7 +41,9 @@ impl Clock {
         u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// A deadline of a plane as the runtime's timer takes it. The far future is a day away: timers re-arm.
+    /// Converts a state machine's deadline to a tokio instant.
+    ///
+    /// The result is at most one day away, even for `None`, so the caller must re-arm its timer.
     pub fn deadline(self, deadline: Option<Instant>) -> tokio::time::Instant {
         const FAR: std::time::Duration = std::time::Duration::from_secs(86_400);
         let wait = deadline.map_or(FAR, |deadline| deadline.since(self.now().instant).min(FAR));
@@ -51,7 +51,7 @@ impl Clock {
     }
 }
 
-/// Microseconds since the Unix epoch.
+/// Returns the microseconds since the Unix epoch.
 #[inline]
 pub fn unix_micros() -> u64 {
     let elapsed = SystemTime::now()

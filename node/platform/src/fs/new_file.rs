@@ -1,5 +1,7 @@
-//! The modes of the files that we make. What Redis gives to files and directories, less the umask, is the most that there is; a
-//! file that takes the place of another one is open to no more users of the system than that one was.
+//! Permissions of new files and directories.
+//!
+//! Modes never exceed those that Redis uses, minus the umask. A replacement file is accessible to
+//! no more users than the file that it replaces.
 
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
@@ -14,23 +16,25 @@ const OWNER: u32 = 0o600;
 const GROUP: u32 = 0o040;
 const OTHERS: u32 = 0o004;
 
-/// Makes a directory, `with_parents` also those above it; then it is no error if it is there.
+/// Creates a directory. With `with_parents`, behaves like `mkdir -p`.
 pub fn make_directories(path: &Path, with_parents: bool) -> io::Result<()> {
-    let mut how = DirBuilder::new();
-    how.mode(DIRECTORY_MODE)
+    let mut builder = DirBuilder::new();
+    builder
+        .mode(DIRECTORY_MODE)
         .recursive(with_parents)
         .create(path)
 }
 
-/// Makes a file that will be renamed to `replaced`. What is left there of an earlier attempt goes.
+/// Creates a temporary file at `path` that will be renamed to `replaced`, with permissions that are
+/// no wider. Removes any file that an earlier attempt left at `path`.
 pub fn create_to_replace(path: &Path, replaced: &Path) -> io::Result<File> {
     let create = |mode| {
-        let mut how = OpenOptions::new();
-        how.write(true).create_new(true).mode(mode);
-        match how.open(path) {
+        let mut builder = OpenOptions::new();
+        builder.write(true).create_new(true).mode(mode);
+        match builder.open(path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 std::fs::remove_file(path)?;
-                how.open(path)
+                builder.open(path)
             }
             opened => opened,
         }
@@ -41,7 +45,7 @@ pub fn create_to_replace(path: &Path, replaced: &Path) -> io::Result<File> {
     let file = create(OWNER | old.mode() & OTHERS)?;
     if old.mode() & GROUP != 0 {
         let new = file.metadata()?;
-        // Our own group must not read what only another one could.
+        // Grant group access only if the new file has the same group as the old one.
         if new.gid() == old.gid() || fchown(&file, None, Some(old.gid())).is_ok() {
             file.set_permissions(Permissions::from_mode(new.mode() & 0o777 | GROUP))?;
         }
@@ -54,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_open_to_no_more_users_than_the_one_that_it_replaces() {
+    fn replacement_file_never_has_wider_permissions() {
         let directory = tempfile::tempdir().unwrap();
         let (old, new) = (directory.path().join("old"), directory.path().join("new"));
         let mode = |path: &Path| std::fs::metadata(path).unwrap().mode() & 0o777;

@@ -1,4 +1,4 @@
-//! Replacing a whole file so that it survives a power cut: written aside, synced, renamed, and the directory synced.
+//! Crash-safe file replacement: write a temporary file, sync it, rename it, sync the directory.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -9,7 +9,9 @@ use rustix::io::Errno;
 
 use super::new_file::create_to_replace;
 
-/// Replaces a file's content: either the old or the new one is there, whatever happens in between.
+/// Atomically replaces the content of a file, and returns the new file.
+///
+/// With `sync`, the change is durable on return. With `locked`, the new file is locked first.
 pub fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(
@@ -17,23 +19,22 @@ pub fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> io::Res
         std::process::id(),
         crate::clock::unix_micros() / 1000
     ));
-    let aside = PathBuf::from(name);
-    let written = write_aside(&aside, path, content, sync, locked);
+    let temp_path = PathBuf::from(name);
+    let written = write_and_rename(&temp_path, path, content, sync, locked);
     if written.is_err() {
-        // What is left of a failed attempt is of no use.
-        let _ = std::fs::remove_file(&aside);
+        let _ = std::fs::remove_file(&temp_path);
     }
     written
 }
 
-fn write_aside(
-    aside: &Path,
+fn write_and_rename(
+    temp_path: &Path,
     path: &Path,
     content: &[u8],
     sync: bool,
     locked: bool,
 ) -> io::Result<File> {
-    let mut file = create_to_replace(aside, path)?;
+    let mut file = create_to_replace(temp_path, path)?;
     // Open every descriptor first, so that running out of them leaves the old file in place.
     let directory = sync.then(|| open_directory_of(path)).transpose()?;
     if locked {
@@ -43,14 +44,15 @@ fn write_aside(
     if sync {
         file.sync_all()?;
     }
-    std::fs::rename(aside, path)?;
+    std::fs::rename(temp_path, path)?;
     if let Some(directory) = directory {
         sync_directory(&directory)?;
     }
     Ok(file)
 }
 
-/// Makes a change of names in the directory of this path last, where the file system can do that.
+/// Syncs the directory that contains `path`, so that renames in it are durable. Succeeds without
+/// effect if the file system cannot sync directories.
 pub fn sync_directory_of(path: &Path) -> io::Result<()> {
     sync_directory(&open_directory_of(path)?)
 }
@@ -65,8 +67,8 @@ fn open_directory_of(path: &Path) -> io::Result<File> {
 
 fn sync_directory(directory: &File) -> io::Result<()> {
     match directory.sync_all() {
-        // File systems of networks, and folders shared with another system, answer so if they know no sync of directories.
-        // Every attempt would fail, and the names last as long as that system makes them.
+        // Network file systems and shared folders return these errors if they cannot sync
+        // directories. A retry would fail too, so rely on their own durability.
         Err(error)
             if matches!(
                 Errno::from_io_error(&error),
@@ -79,7 +81,7 @@ fn sync_directory(directory: &File) -> io::Result<()> {
     }
 }
 
-/// Locks a file, or says that another process has.
+/// Takes an exclusive `flock` on a file. Fails without blocking if another process holds a lock.
 pub fn lock(file: &File) -> io::Result<()> {
     flock(file, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from)
 }
@@ -89,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_save_leaves_the_old_file() {
+    fn replace_in_missing_directory_fails() {
         let directory = tempfile::tempdir().unwrap();
         let missing = directory.path().join("gone/nodes.conf");
         assert!(replace(&missing, b"x", true, false).is_err());

@@ -1,7 +1,5 @@
-//! `tls-protocols`, `tls-ciphers` and `tls-ciphersuites`: OpenSSL's names for what rustls has.
-//!
-//! rustls has no cipher that is known to be weak and no TLS before 1.2, so rules that take such things away have nothing
-//! left to do.
+//! Maps the OpenSSL names in `tls-protocols`, `tls-ciphers` and `tls-ciphersuites` to rustls. Rules
+//! that exclude weak ciphers or versions before TLS 1.2 have no effect, as rustls has neither.
 
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::crypto::ring::{cipher_suite, default_provider};
@@ -10,7 +8,7 @@ use tokio_rustls::rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::p521;
 
-/// OpenSSL's name, its name for the cipher with this key length, and the suite.
+/// The OpenSSL suite name, the OpenSSL cipher alias and the rustls value of each suite.
 const SUITES: [(&str, &str, SupportedCipherSuite); 9] = [
     (
         "TLS_AES_256_GCM_SHA384",
@@ -58,13 +56,13 @@ const SUITES: [(&str, &str, SupportedCipherSuite); 9] = [
         cipher_suite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
     ),
 ];
-/// Names of whole groups to which all of ours belong.
+/// OpenSSL group names that include every supported suite.
 const ALL: [&str; 6] = ["DEFAULT", "ALL", "HIGH", "ECDHE", "EECDH", "kEECDH"];
 
-/// The versions that `tls-protocols` asks for; without it, all.
+/// Parses `tls-protocols`. Returns all supported versions if the option is not set.
 ///
 /// # Errors
-/// A word that is no version, or only versions that rustls has not.
+/// Fails if a version name is unknown, or if rustls supports none of the versions.
 pub(super) fn versions(
     option: Option<&str>,
 ) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
@@ -84,16 +82,17 @@ pub(super) fn versions(
             }
         }
     }
-    match versions.is_empty() {
-        true => Err("tls-protocols names no version that is supported (TLSv1.2, TLSv1.3)".into()),
-        false => Ok(versions),
+    if versions.is_empty() {
+        Err("tls-protocols names no version that is supported (TLSv1.2, TLSv1.3)".into())
+    } else {
+        Ok(versions)
     }
 }
 
-/// The cryptography with the ciphers that the two options leave.
+/// Returns a crypto provider restricted to the suites that the two options select.
 ///
 /// # Errors
-/// Nothing is left.
+/// Fails if either option selects no supported suite.
 pub(super) fn provider(
     ciphers: Option<&str>,
     ciphersuites: Option<&str>,
@@ -102,15 +101,13 @@ pub(super) fn provider(
     let all = || SUITES.iter().map(|(.., suite)| *suite);
     let older = match ciphers {
         None => all().filter(|suite| !is_13(suite)).collect(),
-        Some(rules) => {
-            chosen(rules).filter_nonempty(|| format!("Failed to configure ciphers: {rules}"))?
-        }
+        Some(rules) => select_ciphers(rules)
+            .filter_nonempty(|| format!("Failed to configure ciphers: {rules}"))?,
     };
     let newer = match ciphersuites {
         None => all().filter(is_13).collect(),
-        Some(names) => {
-            named(names).filter_nonempty(|| format!("Failed to configure ciphersuites: {names}"))?
-        }
+        Some(names) => parse_ciphersuites(names)
+            .filter_nonempty(|| format!("Failed to configure ciphersuites: {names}"))?,
     };
     Ok(p521::add_to(CryptoProvider {
         cipher_suites: [newer, older].concat(),
@@ -132,8 +129,8 @@ impl NonEmpty for Vec<SupportedCipherSuite> {
     }
 }
 
-/// `tls-ciphersuites`: names of TLS 1.3 suites, in order of preference.
-fn named(names: &str) -> Vec<SupportedCipherSuite> {
+/// Parses `tls-ciphersuites`, a list of TLS 1.3 suites in order of preference.
+fn parse_ciphersuites(names: &str) -> Vec<SupportedCipherSuite> {
     let find = |name: &str| {
         SUITES
             .iter()
@@ -146,29 +143,29 @@ fn named(names: &str) -> Vec<SupportedCipherSuite> {
         .collect()
 }
 
-/// `tls-ciphers`: rules for TLS 1.2, one after the other. Names of ciphers that rustls has not select nothing.
-fn chosen(rules: &str) -> Vec<SupportedCipherSuite> {
-    let mut chosen: Vec<SupportedCipherSuite> = Vec::new();
+/// Applies the TLS 1.2 rules of `tls-ciphers` in order. Ignores ciphers that rustls lacks.
+fn select_ciphers(rules: &str) -> Vec<SupportedCipherSuite> {
+    let mut select_ciphers: Vec<SupportedCipherSuite> = Vec::new();
     for rule in rules.split([':', ',', ' ']).filter(|rule| !rule.is_empty()) {
-        let (taken_away, name) = match rule.strip_prefix(['!', '-']) {
+        let (excluded, name) = match rule.strip_prefix(['!', '-']) {
             Some(name) => (true, name),
             None => (false, rule.trim_start_matches('+')),
         };
-        let meant = SUITES
+        let matching = SUITES
             .iter()
             .filter(|(known, cipher, suite)| {
                 suite.tls13().is_none()
                     && (*known == name || *cipher == name || ALL.contains(&name))
             })
             .map(|(.., suite)| *suite);
-        for suite in meant {
-            chosen.retain(|known| *known != suite);
-            if !taken_away {
-                chosen.push(suite);
+        for suite in matching {
+            select_ciphers.retain(|known| *known != suite);
+            if !excluded {
+                select_ciphers.push(suite);
             }
         }
     }
-    chosen
+    select_ciphers
 }
 
 #[cfg(test)]
@@ -176,19 +173,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_add_and_take_away() {
-        assert_eq!(chosen("DEFAULT").len(), 6);
-        assert_eq!(chosen("DEFAULT:!CHACHA20").len(), 4);
-        assert_eq!(chosen("DEFAULT:-AES128-SHA256").len(), 6);
+    fn cipher_rules_add_and_exclude_suites() {
+        assert_eq!(select_ciphers("DEFAULT").len(), 6);
+        assert_eq!(select_ciphers("DEFAULT:!CHACHA20").len(), 4);
+        assert_eq!(select_ciphers("DEFAULT:-AES128-SHA256").len(), 6);
         assert_eq!(
-            chosen("ECDHE-RSA-AES128-GCM-SHA256"),
+            select_ciphers("ECDHE-RSA-AES128-GCM-SHA256"),
             [cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]
         );
-        assert!(chosen("RC4-MD5").is_empty());
+        assert!(select_ciphers("RC4-MD5").is_empty());
     }
 
     #[test]
-    fn nothing_left_is_an_error() {
+    fn provider_without_supported_suite_fails() {
         assert_eq!(
             provider(Some("RC4-MD5"), None).map(|_| ()),
             Err("Failed to configure ciphers: RC4-MD5".into())
@@ -199,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_are_those_of_the_option() {
+    fn versions_follow_tls_protocols_option() {
         assert_eq!(versions(None).map(|all| all.len()), Ok(2));
         assert_eq!(versions(Some("TLSv1.2")), Ok(vec![&TLS12]));
         assert_eq!(versions(Some("TLSv1.1 tlsv1.3")), Ok(vec![&TLS13]));

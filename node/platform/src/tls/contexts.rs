@@ -1,4 +1,4 @@
-//! What connections are made from: certificates, keys, authorities and ciphers as the options name them.
+//! Builds TLS acceptors and connectors from the configured certificates, keys, CAs and ciphers.
 
 use std::fmt;
 use std::path::Path;
@@ -14,33 +14,30 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedP
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::sessions::Sessions;
-use super::verify::{AnyName, Authorities, Visitors};
+use super::verify::{AnyNameVerifier, Authorities, ClientVerifier};
 use super::{ciphers, files, keys, reasons};
 
 /// The acceptors and the connector of a node.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Contexts {
-    /// For clients: `tls-auth-clients` says whether they need a certificate.
+    /// The acceptor for clients, which requires a certificate according to `tls-auth-clients`.
     pub clients: TlsAcceptor,
-    /// For nodes of the cluster, which always need one; `None` without `tls-cluster`.
+    /// The cluster bus acceptor, which always requires a certificate; `None` without `tls-cluster`.
     pub peers: Option<TlsAcceptor>,
-    /// For connections to other nodes.
+    /// The connector for outgoing connections to other nodes.
     pub connector: TlsConnector,
 }
 
-/// A certificate and its key.
 #[derive(Debug)]
 struct Identity {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
-    /// The file of the key.
+    /// The path of the key file, for error messages.
     path: String,
 }
 
 impl Identity {
-    /// # Errors
-    /// What is wrong with the files, for the log.
     fn load(dir: &Path, cert: &str, key: &str, password: Option<&str>) -> Result<Self, String> {
         let key = resolve(dir, key);
         Ok(Self {
@@ -50,9 +47,9 @@ impl Identity {
         })
     }
 
-    /// Why rustls does not take the key.
-    fn refusal(path: &str, error: &tokio_rustls::rustls::Error) -> String {
-        let reason = reasons::of_key(error);
+    /// Formats the error message for a private key that rustls rejects.
+    fn key_error(path: &str, error: &tokio_rustls::rustls::Error) -> String {
+        let reason = reasons::describe_key_error(error);
         format!("Failed to load private key: {path}: {reason}")
     }
 }
@@ -67,11 +64,11 @@ impl Clone for Identity {
     }
 }
 
-/// What both sides share.
+/// The settings shared by the server and client configurations.
 struct Common {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
-    /// `None`: no option names any, and no peer needs to be verified.
+    /// The trusted CAs; `None` if none is configured and no peer needs to be verified.
     authorities: Option<Authorities>,
 }
 
@@ -82,10 +79,10 @@ impl fmt::Debug for Contexts {
 }
 
 impl Contexts {
-    /// Reads the files that the options name. Relative paths are resolved against `dir`.
+    /// Loads the files named by the `tls-*` options. Relative paths are resolved against `dir`.
     ///
     /// # Errors
-    /// What is wrong, for the log.
+    /// Returns a message for the server log if a file or an option is missing or invalid.
     pub fn load(config: &Config, dir: &Path) -> Result<Self, String> {
         let cert = config
             .tls_cert_file()
@@ -95,8 +92,8 @@ impl Contexts {
         let identity = Identity::load(dir, &cert, &key, password.as_deref())?;
         let common = Common::load(config, dir)?;
         let clients = common.server(config, identity.clone(), config.tls_auth_clients())?;
-        // A door of its own, with sessions of its own: else a client that showed no certificate could come back to its
-        // session here.
+        // The bus needs its own session cache. Otherwise a client without a certificate could
+        // resume its session on the bus port.
         let peers = config
             .tls_cluster()
             .then(|| common.server(config, identity.clone(), TlsAuthClients::Yes))
@@ -120,7 +117,7 @@ impl Contexts {
     }
 }
 
-/// The certificate that we show to those whom we dial, if it is not the one that we show to clients.
+/// Loads the separate certificate for outgoing connections, if one is configured.
 fn client_identity(config: &Config, dir: &Path) -> Result<Option<Identity>, String> {
     let files = config
         .tls_client_cert_file()
@@ -176,7 +173,7 @@ impl Common {
             .map_err(text)?
             .with_client_cert_verifier(self.client_verifier(wanted)?)
             .with_single_cert(chain, key)
-            .map_err(|error| Identity::refusal(&path, &error))?;
+            .map_err(|error| Identity::key_error(&path, &error))?;
         server.ignore_client_order = config.tls_prefer_server_ciphers();
         if config.tls_session_caching() {
             let (size, lifetime) = (
@@ -191,7 +188,7 @@ impl Common {
         Ok(server)
     }
 
-    /// What is asked of a client or peer that comes to us.
+    /// Returns the certificate verifier for incoming connections.
     fn client_verifier(
         &self,
         wanted: TlsAuthClients,
@@ -207,7 +204,7 @@ impl Common {
             verifier = verifier.allow_unauthenticated();
         }
         let webpki = verifier.build().map_err(|error| error.to_string())?;
-        Ok(Arc::new(Visitors {
+        Ok(Arc::new(ClientVerifier {
             webpki,
             authorities,
         }))
@@ -215,7 +212,7 @@ impl Common {
 
     fn client(&self, identity: Option<Identity>) -> Result<ClientConfig, String> {
         let text = |error: tokio_rustls::rustls::Error| error.to_string();
-        // Without an authority no peer can be trusted: every handshake of ours will fail, and none is needed.
+        // Without a CA every outgoing handshake fails, but then the configuration needs none.
         let authorities = self.authorities.clone();
         let builder = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&self.versions)
@@ -227,7 +224,7 @@ impl Common {
                 let webpki = WebPkiServerVerifier::builder_with_provider(roots, provider)
                     .build()
                     .map_err(|error| error.to_string())?;
-                let verifier = AnyName {
+                let verifier = AnyNameVerifier {
                     webpki,
                     authorities,
                 };
@@ -242,6 +239,6 @@ impl Common {
         };
         builder
             .with_client_auth_cert(chain, key)
-            .map_err(|error| Identity::refusal(&path, &error))
+            .map_err(|error| Identity::key_error(&path, &error))
     }
 }

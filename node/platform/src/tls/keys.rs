@@ -1,4 +1,4 @@
-//! Private keys in PEM files, which a password may protect.
+//! Loads private keys, optionally encrypted with a password, from PEM files.
 
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockDecryptMut, KeyIvInit};
@@ -10,13 +10,13 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use crate::system_text;
 
-/// The label of a protected key in the form of PKCS #8, which is that of OpenSSL since 1.0.
+/// The PEM label of an encrypted PKCS #8 key, the default format since OpenSSL 1.0.
 const PKCS8: &str = "ENCRYPTED PRIVATE KEY";
 
-/// Reads a key.
+/// Loads a private key, and decrypts it with `password` if necessary.
 ///
 /// # Errors
-/// What is wrong, for the log.
+/// Returns a message for the server log if the key cannot be read or decrypted.
 pub(super) fn load(path: &str, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {
     let failed = |reason: String| format!("Failed to load private key: {path}: {reason}");
     let bytes = std::fs::read(path).map_err(|error| failed(system_text(&error)))?;
@@ -25,7 +25,7 @@ pub(super) fn load(path: &str, password: Option<&str>) -> Result<PrivateKeyDer<'
         return PrivateKeyDer::from_pem_slice(&bytes).map_err(|error| failed(error.to_string()));
     };
     let password = password.ok_or_else(|| failed("a password is needed".into()))?;
-    open(protected, password).map_err(failed)
+    decrypt_pem(protected, password).map_err(failed)
 }
 
 fn is_protected(pem: &Pem) -> bool {
@@ -33,24 +33,25 @@ fn is_protected(pem: &Pem) -> bool {
     pem.tag() == PKCS8 || kind.is_some_and(|kind| kind.ends_with("ENCRYPTED"))
 }
 
-fn open(pem: &Pem, password: &str) -> Result<PrivateKeyDer<'static>, String> {
+fn decrypt_pem(pem: &Pem, password: &str) -> Result<PrivateKeyDer<'static>, String> {
     if pem.tag() == PKCS8 {
-        let opened = EncryptedPrivateKeyInfo::try_from(pem.contents())
+        let decrypted = EncryptedPrivateKeyInfo::try_from(pem.contents())
             .and_then(|info| info.decrypt(password))
             .map_err(|error| error.to_string())?;
-        return Ok(PrivatePkcs8KeyDer::from(opened.as_bytes().to_vec()).into());
+        return Ok(PrivatePkcs8KeyDer::from(decrypted.as_bytes().to_vec()).into());
     }
-    let opened = open_older(pem, password)?;
-    PrivateKeyDer::try_from(opened).map_err(ToOwned::to_owned)
+    let decrypted = decrypt_legacy_pem(pem, password)?;
+    PrivateKeyDer::try_from(decrypted).map_err(ToOwned::to_owned)
 }
 
-/// The form that has the cipher in a header (RFC 1421), as `openssl rsa -aes256` and `ssh-keygen -m PEM` write it.
-fn open_older(pem: &Pem, password: &str) -> Result<Vec<u8>, String> {
+/// Decrypts a legacy PEM key, whose cipher is named in a header (RFC 1421). `openssl rsa -aes256`
+/// and `ssh-keygen -m PEM` write this format.
+fn decrypt_legacy_pem(pem: &Pem, password: &str) -> Result<Vec<u8>, String> {
     let info = pem.headers().get("DEK-Info").unwrap_or_default();
-    let (cipher, start) = info.split_once(',').unwrap_or_default();
-    let digits = start.trim().as_bytes().chunks(2);
-    let start = digits.map(|pair| u8::from_str_radix(core::str::from_utf8(pair).ok()?, 16).ok());
-    let start: Vec<u8> = start.collect::<Option<_>>().unwrap_or_default();
+    let (cipher, iv) = info.split_once(',').unwrap_or_default();
+    let digits = iv.trim().as_bytes().chunks(2);
+    let iv = digits.map(|pair| u8::from_str_radix(core::str::from_utf8(pair).ok()?, 16).ok());
+    let iv: Vec<u8> = iv.collect::<Option<_>>().unwrap_or_default();
     let decrypt = match cipher {
         "AES-128-CBC" => decrypt::<cbc::Decryptor<aes::Aes128>>,
         "AES-192-CBC" => decrypt::<cbc::Decryptor<aes::Aes192>>,
@@ -58,16 +59,16 @@ fn open_older(pem: &Pem, password: &str) -> Result<Vec<u8>, String> {
         "DES-EDE3-CBC" => decrypt::<cbc::Decryptor<des::TdesEde3>>,
         _ => return Err(format!("its cipher {cipher:?} is not known")),
     };
-    decrypt(pem.contents(), password, &start).ok_or_else(|| "the password does not open it".into())
+    decrypt(pem.contents(), password, &iv).ok_or_else(|| "the password does not open it".into())
 }
 
 fn decrypt<C: KeyIvInit + BlockDecryptMut>(
     bytes: &[u8],
     password: &str,
-    start: &[u8],
+    iv: &[u8],
 ) -> Option<Vec<u8>> {
-    // The key is a chain of digests of the password and the first bytes of the start.
-    let salt = start.get(..8)?;
+    // Derive the key by chaining MD5 digests of the password and the first 8 bytes of the IV.
+    let salt = iv.get(..8)?;
     let mut key: Vec<u8> = Vec::new();
     let mut last: Vec<u8> = Vec::new();
     while key.len() < C::key_size() {
@@ -79,7 +80,7 @@ fn decrypt<C: KeyIvInit + BlockDecryptMut>(
             .to_vec();
         key.extend(&last);
     }
-    let cipher = C::new_from_slices(key.get(..C::key_size())?, start).ok()?;
+    let cipher = C::new_from_slices(key.get(..C::key_size())?, iv).ok()?;
     cipher.decrypt_padded_vec_mut::<Pkcs7>(bytes).ok()
 }
 
@@ -89,8 +90,8 @@ mod tests {
 
     use super::*;
 
-    /// The same key, protected by `openssl ec -aes128`, `openssl ec -des3` and `openssl pkcs8 -topk8 -v2 des3`. The password is
-    /// `swordfish`.
+    /// One key, encrypted by `openssl ec -aes128`, `openssl ec -des3` and
+    /// `openssl pkcs8 -topk8 -v2 des3`. The password is `swordfish`.
     const PROTECTED: [&str; 3] = [
         "-----BEGIN EC PRIVATE KEY-----
 Proc-Type: 4,ENCRYPTED
@@ -120,7 +121,7 @@ xuSNMn58qhCtiYmVROjb7oAf909LNSDq+cqEysMvLxL+WTu3YfKkYxo0V4821ILS
 ",
     ];
 
-    /// Made by `openssl pkcs8 -topk8 -v2 aes-256-cbc`; its password is `swordfish`.
+    /// Generated by `openssl pkcs8 -topk8 -v2 aes-256-cbc` with the password `swordfish`.
     const ENCRYPTED: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----
 MIHsMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAgZCMTG7yBVrQICCAAw
 DAYIKoZIhvcNAgkFADAdBglghkgBZQMEASoEED04Xe05lqLXjud0LCF/FVAEgZAa
@@ -131,7 +132,7 @@ WTQyI0oJWG6Qth/3dFSIilyRSKk/lT+trLBYqr+ADuPNVrYSspeNFKr3yN6R2gYC
 ";
 
     #[test]
-    fn a_protected_key_opens_with_its_password_only() {
+    fn encrypted_key_loads_only_with_correct_password() {
         for text in PROTECTED.into_iter().chain([ENCRYPTED]) {
             let mut file = tempfile::NamedTempFile::new().unwrap();
             file.write_all(text.as_bytes()).unwrap();

@@ -1,4 +1,4 @@
-//! TLS for clients, replication and the bus: rustls under the names of the `tls-…` options.
+//! TLS for clients, replication and the cluster bus, using rustls and Redis' `tls-*` options.
 
 mod ciphers;
 mod contexts;
@@ -22,22 +22,23 @@ pub use contexts::Contexts;
 pub use reasons::is_hang_up;
 pub use stream::Stream;
 
-/// How long a peer may take to agree with us on keys. It holds a descriptor meanwhile, and is not known yet.
+/// The handshake timeout, which limits how long an unauthenticated peer holds a file descriptor.
 pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
-/// How a TLS connection begins (RFC 8446, 5.1). To a peer that begins otherwise, an alert of TLS is noise: it is not sent.
+/// The first byte of a TLS connection (RFC 8446, 5.1). A peer that sends any other byte does not
+/// use TLS, so no alert is sent to it.
 const HANDSHAKE: u8 = 22;
 
-/// Agrees on keys with a node that we dialled.
+/// Performs the client side of a handshake.
 ///
 /// # Errors
-/// What TLS says.
+/// Returns an error with a message for the operator if the handshake fails or times out.
 pub async fn begin(connector: &TlsConnector, host: &str, stream: TcpStream) -> io::Result<Stream> {
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     let handshake = connector.connect(name, stream);
     let stream = tokio::time::timeout(HANDSHAKE_MAX, handshake).await?;
-    let stream =
-        stream.map_err(|error| io::Error::new(error.kind(), reasons::of_dialled(&error)))?;
+    let stream = stream
+        .map_err(|error| io::Error::new(error.kind(), reasons::describe_connect_error(&error)))?;
     Ok(Stream::Client(Box::new(stream)))
 }
 
@@ -55,5 +56,5 @@ pub async fn accept(acceptor: &TlsAcceptor, stream: TcpStream) -> io::Result<Tls
     };
     let result = tokio::time::timeout(HANDSHAKE_MAX, handshake).await;
     let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    result.map_err(|error| io::Error::new(error.kind(), reasons::of_connection(&error)))
+    result.map_err(|error| io::Error::new(error.kind(), reasons::describe_io_error(&error)))
 }

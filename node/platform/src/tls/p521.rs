@@ -1,4 +1,4 @@
-//! Certificates and keys on the curve P-521, which OpenSSL makes when asked for the strongest, and ring does not know.
+//! Support for the P-521 curve, which is OpenSSL's strongest and which ring lacks.
 
 use std::sync::{Arc, LazyLock};
 
@@ -18,7 +18,6 @@ use tokio_rustls::rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 
-/// Adds the curve to what a provider knows.
 pub(super) fn add_to(provider: CryptoProvider) -> CryptoProvider {
     static KEYS: LazyLock<Keys> = LazyLock::new(|| Keys(ring().key_provider));
     static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(algorithms);
@@ -33,9 +32,9 @@ fn ring() -> CryptoProvider {
     tokio_rustls::rustls::crypto::ring::default_provider()
 }
 
-/// What ring verifies, and what is signed with a key on this curve.
+/// Returns ring's signature verification algorithms, extended with those for P-521.
 fn algorithms() -> WebPkiSupportedAlgorithms {
-    const OURS: [&dyn SignatureVerificationAlgorithm; 3] = [
+    const P521: [&dyn SignatureVerificationAlgorithm; 3] = [
         &Ecdsa(alg_id::ECDSA_SHA512, |message| {
             padded(&Sha512::digest(message))
         }),
@@ -47,28 +46,28 @@ fn algorithms() -> WebPkiSupportedAlgorithms {
         }),
     ];
     let known = ring().signature_verification_algorithms;
-    // Both lists have to live for ever, and are made once.
-    let all = [known.all, &OURS].concat();
-    let mapping = [known.mapping, &[(SCHEME, &OURS[..1])]].concat();
+    // rustls requires `'static` slices. This runs only once, so the leak is bounded.
+    let all = [known.all, &P521].concat();
+    let mapping = [known.mapping, &[(SCHEME, &P521[..1])]].concat();
     WebPkiSupportedAlgorithms {
         all: all.leak(),
         mapping: mapping.leak(),
     }
 }
 
-/// The length of the longest digest. One with more bits than numbers of the curve would be cut, one with less than half of
-/// them is refused.
+/// The length of the longest digest, in bytes. A digest longer than the curve's field size would be
+/// truncated, and one shorter than half of it is rejected.
 const LEN: usize = 64;
 
-/// A digest with zeros before it, which say nothing.
+/// Pads a digest with leading zeros, which do not change its numeric value.
 fn padded(digest: &[u8]) -> [u8; LEN] {
     let mut number = [0; LEN];
-    let places = number.iter_mut().rev().zip(digest.iter().rev());
-    places.for_each(|(to, from)| *to = *from);
+    let pairs = number.iter_mut().rev().zip(digest.iter().rev());
+    pairs.for_each(|(to, from)| *to = *from);
     number
 }
 
-/// Verifies signatures of one digest.
+/// ECDSA P-521 signature verification with one hash function.
 #[derive(Debug)]
 struct Ecdsa(AlgorithmIdentifier, fn(&[u8]) -> [u8; LEN]);
 
@@ -94,7 +93,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 }
 
-/// Loads keys of this curve, and leaves all others to another provider.
+/// A key provider that loads P-521 keys and delegates all others.
 #[derive(Debug)]
 struct Keys(&'static dyn KeyProvider);
 
@@ -103,19 +102,18 @@ impl KeyProvider for Keys {
         &self,
         key: PrivateKeyDer<'static>,
     ) -> Result<Arc<dyn sign::SigningKey>, Error> {
-        let ours = match &key {
+        let p521_key = match &key {
             PrivateKeyDer::Sec1(key) => SecretKey::from_sec1_der(key.secret_sec1_der()).ok(),
             PrivateKeyDer::Pkcs8(key) => SecretKey::from_pkcs8_der(key.secret_pkcs8_der()).ok(),
             _ => None,
         };
-        match ours {
+        match p521_key {
             Some(secret) => Ok(Arc::new(Key(secret.into()))),
             None => self.0.load_private_key(key),
         }
     }
 }
 
-/// A key that signs.
 #[derive(Clone, Debug)]
 struct Key(SigningKey);
 

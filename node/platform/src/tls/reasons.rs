@@ -1,4 +1,4 @@
-//! Why TLS did not come about, in words that say what to do. rustls speaks to programmers.
+//! Translates rustls errors into messages that an operator can act on.
 
 use std::io;
 
@@ -6,11 +6,11 @@ use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, Inconsiste
 
 use crate::system_text;
 
-/// What is wrong with a certificate of X.509 version 1, and what mends it.
+/// The error message for an X.509 version 1 certificate, including the fix.
 pub(super) const VERSION_1: &str = "it is an X.509 certificate of version 1, and version 3 is needed: sign it again with \
      `openssl x509 -req -extfile FILE ...`, where FILE holds the line basicConstraints=CA:FALSE";
 
-/// What webpki said, if it was webpki.
+/// Returns the underlying webpki error, if there is one.
 pub(super) fn webpki_error(error: &Error) -> Option<&webpki::Error> {
     match error {
         Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
@@ -18,13 +18,12 @@ pub(super) fn webpki_error(error: &Error) -> Option<&webpki::Error> {
     }
 }
 
-/// Why a key is not taken.
-pub(super) fn of_key(error: &Error) -> String {
+pub(super) fn describe_key_error(error: &Error) -> String {
     match error {
         Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
             "it does not belong to the certificate".into()
         }
-        // What no kind of keys can be read from is described by a text only.
+        // rustls reports an unsupported key type only as a general error with a message.
         Error::General(_) => "it is neither an RSA key of 2048 bits or more nor one on the curves P-256, P-384, P-521 \
              or Ed25519"
             .into(),
@@ -32,7 +31,7 @@ pub(super) fn of_key(error: &Error) -> String {
     }
 }
 
-/// Whether the other side ended the connection, as programs do that do not speak TLS.
+/// Returns `true` if the peer closed the connection, as a peer without TLS typically does.
 pub fn is_hang_up(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -40,24 +39,22 @@ pub fn is_hang_up(error: &io::Error) -> bool {
     )
 }
 
-/// What went wrong on a connection that we opened.
-pub(super) fn of_dialled(error: &io::Error) -> String {
+/// Describes a handshake error on an outgoing connection.
+pub(super) fn describe_connect_error(error: &io::Error) -> String {
     if is_hang_up(error) {
         return "the other side ended the connection instead of speaking TLS (tls-cluster, tls-replication, tls-port)"
             .into();
     }
-    of_connection(error)
+    describe_io_error(error)
 }
 
-/// What went wrong on a connection.
-pub(super) fn of_connection(error: &io::Error) -> String {
+pub(super) fn describe_io_error(error: &io::Error) -> String {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-    inner.map_or_else(|| system_text(error), of_handshake)
+    inner.map_or_else(|| system_text(error), describe_handshake_error)
 }
 
-/// What went wrong with a handshake.
-fn of_handshake(error: &Error) -> String {
-    let ours =
+fn describe_handshake_error(error: &Error) -> String {
+    let rejected =
         "the other side does not accept our certificate (tls-cert-file, tls-client-cert-file)";
     let reason = match error {
         Error::InvalidCertificate(reason) => match (reason, webpki_error(error)) {
@@ -82,7 +79,7 @@ fn of_handshake(error: &Error) -> String {
             | AlertDescription::CertificateExpired
             | AlertDescription::CertificateUnknown
             | AlertDescription::CertificateRequired,
-        ) => return format!("{ours}: {error}"),
+        ) => return format!("{rejected}: {error}"),
         _ => return error.to_string(),
     };
     format!("the certificate of the other side was refused: {reason}")

@@ -1,4 +1,4 @@
-//! Sessions that clients may come back to without agreeing on keys anew (`tls-session-cache-size`).
+//! The server-side cache for TLS session resumption (`tls-session-cache-size`).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -6,20 +6,20 @@ use std::time::{Duration, Instant};
 
 use tokio_rustls::rustls::server::StoresServerSessions;
 
-/// The sessions of one door. It takes memory for those that there are, not for those that there may be.
+/// The session cache of one acceptor. Memory is allocated on demand, not for the maximum size.
 #[derive(Debug)]
 pub(super) struct Sessions {
-    kept: Mutex<Kept>,
-    /// `None`: as many as come within the time.
+    cache: Mutex<Cache>,
+    /// The maximum number of sessions; `None` for no limit.
     max: Option<usize>,
-    /// `tls-session-cache-timeout`
+    /// The value of `tls-session-cache-timeout`.
     lifetime: Duration,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Cache {
     sessions: BTreeMap<Vec<u8>, Session>,
-    /// Their keys, the oldest first.
+    /// The session keys by insertion number, oldest first.
     by_age: BTreeMap<u64, Vec<u8>>,
     last: u64,
 }
@@ -27,41 +27,41 @@ struct Kept {
 #[derive(Debug)]
 struct Session {
     number: u64,
-    began: Instant,
+    created_at: Instant,
     secrets: Vec<u8>,
 }
 
 impl Sessions {
-    /// Room for so many sessions; zero is no limit, as in OpenSSL.
+    /// Creates a cache for up to `max` sessions. As in OpenSSL, zero means no limit.
     pub(super) fn new(max: u64, lifetime: Duration) -> Self {
         let max = usize::try_from(max).unwrap_or(usize::MAX);
         Self {
-            kept: Mutex::default(),
+            cache: Mutex::default(),
             max: Some(max).filter(|max| *max > 0),
             lifetime,
         }
     }
 
-    /// What is kept, without what is too old.
-    fn kept(&self) -> MutexGuard<'_, Kept> {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        while kept
+    /// Locks the cache and removes expired sessions.
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        while cache
             .oldest()
-            .is_some_and(|oldest| oldest.began.elapsed() > self.lifetime)
+            .is_some_and(|oldest| oldest.created_at.elapsed() > self.lifetime)
         {
-            kept.forget_oldest();
+            cache.evict_oldest();
         }
-        kept
+        cache
     }
 }
 
-impl Kept {
+impl Cache {
     fn oldest(&self) -> Option<&Session> {
         let (_, key) = self.by_age.first_key_value()?;
         self.sessions.get(key)
     }
 
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         if let Some((_, key)) = self.by_age.pop_first() {
             self.sessions.remove(&key);
         }
@@ -76,31 +76,32 @@ impl Kept {
 
 impl StoresServerSessions for Sessions {
     fn put(&self, key: Vec<u8>, secrets: Vec<u8>) -> bool {
-        let mut kept = self.kept();
-        kept.take(&key);
-        while self.max.is_some_and(|max| kept.sessions.len() >= max) {
-            kept.forget_oldest();
+        let mut cache = self.cache();
+        cache.take(&key);
+        while self.max.is_some_and(|max| cache.sessions.len() >= max) {
+            cache.evict_oldest();
         }
-        kept.last += 1;
+        cache.last += 1;
         let session = Session {
-            number: kept.last,
-            began: Instant::now(),
+            number: cache.last,
+            created_at: Instant::now(),
             secrets,
         };
-        kept.by_age.insert(session.number, key.clone());
-        kept.sessions.insert(key, session);
+        cache.by_age.insert(session.number, key.clone());
+        cache.sessions.insert(key, session);
         true
     }
 
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let kept = self.kept();
-        kept.sessions
+        let cache = self.cache();
+        cache
+            .sessions
             .get(key)
             .map(|session| session.secrets.clone())
     }
 
     fn take(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.kept().take(key).map(|session| session.secrets)
+        self.cache().take(key).map(|session| session.secrets)
     }
 
     fn can_cache(&self) -> bool {
@@ -127,8 +128,8 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_goes_and_zero_is_no_limit() {
-        let count = |sessions: &Sessions| sessions.kept().sessions.len();
+    fn full_cache_evicts_oldest_unless_limit_is_zero() {
+        let count = |sessions: &Sessions| sessions.cache().sessions.len();
         let few = filled(3, LONG);
         assert_eq!(count(&few), 3);
         assert_eq!(
@@ -138,13 +139,13 @@ mod tests {
         let all = filled(0, LONG);
         assert_eq!(count(&all), 1000);
         assert_eq!((all.take(&key(5)), all.take(&key(5))), (Some(key(5)), None));
-        assert_eq!(all.kept().by_age.len(), 999);
-        // Two billion cost nothing until they come.
+        assert_eq!(all.cache().by_age.len(), 999);
+        // A huge limit must not preallocate memory.
         assert_eq!(count(&filled(2_000_000_000, LONG)), 1000);
     }
 
     #[test]
-    fn what_is_too_old_is_gone() {
+    fn expired_session_is_not_returned() {
         assert_eq!(filled(0, Duration::ZERO).get(&key(999)), None);
     }
 }

@@ -12,16 +12,16 @@ use tokio_rustls::{client, server};
 /// A connection to or from another node.
 #[derive(Debug)]
 pub enum Stream {
-    /// As it is.
+    /// An unencrypted connection.
     Plain(TcpStream),
-    /// We dialled.
+    /// An outgoing TLS connection.
     Client(Box<client::TlsStream<TcpStream>>),
-    /// The peer dialled.
+    /// An incoming TLS connection.
     Server(Box<server::TlsStream<TcpStream>>),
 }
 
 impl Stream {
-    /// The connection below.
+    /// Returns the underlying TCP stream.
     pub fn tcp(&self) -> &TcpStream {
         match self {
             Self::Plain(stream) => stream,
@@ -30,13 +30,13 @@ impl Stream {
         }
     }
 
-    /// Our end of it.
+    /// Returns the local address of the connection.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.tcp().local_addr()
     }
 }
 
-/// Does the same with whatever the stream is.
+/// Forwards a call to the pinned inner stream of any variant.
 macro_rules! forward {
     ($self:ident, $stream:ident => $call:expr) => {
         match $self.get_mut() {
@@ -60,9 +60,9 @@ impl AsyncRead for Stream {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-        room: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        forward!(self, stream => stream.poll_read(cx, room))
+        forward!(self, stream => stream.poll_read(cx, buffer))
     }
 }
 

@@ -1,7 +1,8 @@
-//! Which certificates we trust: those that our authority has signed, under whatever name, and its own.
+//! Certificate verification. A certificate is trusted if a configured CA signed it, whatever its
+//! host name, or if it is that CA's own certificate.
 //!
-//! Nodes know each other by addresses that come and go, so Redis compares no names either: the authority given by
-//! `tls-ca-cert-file` is the cluster's own, and signs for nothing else.
+//! Like Redis, Shoal does not check host names, because node addresses change. The CA in
+//! `tls-ca-cert-file` is assumed to sign certificates for this cluster only.
 
 use std::sync::Arc;
 
@@ -18,32 +19,32 @@ use tokio_rustls::rustls::{
 
 use super::reasons::webpki_error;
 
-/// The authorities that the options name.
 #[derive(Clone, Debug)]
 pub(super) struct Authorities {
-    /// What their signatures are checked with.
+    /// The trust anchors for signature verification.
     pub(super) roots: Arc<RootCertStore>,
-    /// The same, whole.
+    /// The complete CA certificates, for comparison with a peer's certificate.
     pub(super) certificates: Arc<[CertificateDer<'static>]>,
 }
 
 impl Authorities {
-    /// Whether a certificate was refused only because it is an authority's, and it is one of ours, byte for byte. That is
-    /// what `openssl req -x509` makes: one certificate that is everything. Its time was in order: it is looked at before.
-    fn vouch_for(&self, certificate: &CertificateDer<'_>, refusal: &Error) -> bool {
-        webpki_error(refusal) == Some(&webpki::Error::CaUsedAsEndEntity)
+    /// Returns `true` if `certificate` is identical to a configured CA certificate and was rejected
+    /// only for being a CA. This permits the self-signed output of `openssl req -x509`. webpki
+    /// checks the validity period first, so the certificate has not expired.
+    fn is_own_certificate(&self, certificate: &CertificateDer<'_>, error: &Error) -> bool {
+        webpki_error(error) == Some(&webpki::Error::CaUsedAsEndEntity)
             && self.certificates.iter().any(|own| own == certificate)
     }
 }
 
-/// Checks everything but the name of a server that we dial.
+/// A server certificate verifier that checks everything except the host name.
 #[derive(Debug)]
-pub(super) struct AnyName {
+pub(super) struct AnyNameVerifier {
     pub(super) webpki: Arc<WebPkiServerVerifier>,
     pub(super) authorities: Authorities,
 }
 
-impl ServerCertVerifier for AnyName {
+impl ServerCertVerifier for AnyNameVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -60,11 +61,11 @@ impl ServerCertVerifier for AnyName {
             now,
         );
         match verified {
-            // The name is looked at last: all else was in order.
+            // webpki checks the name last, so all other checks have passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) => Ok(ServerCertVerified::assertion()),
-            Err(error) if self.authorities.vouch_for(end_entity, &error) => {
+            Err(error) if self.authorities.is_own_certificate(end_entity, &error) => {
                 Ok(ServerCertVerified::assertion())
             }
             other => other,
@@ -94,14 +95,14 @@ impl ServerCertVerifier for AnyName {
     }
 }
 
-/// Checks clients and peers that come to us.
+/// A certificate verifier for incoming connections from clients and nodes.
 #[derive(Debug)]
-pub(super) struct Visitors {
+pub(super) struct ClientVerifier {
     pub(super) webpki: Arc<dyn ClientCertVerifier>,
     pub(super) authorities: Authorities,
 }
 
-impl ClientCertVerifier for Visitors {
+impl ClientCertVerifier for ClientVerifier {
     fn offer_client_auth(&self) -> bool {
         self.webpki.offer_client_auth()
     }
@@ -124,7 +125,7 @@ impl ClientCertVerifier for Visitors {
             .webpki
             .verify_client_cert(end_entity, intermediates, now);
         match verified {
-            Err(error) if self.authorities.vouch_for(end_entity, &error) => {
+            Err(error) if self.authorities.is_own_certificate(end_entity, &error) => {
                 Ok(ClientCertVerified::assertion())
             }
             other => other,
