@@ -1,4 +1,4 @@
-//! `shoal doctor`: what is wrong with a cluster, and what to do about it. For people, and for scripts, which read the exit code.
+//! `shoal doctor`: reports a cluster's problems with advice, and sets an exit code for scripts.
 
 use std::process::ExitCode;
 
@@ -6,10 +6,10 @@ use clap::Parser;
 use shoal_observer::{Finding, Level};
 
 use crate::remote::Seeds;
-use crate::terminal::{options, run_to, say};
+use crate::terminal::{options, print, run_with_exit_code};
 
-/// Say what is wrong with a cluster, and what to do about it. The exit code is 0 if nothing is, 1 if there are warnings or errors, and 2 if no
-/// node can be asked.
+/// Diagnose a cluster and suggest fixes. The exit code is 0 if the cluster is healthy, 1 if there
+/// are warnings or errors, and 2 if no node can be queried.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal doctor", version)]
 struct Options {
@@ -17,20 +17,20 @@ struct Options {
     seeds: Seeds,
 }
 
-/// Asks, and ends.
+/// Runs `shoal doctor` with the arguments of the process.
 pub fn main() -> ExitCode {
-    run_to(examine(options()), ExitCode::from(2))
+    run_with_exit_code(examine(options()), ExitCode::from(2))
 }
 
 async fn examine(options: Options) -> Result<ExitCode, String> {
     let watcher = options.seeds.discover().await?;
     let findings = watcher.observer().findings(watcher.now()).findings;
     for finding in &findings {
-        say(&text(finding));
+        print(&text(finding));
     }
     let bad = findings.iter().any(|finding| finding.level < Level::Note);
     if !bad {
-        say("Nothing is wrong.");
+        print("Nothing is wrong.");
     }
     Ok(ExitCode::from(u8::from(bad)))
 }

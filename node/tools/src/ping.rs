@@ -8,9 +8,8 @@ use shoal_observer::{Info, readiness};
 use tokio::time::Instant;
 
 use crate::remote::{Access, Address, Client, Failure, Login, may_retry};
-use crate::terminal::{options, refuse, run, say};
+use crate::terminal::{options, print, print_error, run};
 
-/// How often a node is asked again.
 const POLL: Duration = Duration::from_millis(100);
 
 /// Check that nodes are ready. The exit code is 0 if all are.
@@ -28,20 +27,20 @@ struct Options {
         hide_default_value = true
     )]
     nodes: Vec<Address>,
-    /// Be content with any answer: a node that loads its data, or wants a password, is alive.
+    /// Accept any reply, even from a node that is loading or requires a password.
     #[arg(long, conflicts_with = "cluster")]
     alive: bool,
     /// Require cluster_state:ok from every node, including new ones.
     #[arg(long)]
     cluster: bool,
-    /// Ask again for so many seconds.
+    /// Keep retrying for up to this many seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
     #[command(flatten)]
     login: Login,
 }
 
-/// Asks, and ends.
+/// Runs `shoal ping` with the arguments of the process.
 pub fn main() -> ExitCode {
     run(ping(options()))
 }
@@ -49,20 +48,21 @@ pub fn main() -> ExitCode {
 async fn ping(options: Options) -> Result<(), String> {
     let access = options.login.prepare()?;
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
-    let mut complaints = Vec::new();
+    let mut errors = Vec::new();
     for node in &options.nodes {
         let mut result = ask(&options, &access, node).await;
         while result.is_err() && may_retry(deadline, POLL).await {
             result = ask(&options, &access, node).await;
         }
         match result {
-            Ok(answer) => say(&format!("{node} {answer}")),
-            Err(why) => complaints.push(format!("{node} {why}")),
+            Ok(answer) => print(&format!("{node} {answer}")),
+            Err(why) => errors.push(format!("{node} {why}")),
         }
     }
-    match complaints.is_empty() {
-        true => Ok(()),
-        false => Err(complaints.join("\n")),
+    if errors.is_empty() {
+        Ok(())
+    } else {
+        Err(errors.join("\n"))
     }
 }
 
@@ -118,7 +118,7 @@ async fn ask_if_allowed(
         Err(Failure::Refused(text))
             if text.starts_with("NOPERM ") || text.starts_with("ERR unknown command") =>
         {
-            refuse(&format!(
+            print_error(&format!(
                 "{node} readiness is not fully checked, because {} is not allowed: {text}",
                 command.join(" ")
             ));

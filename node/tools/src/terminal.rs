@@ -12,21 +12,21 @@ pub(crate) fn options<T: Parser>() -> T {
     T::parse_from(std::env::args_os().skip(1))
 }
 
-/// Writes a line for the user.
-pub(crate) fn say(text: &str) {
-    // The reader may be gone; the work goes on.
+/// Writes a line to standard output.
+pub(crate) fn print(text: &str) {
+    // Unlike `println!`, keep running if the reader has closed the pipe.
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 
 /// Writes `text` to standard output without a line ending, and flushes it.
-pub(crate) fn raw(text: &str) {
+pub(crate) fn print_raw(text: &str) {
     let _ = std::io::stdout().write_all(text.as_bytes());
     let _ = std::io::stdout().flush();
 }
 
 /// Writes `reason` to standard error and returns a failure code.
 #[allow(clippy::print_stderr, reason = "tools have no log")]
-pub(crate) fn refuse(reason: &str) -> ExitCode {
+pub(crate) fn print_error(reason: &str) -> ExitCode {
     eprintln!("{reason}");
     ExitCode::FAILURE
 }
@@ -44,30 +44,30 @@ pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, String> {
     })
 }
 
-/// Runs a subcommand to its end. Why it failed goes to the standard error.
+/// Runs a subcommand on a new tokio runtime. Prints any error to standard error.
 pub(crate) fn run(work: impl Future<Output = Result<(), String>>) -> ExitCode {
-    run_to(
+    run_with_exit_code(
         async { work.await.map(|()| ExitCode::SUCCESS) },
         ExitCode::FAILURE,
     )
 }
 
-/// The same for one whose exit code says more.
-pub(crate) fn run_to(
+/// Like [`run`], but the subcommand chooses its exit code. Returns `failure` on error.
+pub(crate) fn run_with_exit_code(
     work: impl Future<Output = Result<ExitCode, String>>,
     failure: ExitCode,
 ) -> ExitCode {
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return refuse(&error.to_string()),
+        Err(error) => return print_error(&error.to_string()),
     };
     let result = runtime.block_on(work);
-    // A name may be looked up for half a minute more.
+    // Do not wait for pending DNS lookups, which can take half a minute.
     runtime.shutdown_background();
     match result {
         Ok(code) => code,
         Err(reason) => {
-            refuse(&reason);
+            print_error(&reason);
             failure
         }
     }

@@ -1,4 +1,4 @@
-//! One file of a log, read to its end or to where it stops making sense.
+//! Checks a single AOF file, up to its end or its first error.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -7,55 +7,53 @@ use std::path::Path;
 use shoal_aof::{LogItem, LogLimits, LogReader, Place, TornKind};
 use shoal_platform::system_text;
 
-use super::Unsound;
+use super::Invalid;
 use crate::check_rdb;
-use crate::terminal::{raw, say};
+use crate::terminal::{print, print_raw};
 
-/// What is done about what is found.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Mode {
-    /// Nothing.
+    /// Report errors without changing the file.
     Check,
-    /// What does not make sense is cut off.
+    /// Truncate the file after the last valid command.
     Fix,
-    /// What came after this second is cut off.
+    /// Truncate the commands written after this Unix time, in seconds.
     TruncateTo(i64),
 }
 
-/// What was found of a file that can be used.
+/// The result for a file that can be loaded.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Checked {
-    Sound,
+    Valid,
     Empty,
-    /// It is sound now.
+    /// The file is valid after truncation.
     Truncated,
 }
 
-/// How the reading ended.
-struct Reading {
-    /// How many bytes make sense.
-    sound: u64,
-    /// The line that begins there, counting from 1.
+struct ParseResult {
+    /// The length of the valid prefix, in bytes.
+    valid_len: u64,
+    /// The 1-based number of the first line after the valid prefix.
     line: u64,
-    /// Where it stopped and why, if not at the end.
+    /// The offset and message of the error that stopped parsing, if any.
     error: Option<(u64, String)>,
-    /// Where the time begins that is to be cut off.
-    too_late: Option<u64>,
-    /// No command was read before something else began.
-    foreign: bool,
+    /// The offset at which [`Mode::TruncateTo`] must truncate the file.
+    truncate_at: Option<u64>,
+    /// Whether non-AOF data was found before the first command.
+    not_aof: bool,
 }
 
-/// Checks a file. `name` is how it is called, `last` whether it may be cut.
+/// Checks one file. `name` is used in messages. Only the `last` file of an AOF may be truncated.
 pub(super) fn check_file(
     name: &str,
     path: &Path,
     preamble: bool,
     last: bool,
     mode: Mode,
-) -> Result<Checked, Unsound> {
+) -> Result<Checked, Invalid> {
     let cannot_open = |error: io::Error| {
         let (path, error) = (path.display(), system_text(&error));
-        Unsound::because(&format!("Cannot open file {path}: {error}, aborting..."))
+        Invalid::because(&format!("Cannot open file {path}: {error}, aborting..."))
     };
     let opened = OpenOptions::new()
         .read(true)
@@ -68,48 +66,53 @@ pub(super) fn check_file(
     }
     let start = if preamble {
         let len = check_rdb::check(name, &mut file)
-            .map_err(|_| Unsound::because("RDB preamble of AOF file is not sane, aborting."))?;
-        say("RDB preamble is OK, proceeding with AOF tail...");
+            .map_err(|_| Invalid::because("RDB preamble of AOF file is not sane, aborting."))?;
+        print("RDB preamble is OK, proceeding with AOF tail...");
         len
     } else {
         0
     };
-    let reading = read_commands(&mut file, name, start, mode)?;
-    if let (Some(offset), Mode::TruncateTo(time)) = (reading.too_late, mode) {
+    let parsed = read_commands(&mut file, name, start, mode)?;
+    if let (Some(offset), Mode::TruncateTo(time)) = (parsed.truncate_at, mode) {
         return truncate_to_time(&file, name, offset, time, last);
     }
-    if let Some((offset, text)) = &reading.error {
-        say(&format!("0x{offset:16x}: {text}"));
+    if let Some((offset, text)) = &parsed.error {
+        print(&format!("0x{offset:16x}: {text}"));
     }
-    let (ok, diff) = (reading.sound, size - reading.sound.min(size));
+    let (ok, diff) = (parsed.valid_len, size - parsed.valid_len.min(size));
     if let (0, Mode::TruncateTo(time)) = (diff, mode) {
-        say(&format!(
+        print(&format!(
             "Truncate nothing in AOF {name} to timestamp {time}"
         ));
-        return Ok(Checked::Sound);
+        return Ok(Checked::Valid);
     }
-    say(&format!(
+    print(&format!(
         "AOF analyzed: filename={name}, size={size}, ok_up_to={ok}, ok_up_to_line={}, diff={diff}",
-        reading.line
+        parsed.line
     ));
     match (diff, mode) {
-        (0, _) => Ok(Checked::Sound),
-        // Whatever it is, all of it would be cut off.
-        _ if reading.foreign && start == 0 => Err(Unsound::because(&format!(
+        (0, _) => Ok(Checked::Valid),
+        // This is not an AOF, and `--fix` would delete its entire content.
+        _ if parsed.not_aof && start == 0 => Err(Invalid::because(&format!(
             "{name} does not begin with a command: it is no append only file, or one that is not known here. It stays as \
              it is."
         ))),
         (_, Mode::Fix) => fix(&file, name, size, ok, last),
-        _ => Err(Unsound::because(&format!(
+        _ => Err(Invalid::because(&format!(
             "AOF {name} is not valid. Use the --fix option to try fixing it."
         ))),
     }
 }
 
-/// Reads commands from `start` on.
-fn read_commands(file: &mut File, name: &str, start: u64, mode: Mode) -> Result<Reading, Unsound> {
+/// Parses the commands from byte offset `start` onward.
+fn read_commands(
+    file: &mut File,
+    name: &str,
+    start: u64,
+    mode: Mode,
+) -> Result<ParseResult, Invalid> {
     let failed = |error: io::Error| {
-        Unsound::because(&format!(
+        Invalid::because(&format!(
             "Failed to read from AOF {name}: {error}, aborting..."
         ))
     };
@@ -119,46 +122,46 @@ fn read_commands(file: &mut File, name: &str, start: u64, mode: Mode) -> Result<
         ..LogLimits::default()
     };
     let mut reader = LogReader::starting_at(start, limits);
-    let mut reading = Reading {
-        sound: start,
+    let mut parsed = ParseResult {
+        valid_len: start,
         line: 1,
         error: None,
-        too_late: None,
-        foreign: true,
+        truncate_at: None,
+        not_aof: true,
     };
     let mut buffer = vec![0; 1 << 20];
     loop {
         let len = file.read(&mut buffer).map_err(failed)?;
         reader.feed(buffer.get(..len).unwrap_or_default());
-        let goes_on = take_items(&mut reader, name, &mut reading, mode)?;
-        reading.sound = reader.sound_up_to();
-        if !goes_on {
-            return Ok(reading);
+        let more = take_items(&mut reader, name, &mut parsed, mode)?;
+        parsed.valid_len = reader.sound_up_to();
+        if !more {
+            return Ok(parsed);
         }
         if len == 0 {
             break;
         }
     }
-    reading.foreign = false;
+    parsed.not_aof = false;
     if let Err(torn) = reader.finish() {
         let text = match torn.kind {
             TornKind::Item => "Unexpected end of file in a command",
             TornKind::Transaction => "Reached EOF before reading EXEC for MULTI",
         };
-        reading.error = Some((reader.position(), text.to_owned()));
+        parsed.error = Some((reader.position(), text.to_owned()));
     }
-    Ok(reading)
+    Ok(parsed)
 }
 
-/// Takes what can be read. False if nothing more is to be read.
+/// Parses all buffered items. Returns `false` if parsing must stop.
 fn take_items(
     reader: &mut LogReader,
     name: &str,
-    reading: &mut Reading,
+    parsed: &mut ParseResult,
     mode: Mode,
-) -> Result<bool, Unsound> {
+) -> Result<bool, Invalid> {
     loop {
-        let sound = reader.sound_up_to();
+        let valid_len = reader.sound_up_to();
         match reader.next() {
             Ok(None) => return Ok(true),
             Ok(Some(LogItem::Annotation {
@@ -169,11 +172,11 @@ fn take_items(
                 };
                 match timestamp {
                     Some(time) if time > until => {
-                        reading.too_late = Some(sound);
+                        parsed.truncate_at = Some(valid_len);
                         return Ok(false);
                     }
                     None if text.starts_with(b"#TS:") => {
-                        return Err(Unsound::because("Invalid timestamp annotation"));
+                        return Err(Invalid::because("Invalid timestamp annotation"));
                     }
                     _ => {}
                 }
@@ -184,25 +187,25 @@ fn take_items(
                 place,
                 ..
             })) => {
-                reading.foreign = false;
+                parsed.not_aof = false;
                 let wrong = match place {
                     Place::NestedBegin => "MULTI",
                     Place::StrayEnd => "EXEC",
                     _ => {
-                        reading.line += 1 + 2 * args.len() as u64;
+                        parsed.line += 1 + 2 * args.len() as u64;
                         continue;
                     }
                 };
-                reading.error = Some((offset, format!("Unexpected {wrong} in AOF {name}")));
+                parsed.error = Some((offset, format!("Unexpected {wrong} in AOF {name}")));
                 return Ok(false);
             }
             Err(error) => {
-                let foreign = matches!(error.kind, shoal_aof::LogErrorKind::UnexpectedByte { .. });
-                if foreign {
-                    say(&format!("AOF {name} format error"));
+                let not_aof = matches!(error.kind, shoal_aof::LogErrorKind::UnexpectedByte { .. });
+                if not_aof {
+                    print(&format!("AOF {name} format error"));
                 }
-                reading.foreign &= foreign;
-                reading.error = Some((error.offset, error.kind.to_string()));
+                parsed.not_aof &= not_aof;
+                parsed.error = Some((error.offset, error.kind.to_string()));
                 return Ok(false);
             }
         }
@@ -215,51 +218,51 @@ fn truncate_to_time(
     offset: u64,
     time: i64,
     last: bool,
-) -> Result<Checked, Unsound> {
+) -> Result<Checked, Invalid> {
     if offset == 0 {
-        return Err(Unsound::because(&format!(
+        return Err(Invalid::because(&format!(
             "AOF {name} has nothing before timestamp {time}, aborting..."
         )));
     }
     if !last {
-        say(&format!(
+        print(&format!(
             "Failed to truncate AOF {name} to timestamp {time} to offset {offset} because it is not the last file."
         ));
-        return Err(Unsound::because(
+        return Err(Invalid::because(
             "If you insist, please delete all files after this file according to the manifest file and delete the \
              corresponding records in manifest file manually. Then re-run redis-check-aof.",
         ));
     }
-    cut(file, offset).map_err(|error| {
-        Unsound::because(&format!(
+    truncate(file, offset).map_err(|error| {
+        Invalid::because(&format!(
             "Failed to truncate AOF {name} to timestamp {time}: {error}"
         ))
     })
 }
 
-/// Asks whether the end may be cut off, and does it.
-fn fix(file: &File, name: &str, size: u64, ok: u64, last: bool) -> Result<Checked, Unsound> {
+/// Asks the user for confirmation, and then truncates the file to `ok` bytes.
+fn fix(file: &File, name: &str, size: u64, ok: u64, last: bool) -> Result<Checked, Invalid> {
     if !last {
-        return Err(Unsound::because(&format!(
+        return Err(Invalid::because(&format!(
             "Failed to truncate AOF {name} because it is not the last file"
         )));
     }
-    say(&format!(
+    print(&format!(
         "This will shrink the AOF {name} from {size} bytes, with {} bytes, to {ok} bytes",
         size - ok
     ));
-    raw("Continue? [y/N]: ");
-    // The end of the input means no.
+    print_raw("Continue? [y/N]: ");
+    // End of input counts as "no".
     let mut answer = String::new();
     let answered = io::stdin().read_line(&mut answer).is_ok();
     if !answered || !answer.starts_with(['y', 'Y']) {
-        return Err(Unsound::because("Aborting..."));
+        return Err(Invalid::because("Aborting..."));
     }
-    cut(file, ok)
-        .map_err(|error| Unsound::because(&format!("Failed to truncate AOF {name}: {error}")))
+    truncate(file, ok)
+        .map_err(|error| Invalid::because(&format!("Failed to truncate AOF {name}: {error}")))
 }
 
-fn cut(file: &File, len: u64) -> io::Result<Checked> {
+fn truncate(file: &File, len: u64) -> io::Result<Checked> {
     file.set_len(len)?;
     file.sync_all()?;
     Ok(Checked::Truncated)

@@ -1,5 +1,5 @@
-//! `shoal check-aof`, also called as `redis-check-aof`: reads a log as a start would, says how far it is sound, and can
-//! cut what is not.
+//! `shoal check-aof`, also available as `redis-check-aof`: validates an AOF as the server would at
+//! startup, and optionally truncates an invalid tail.
 
 mod file;
 
@@ -13,38 +13,38 @@ use shoal_aof::{FileInfo, Form, Manifest};
 use shoal_config::read_text;
 use shoal_platform::system_text;
 
-use crate::terminal::say;
+use crate::terminal::print;
 use file::{Checked, Mode, check_file};
 
-/// Ends the check: the log is not sound, or cannot be looked at. The reason was said.
+/// The error for an invalid or unreadable AOF. The reason has already been printed.
 #[derive(Debug)]
-struct Unsound;
+struct Invalid;
 
-impl Unsound {
+impl Invalid {
     fn because(text: &str) -> Self {
-        say(text);
+        print(text);
         Self
     }
 }
 
-/// Runs the tool with these words behind its name.
-pub fn main(name: &str, words: &[String]) -> ExitCode {
-    match run(name, words) {
+/// Runs `shoal check-aof`. `name` is the program name for messages, and `args` are its arguments.
+pub fn main(name: &str, args: &[String]) -> ExitCode {
+    match run(name, args) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Unsound) => ExitCode::FAILURE,
+        Err(Invalid) => ExitCode::FAILURE,
     }
 }
 
-fn run(program: &str, words: &[String]) -> Result<(), Unsound> {
-    let (name, mode) = match words {
+fn run(program: &str, args: &[String]) -> Result<(), Invalid> {
+    let (name, mode) = match args {
         [path] => (path, Mode::Check),
         [fix, path] if fix == "--fix" => (path, Mode::Fix),
         [truncate, time, path] if truncate == "--truncate-to-timestamp" => match time.parse() {
             Ok(time) => (path, Mode::TruncateTo(time)),
-            Err(_) => return Err(Unsound::because("Invalid timestamp, aborting...")),
+            Err(_) => return Err(Invalid::because("Invalid timestamp, aborting...")),
         },
         _ => {
-            return Err(Unsound::because(&format!(
+            return Err(Invalid::because(&format!(
                 "Usage: {program} [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>"
             )));
         }
@@ -54,25 +54,25 @@ fn run(program: &str, words: &[String]) -> Result<(), Unsound> {
     if is_manifest(&start) {
         check_parts(path, mode)
     } else {
-        say("Start checking Old-Style AOF");
+        print("Start checking Old-Style AOF");
         let preamble = Form::of(&start) == Some(Form::Rdb);
         let checked = check_file(name, path, preamble, true, mode)?;
-        conclude(checked, name, "AOF", mode);
+        print_result(checked, name, "AOF", mode);
         Ok(())
     }
 }
 
-/// Enough of a file to see what it is.
-fn read_start(path: &Path) -> Result<Vec<u8>, Unsound> {
+/// Reads enough of the start of a file to detect its format.
+fn read_start(path: &Path) -> Result<Vec<u8>, Invalid> {
     let mut start = Vec::new();
     let read = File::open(path).and_then(|file| file.take(64 * 1024).read_to_end(&mut start));
     read.map(|_| start).map_err(|error| {
         let error = system_text(&error);
-        Unsound::because(&format!("Cannot open file {}: {error}", path.display()))
+        Invalid::because(&format!("Cannot open file {}: {error}", path.display()))
     })
 }
 
-/// Whether the first line that is no comment is one of a manifest.
+/// Returns `true` if the first non-comment line is a manifest entry.
 fn is_manifest(start: &[u8]) -> bool {
     let mut lines = start.split(|byte| *byte == b'\n');
     lines
@@ -80,9 +80,9 @@ fn is_manifest(start: &[u8]) -> bool {
         .is_some_and(|line| line.starts_with(b"file"))
 }
 
-/// A log of several files: all that the manifest names, in the order in which they are loaded.
-fn check_parts(path: &Path, mode: Mode) -> Result<(), Unsound> {
-    say("Start checking Multi Part AOF");
+/// Checks all files that the manifest of a multi-part AOF lists, in load order.
+fn check_parts(path: &Path, mode: Mode) -> Result<(), Invalid> {
+    print("Start checking Multi Part AOF");
     let manifest = read_manifest(path)?;
     let directory = path.parent().unwrap_or(Path::new(""));
     let last = manifest.files().last().map(|file| file.name.clone());
@@ -91,59 +91,58 @@ fn check_parts(path: &Path, mode: Mode) -> Result<(), Unsound> {
         let preamble = Form::of(&read_start(&path)?) == Some(Form::Rdb);
         if kind == "BASE AOF" {
             let form = if preamble { "RDB" } else { "RESP" };
-            say(&format!("Start to check BASE AOF ({form} format)."));
+            print(&format!("Start to check BASE AOF ({form} format)."));
         }
         let is_last = last.as_ref() == Some(&info.name);
         let checked = check_file(&info.name, &path, preamble, is_last, mode)?;
-        conclude(checked, &info.name, kind, mode);
+        print_result(checked, &info.name, kind, mode);
         Ok(())
     };
     if let Some(base) = manifest.base() {
         check(base, "BASE AOF")?;
     }
     if !manifest.increments().is_empty() {
-        say("Start to check INCR files.");
+        print("Start to check INCR files.");
     }
     for increment in manifest.increments() {
         check(increment, "INCR AOF")?;
     }
-    say("All AOF files and manifest are valid");
+    print("All AOF files and manifest are valid");
     Ok(())
 }
 
-fn read_manifest(path: &Path) -> Result<Manifest, Unsound> {
+fn read_manifest(path: &Path) -> Result<Manifest, Invalid> {
     let text = std::fs::read(path).map_err(|error| {
         let error = system_text(&error);
-        Unsound::because(&format!(
+        Invalid::because(&format!(
             "Fatal error: can't open the AOF manifest file {} for reading: {error}",
             path.display()
         ))
     })?;
     let text = read_text(&text).unwrap_or(Cow::Borrowed(&text));
     Manifest::parse(&text).map_err(|error| {
-        say("\n*** FATAL AOF MANIFEST FILE ERROR ***\n");
+        print("\n*** FATAL AOF MANIFEST FILE ERROR ***\n");
         if let Some(text) = &error.text {
-            say(&format!(
+            print(&format!(
                 "Reading the manifest file, at line {}\n",
                 error.line
             ));
-            say(&format!(">>> '{text}'\n"));
+            print(&format!(">>> '{text}'\n"));
         }
-        Unsound::because(&error.kind.to_string())
+        Invalid::because(&error.kind.to_string())
     })
 }
 
-/// Says what was found.
-fn conclude(checked: Checked, name: &str, kind: &str, mode: Mode) {
+fn print_result(checked: Checked, name: &str, kind: &str, mode: Mode) {
     let text = match (checked, mode) {
-        (Checked::Sound, _) => format!("{kind} {name} is valid"),
+        (Checked::Valid, _) => format!("{kind} {name} is valid"),
         (Checked::Empty, _) => format!("{kind} {name} is empty"),
         (Checked::Truncated, Mode::TruncateTo(time)) => {
             format!("Successfully truncated AOF {name} to timestamp {time}")
         }
         (Checked::Truncated, _) => format!("Successfully truncated AOF {name}"),
     };
-    say(&text);
+    print(&text);
 }
 
 #[cfg(test)]
@@ -151,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_manifest_is_known_by_its_first_line() {
+    fn manifest_is_detected_by_first_non_comment_line() {
         assert!(is_manifest(b"file a seq 1 type b\n"));
         assert!(is_manifest(b"# one\n# two\nfile a seq 1 type b\n"));
         assert!(!is_manifest(b"*1\r\n$4\r\nfile\r\n"));

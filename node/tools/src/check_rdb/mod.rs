@@ -1,5 +1,5 @@
-//! `shoal check-rdb`, also called as `redis-check-rdb`: reads a snapshot as a start would, says what is in it, or where
-//! it stops making sense.
+//! `shoal check-rdb`, also available as `redis-check-rdb`: validates an RDB file as the server
+//! would at startup, and prints a summary or the first error.
 
 mod report;
 
@@ -11,29 +11,28 @@ use indicatif::{ProgressBar, ProgressStyle};
 use shoal_platform::system_text;
 use shoal_rdb::{Item, Limits, Reader};
 
-use crate::terminal::say;
+use crate::terminal::print;
 use report::Report;
 
-/// How much is read at once.
 const READ_LEN: usize = 1 << 20;
 
-/// Runs the tool with these words behind its name.
-pub fn main(name: &str, words: &[String]) -> ExitCode {
-    let path = match words {
+/// Runs `shoal check-rdb`. `name` is the program name for messages, and `args` are its arguments.
+pub fn main(name: &str, args: &[String]) -> ExitCode {
+    let path = match args {
         [version] if version == "-v" || version == "--version" => {
-            say(&format!("{name} {}", shoal_config::REDIS_VERSION));
+            print(&format!("{name} {}", shoal_config::REDIS_VERSION));
             return ExitCode::SUCCESS;
         }
         [path] => path,
         _ => {
-            say(&format!("Usage: {name} <rdb-file-name>"));
+            print(&format!("Usage: {name} <rdb-file-name>"));
             return ExitCode::FAILURE;
         }
     };
     let checked = File::open(path)
         .map_err(|error| {
             let reason = system_text(&error);
-            say(&format!("Cannot open file {path}: {reason}"));
+            print(&format!("Cannot open file {path}: {reason}"));
         })
         .and_then(|mut file| check(path, &mut file).map_err(|_| ()));
     match checked {
@@ -42,19 +41,19 @@ pub fn main(name: &str, words: &[String]) -> ExitCode {
     }
 }
 
-/// The snapshot is not sound; why was said.
+/// The error for an invalid RDB file. The reason has already been printed.
 #[derive(Debug)]
 pub(crate) struct Damaged;
 
-/// Reads the snapshot at the beginning of a file to its end, and says what is in it. Returns how long it is.
+/// Validates the RDB data at the start of `file` and prints a summary. Returns its length in bytes.
 pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
-    say(&format!("[offset 0] Checking RDB file {name}"));
-    let size = file.metadata().map_or(0, |about| about.len());
+    print(&format!("[offset 0] Checking RDB file {name}"));
+    let size = file.metadata().map_or(0, |metadata| metadata.len());
     let mut reader = Reader::new(Limits {
         string_len_max: u64::MAX,
         ..Limits::default()
     });
-    // What a node cannot hold may be sound all the same.
+    // A file can be valid even if Shoal does not support some of its values.
     reader.leave_out_unknown();
     let mut report = Report::default();
     let style = ProgressStyle::with_template("[{bar:50}] {percent}%");
@@ -65,11 +64,11 @@ pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
         match take_items(&mut reader, &mut report) {
             Ok(false) => progress.set_position(reader.offset()),
             Ok(true) => break Ok(reader.offset()),
-            Err(what) => {
+            Err(message) => {
                 if let Some(key) = reader.refused_key() {
                     report.set_key(key);
                 }
-                break Err(what);
+                break Err(message);
             }
         }
         match file.read(&mut buffer) {
@@ -79,13 +78,13 @@ pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
         }
     };
     progress.finish_and_clear();
-    let offset = result.map_err(|what| report.damage(reader.offset(), &what))?;
-    say(&format!("[offset {offset}] \\o/ RDB looks OK! \\o/"));
+    let offset = result.map_err(|message| report.print_error(reader.offset(), &message))?;
+    print(&format!("[offset {offset}] \\o/ RDB looks OK! \\o/"));
     report.show();
     Ok(offset)
 }
 
-/// Takes what can be read. True at the end.
+/// Parses all buffered items. Returns `true` at the end of the RDB data.
 fn take_items(reader: &mut Reader, report: &mut Report) -> Result<bool, String> {
     while let Some(item) = reader.next().map_err(|error| error.report())? {
         let ended = matches!(item, Item::Eof(_));
@@ -112,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_sound_up_to_its_end() {
+    fn check_returns_rdb_length_and_rejects_truncated_file() {
         let mut writer = Writer::new(WriterConfig::default());
         writer.select_db(0);
         writer.string(&Default::default(), b"key", b"value");

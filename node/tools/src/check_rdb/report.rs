@@ -1,26 +1,24 @@
-//! What was found in a snapshot.
+//! Statistics and error output for an RDB file.
 
 use std::collections::BTreeMap;
 
 use shoal_platform::clock;
 use shoal_rdb::{Checksum, Item, Value};
 
-use super::{Damaged, say};
+use super::{Damaged, print};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Report {
     keys: u64,
     expiring: u64,
     expired: u64,
     functions: u64,
-    /// Keys with values that a node cannot hold.
-    left_out: u64,
-    /// How many keys of each type.
+    /// The number of keys whose values Shoal cannot load.
+    unsupported: u64,
     types: BTreeMap<&'static str, u64>,
-    /// The last key that was begun.
+    /// The most recently read key.
     key: Option<Vec<u8>>,
-    /// It is the one that cannot be read.
+    /// Whether `key` itself caused the error.
     refused: bool,
 }
 
@@ -29,9 +27,9 @@ impl Report {
         match item {
             Item::Aux { name, value } => {
                 let (name, value) = (name.escape_ascii(), value.escape_ascii());
-                say(&format!("[offset {offset}] AUX FIELD {name} = '{value}'"));
+                print(&format!("[offset {offset}] AUX FIELD {name} = '{value}'"));
             }
-            Item::SelectDb(db) => say(&format!("[offset {offset}] Selecting DB ID {db}")),
+            Item::SelectDb(db) => print(&format!("[offset {offset}] Selecting DB ID {db}")),
             Item::Function(_) => self.functions += 1,
             Item::Entry {
                 key,
@@ -49,53 +47,54 @@ impl Report {
                 key: Some(key),
                 why,
             } => {
-                self.left_out += 1;
+                self.unsupported += 1;
                 let key = key.escape_ascii();
-                say(&format!(
+                print(&format!(
                     "[offset {offset}] The key '{key}' cannot be loaded: {why}"
                 ));
             }
-            Item::Eof(Checksum::Verified) => say(&format!("[offset {offset}] Checksum OK")),
-            Item::Eof(Checksum::NotChecked) => say(&format!(
+            Item::Eof(Checksum::Verified) => print(&format!("[offset {offset}] Checksum OK")),
+            Item::Eof(Checksum::NotChecked) => print(&format!(
                 "[offset {offset}] RDB file was saved with checksum disabled: no check performed."
             )),
             _ => {}
         }
     }
 
-    /// What stops the reading concerns this key.
+    /// Records the key that caused the parse error.
     pub(super) fn set_key(&mut self, key: &[u8]) {
         self.key = Some(key.to_vec());
         self.refused = true;
     }
 
     pub(super) fn show(&self) {
-        say(&format!("[info] {} keys read", self.keys));
-        say(&format!("[info] {} expires", self.expiring));
-        say(&format!("[info] {} already expired", self.expired));
+        print(&format!("[info] {} keys read", self.keys));
+        print(&format!("[info] {} expires", self.expiring));
+        print(&format!("[info] {} already expired", self.expired));
         for (name, count) in &self.types {
-            say(&format!("[info] {count} of type {name}"));
+            print(&format!("[info] {count} of type {name}"));
         }
         if self.functions > 0 {
-            say(&format!("[info] {} function libraries", self.functions));
+            print(&format!("[info] {} function libraries", self.functions));
         }
-        if self.left_out > 0 {
+        if self.unsupported > 0 {
             let text = "cannot be loaded; 'rdb-skip-unknown yes' loads the others";
-            say(&format!("[info] {} keys {text}", self.left_out));
+            print(&format!("[info] {} keys {text}", self.unsupported));
         }
     }
 
-    /// It goes no further.
-    pub(super) fn damage(&self, offset: u64, what: &str) -> Damaged {
-        say("--- RDB ERROR DETECTED ---");
-        say(&format!("[offset {offset}] {what}"));
+    /// Prints a parse error, followed by the statistics so far.
+    pub(super) fn print_error(&self, offset: u64, what: &str) -> Damaged {
+        print("--- RDB ERROR DETECTED ---");
+        print(&format!("[offset {offset}] {what}"));
         if let Some(key) = &self.key {
             let key = key.escape_ascii();
-            let what = match self.refused {
-                true => "The key is",
-                false => "The last key before it is",
+            let what = if self.refused {
+                "The key is"
+            } else {
+                "The last key before it is"
             };
-            say(&format!("[additional info] {what} '{key}'"));
+            print(&format!("[additional info] {what} '{key}'"));
         }
         self.show();
         Damaged

@@ -1,6 +1,8 @@
-//! Makes one cluster of nodes: introduces them, gives them their roles and then their slots, and waits until it serves.
+//! Cluster creation: connects the nodes, assigns roles and then slots, and waits until the cluster
+//! is up.
 //!
-//! Slots come last. A run that is interrupted before can begin again: the nodes are empty and serve no client yet.
+//! Slots are assigned last, so a run that is interrupted earlier can be repeated: the nodes are
+//! still empty and serve no clients.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,30 +13,30 @@ use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
 
 use super::member::{Member, POLL};
-use super::plan::{Plan, place, plan};
+use super::plan::{Plan, assign_replicas, plan};
 use super::reach::explain;
-use super::{check_places, expect_empty};
+use super::{check_addresses, expect_empty};
 use crate::remote::may_retry;
-use crate::terminal::say;
+use crate::terminal::print;
 
-/// How long each step may take before we give up.
 const STEP_MAX: Duration = Duration::from_secs(30);
-/// So long nothing may get better before we say what is wrong. Nodes that can reach each other are acquainted in a tenth of that.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// Up to this many nodes each is introduced to all others; beyond that gossip does it.
+/// The time without progress after which a diagnosis is printed. Nodes that can reach each other
+/// connect in a tenth of this time.
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The largest cluster in which every pair of nodes gets a `CLUSTER MEET`. Larger ones use gossip.
 const FULL_MESH_MAX: usize = 16;
 
-/// A new cluster with so many primaries.
+/// Creates a new cluster in which `primaries` of the members are primaries.
 pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Result<(), String> {
     for (index, member) in members.iter_mut().enumerate() {
         if member.nodes.len() == 1 {
-            // Different epochs from the start: no node has to resolve collisions. A node that has one keeps it.
+            // Distinct epochs avoid collisions. A node that has an epoch rejects this command.
             let _ = member
                 .ask(&["CLUSTER", "SET-CONFIG-EPOCH", &(index + 1).to_string()])
                 .await;
         }
     }
-    acquaint(members).await?;
+    connect_all(members).await?;
     let hosts: Vec<IpAddr> = members.iter().map(|member| member.ip).collect();
     let Plan {
         primaries,
@@ -54,40 +56,40 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
         Some((*replica, primary.id))
     });
     replicate(members, of_ids.collect()).await?;
-    share_slots(members, &SlotSet::full()).await
+    assign_slots(members, &SlotSet::full()).await
 }
 
-/// New nodes become replicas where there are fewest.
+/// Adds the members that are in no cluster yet as replicas of the smallest shards.
 pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
     let new: Vec<usize> = (0..members.len())
         .filter(|index| members.get(*index).is_some_and(Member::is_alone))
         .collect();
-    acquaint(members).await?;
+    connect_all(members).await?;
     let host = |index: &usize| Some(members.get(*index)?.ip);
     let hosts: Vec<IpAddr> = new.iter().filter_map(host).collect();
     let (primaries, mut shards) = shards(members);
-    let places = place(&mut shards, &hosts);
-    let primary_of = |place: usize| primaries.get(place).copied();
-    let replicas = new.into_iter().zip(places);
-    let replicas = replicas.filter_map(|(node, place)| Some((node, primary_of(place)?)));
+    let assignments = assign_replicas(&mut shards, &hosts);
+    let primary_of = |index: usize| primaries.get(index).copied();
+    let replicas = new.into_iter().zip(assignments);
+    let replicas = replicas.filter_map(|(node, index)| Some((node, primary_of(index)?)));
     replicate(members, replicas.collect()).await?;
     finish_interrupted(members).await
 }
 
-/// A node that belongs to no cluster yet becomes a replica of this primary.
+/// Adds `new`, which must be empty and in no cluster, as a replica of `primary`.
 pub(crate) async fn add_replica(primary: Member, new: Member) -> Result<(), String> {
     if !new.is_alone() {
         return Err(format!("{} belongs to a cluster already", new.address));
     }
     let id = primary.id;
     let mut members = [primary, new];
-    check_places(&members)?;
+    check_addresses(&members)?;
     expect_empty(&mut members).await?;
-    acquaint(&mut members).await?;
+    connect_all(&mut members).await?;
     replicate(&mut members, vec![(1, id)]).await
 }
 
-/// The primaries with slots, and the hosts of each and of its replicas.
+/// Returns the primaries that own slots, and the IP addresses of the nodes in each one's shard.
 fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
     let mut shards: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
     let view = members.first().map(|member| member.nodes.as_slice());
@@ -108,12 +110,12 @@ fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
     shards.into_iter().unzip()
 }
 
-/// Introduces the nodes, and waits until all are in touch. What keeps them apart is said as soon as nothing gets better; then there is
-/// still time to mend it.
-async fn acquaint(members: &mut [Member]) -> Result<(), String> {
+/// Sends `CLUSTER MEET` and waits until all nodes are connected to each other. Prints a diagnosis
+/// as soon as progress stalls, so that the operator can fix the cause before the timeout.
+async fn connect_all(members: &mut [Member]) -> Result<(), String> {
     let deadline = Instant::now() + STEP_MAX;
     let (mut best, mut since, mut explained) = (usize::MAX, Instant::now(), false);
-    introduce(members).await?;
+    send_meets(members).await?;
     loop {
         refresh(members).await?;
         let missing = missing(members);
@@ -122,14 +124,14 @@ async fn acquaint(members: &mut [Member]) -> Result<(), String> {
         }
         if missing.len() < best {
             (best, since) = (missing.len(), Instant::now());
-        } else if since.elapsed() > PATIENCE {
+        } else if since.elapsed() > STALL_TIMEOUT {
             if !explained {
-                say(&explain(members, &missing).await);
-                say(&format!("Trying for {} s more ...", STEP_MAX.as_secs()));
+                print(&explain(members, &missing).await);
+                print(&format!("Trying for {} s more ...", STEP_MAX.as_secs()));
                 explained = true;
             }
-            // Nodes do not try for ever to meet a peer.
-            introduce(members).await?;
+            // Nodes abandon a handshake after a timeout, so repeat `CLUSTER MEET`.
+            send_meets(members).await?;
             since = Instant::now();
         }
         if !may_retry(deadline, POLL).await {
@@ -138,21 +140,20 @@ async fn acquaint(members: &mut [Member]) -> Result<(), String> {
     }
 }
 
-/// Updates every member's view of the cluster.
 async fn refresh(members: &mut [Member]) -> Result<(), String> {
     for member in members {
-        member.look().await?;
+        member.refresh_view().await?;
     }
     Ok(())
 }
 
-/// Who is not in touch with whom.
+/// Returns the index pairs `(a, b)` for which member `a` is not connected to member `b`.
 fn missing(members: &[Member]) -> Vec<(usize, usize)> {
     let mut missing = Vec::new();
     for (one, member) in members.iter().enumerate() {
-        let known = member.in_touch_with();
-        for (other, stranger) in members.iter().enumerate() {
-            if !known.contains(&stranger.id) {
+        let known = member.connected_nodes();
+        for (other, peer) in members.iter().enumerate() {
+            if !known.contains(&peer.id) {
                 missing.push((one, other));
             }
         }
@@ -160,21 +161,22 @@ fn missing(members: &[Member]) -> Vec<(usize, usize)> {
     missing
 }
 
-async fn introduce(members: &mut [Member]) -> Result<(), String> {
-    let places: Vec<_> = members
+async fn send_meets(members: &mut [Member]) -> Result<(), String> {
+    let endpoints: Vec<_> = members
         .iter()
         .map(|member| {
             let (port, bus_port) = (member.address.port, member.bus_port());
             (member.id, member.ip, port, bus_port)
         })
         .collect();
-    let hosts = match members.len() <= FULL_MESH_MAX {
-        true => members.len(),
-        false => 1,
+    let hosts = if members.len() <= FULL_MESH_MAX {
+        members.len()
+    } else {
+        1
     };
     for (index, member) in members.iter_mut().enumerate().take(hosts) {
-        for (id, ip, port, bus_port) in places.iter().skip(index + 1) {
-            if member.has_heard_of(*id) {
+        for (id, ip, port, bus_port) in endpoints.iter().skip(index + 1) {
+            if member.knows_node(*id) {
                 continue;
             }
             let (ip, port, bus_port) = (ip.to_string(), port.to_string(), bus_port.to_string());
@@ -197,8 +199,9 @@ async fn replicate(members: &mut [Member], replicas: Vec<(usize, NodeId)>) -> Re
     Ok(())
 }
 
-/// Slots that no node has, though there are empty primaries for them: an earlier run was interrupted while giving them out. Where there are keys,
-/// slots may have been lost, and what to do then is for the operator to say.
+/// Assigns unowned slots to primaries without slots, which completes an interrupted run.
+///
+/// Fails if any node has keys, because slots may then have been lost and the operator must decide.
 async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
     refresh(members).await?;
     let mut free = SlotSet::full();
@@ -221,11 +224,11 @@ async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
             address.unwrap_or_default()
         ));
     }
-    share_slots(members, &free).await
+    assign_slots(members, &free).await
 }
 
-/// Gives slots to the primaries that have none, in equal parts.
-async fn share_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), String> {
+/// Distributes `slots` evenly among the primaries that own none.
+async fn assign_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), String> {
     refresh(members).await?;
     let empty = members
         .iter_mut()
@@ -242,8 +245,8 @@ async fn share_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), Stri
     Ok(())
 }
 
-/// Waits until every node serves, and every replica has its copy.
-pub(crate) async fn wait_until_it_serves(members: &mut [Member]) -> Result<(), String> {
+/// Waits until every node reports `cluster_state:ok` and every replica is in sync.
+pub(crate) async fn wait_until_up(members: &mut [Member]) -> Result<(), String> {
     let serves = |info: &Info| info.get("cluster_state") == Some("ok");
     all(members, "serve", &["CLUSTER", "INFO"], serves).await?;
     all(
@@ -260,18 +263,18 @@ pub(crate) fn has_shard_data(info: &Info) -> bool {
     info.get("role") == Some("master") || info.get("master_link_status") == Some("up")
 }
 
-/// Waits until a command's answer satisfies a condition on every node.
+/// Polls every node with a command until its reply satisfies `is_met`.
 async fn all(
     members: &mut [Member],
     what: &str,
-    words: &[&str],
-    fits: impl Fn(&Info) -> bool,
+    args: &[&str],
+    is_met: impl Fn(&Info) -> bool,
 ) -> Result<(), String> {
     let deadline = Instant::now() + STEP_MAX;
     for member in members {
         loop {
-            let answer = member.ask(words).await;
-            if answer.as_ref().is_ok_and(|text| fits(&Info::new(text))) {
+            let answer = member.ask(args).await;
+            if answer.as_ref().is_ok_and(|text| is_met(&Info::new(text))) {
                 break;
             }
             if !may_retry(deadline, POLL).await {

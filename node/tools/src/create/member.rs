@@ -1,4 +1,4 @@
-//! A node that was named on the command line, and how it sees the cluster.
+//! A connection to one node of the cluster that is being created or changed.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,63 +12,60 @@ use tokio::time::Instant;
 
 use crate::remote::{Access, Address, Client, Failure, field, may_retry, text_of};
 
-/// How often conditions are looked at.
 pub(super) const POLL: Duration = Duration::from_millis(50);
 
-/// A node, and how it sees the cluster.
+/// A connection to a node, and that node's view of the cluster.
 pub(crate) struct Member {
-    /// As it was called.
+    /// The address that the user specified.
     pub(super) address: Address,
-    /// Where that led to. Other nodes are told this: they may know no names.
+    /// The resolved address, which is sent to other nodes because they may not resolve host names.
     pub(super) ip: IpAddr,
     access: Access,
     client: Option<Client>,
-    /// Whether a `SELECT` has succeeded.
     has_selected: bool,
     pub(super) id: NodeId,
-    /// Its CLUSTER NODES.
+    /// The latest reply to `CLUSTER NODES`.
     pub(crate) nodes: Vec<NodeLine>,
 }
 
 impl Member {
-    /// Finds a node that may still be starting.
+    /// Connects to a node, retrying until `deadline` while it is unreachable or loading.
     ///
     /// # Errors
-    /// Why it can be no member, for the operator.
+    /// Fails if the node is unreachable, requires a password, or is not in cluster mode.
     pub(crate) async fn find(
         access: &Access,
         address: &Address,
         deadline: Instant,
     ) -> Result<Self, String> {
-        let complaint = |why: &dyn std::fmt::Display| format!("{address}: {why}");
+        let with_address = |why: &dyn std::fmt::Display| format!("{address}: {why}");
         let mut client = loop {
-            let failure = match reach(access, address).await {
+            let failure = match connect_and_ping(access, address).await {
                 Ok(client) => break client,
                 Err(failure) => failure,
             };
             if failure.is("NOAUTH") {
-                return Err(complaint(
+                return Err(with_address(
                     &"it wants a password: put it into the environment as REDISCLI_AUTH",
                 ));
             }
             let starting = matches!(failure, Failure::Unreachable(_)) || failure.is("LOADING");
             if !starting || !may_retry(deadline, POLL).await {
-                return Err(complaint(&failure));
+                return Err(with_address(&failure));
             }
         };
         let id = client.ask(&["CLUSTER", "MYID"]).await.map_err(|failure| {
             let disabled = failure.to_string().contains("cluster support disabled");
-            match disabled {
-                true => {
-                    complaint(&"it is not in cluster mode: start it with 'cluster-enabled yes'")
-                }
-                false => complaint(&failure),
+            if disabled {
+                with_address(&"it is not in cluster mode: start it with 'cluster-enabled yes'")
+            } else {
+                with_address(&failure)
             }
         })?;
-        let id = NodeId::parse(id.as_bytes()).map_err(|error| complaint(&error))?;
+        let id = NodeId::parse(id.as_bytes()).map_err(|error| with_address(&error))?;
         let ip = client
             .peer_ip()
-            .ok_or_else(|| complaint(&"it has closed the connection"))?;
+            .ok_or_else(|| with_address(&"it has closed the connection"))?;
         let mut member = Self {
             address: address.clone(),
             ip,
@@ -78,35 +75,35 @@ impl Member {
             id,
             nodes: Vec::new(),
         };
-        member.look().await?;
+        member.refresh_view().await?;
         Ok(member)
     }
 
-    /// Asks how it sees the cluster now.
-    pub(super) async fn look(&mut self) -> Result<(), String> {
+    /// Updates `nodes` from `CLUSTER NODES`.
+    pub(super) async fn refresh_view(&mut self) -> Result<(), String> {
         let text = self.ask(&["CLUSTER", "NODES"]).await?;
         self.nodes = parse_nodes(&text)
             .map_err(|error| format!("{}: CLUSTER NODES, {error}", self.address))?;
         Ok(())
     }
 
-    /// Sends a command, on a new connection if the old one has ended.
-    pub(crate) async fn ask(&mut self, words: &[&str]) -> Result<String, String> {
-        let frame = self.ask_frame(words).await?;
+    /// Sends a command and returns its reply as text. Reconnects and retries once if disconnected.
+    pub(crate) async fn ask(&mut self, args: &[&str]) -> Result<String, String> {
+        let frame = self.ask_frame(args).await?;
         Ok(text_of(&frame))
     }
 
-    /// The same for a reply of several parts.
-    pub(crate) async fn ask_frame(&mut self, words: &[&str]) -> Result<Frame, String> {
-        let mut result = async { self.client()?.ask_frame(words).await }.await;
+    /// Like [`Self::ask`], but returns the reply as a frame.
+    pub(crate) async fn ask_frame(&mut self, args: &[&str]) -> Result<Frame, String> {
+        let mut result = async { self.client()?.ask_frame(args).await }.await;
         if let Err(Failure::Unreachable(_)) = result {
             self.client = None;
             result = match Client::connect(&self.access, &self.address).await {
-                Ok(client) => self.client.insert(client).ask_frame(words).await,
+                Ok(client) => self.client.insert(client).ask_frame(args).await,
                 Err(failure) => Err(failure),
             };
         }
-        result.map_err(|failure| format!("{}: {}: {failure}", self.address, words.join(" ")))
+        result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
     }
 
     /// Selects database `db`. Sends nothing as long as only database 0 is used, so that the user
@@ -121,10 +118,10 @@ impl Member {
 
     /// Selects database `db` and runs a command in it. Unlike [`Self::ask_frame`], does not retry
     /// the command on a new connection, which would use database 0.
-    pub(crate) async fn ask_in(&mut self, db: &str, words: &[&str]) -> Result<Frame, String> {
+    pub(crate) async fn ask_in(&mut self, db: &str, args: &[&str]) -> Result<Frame, String> {
         self.select(db).await?;
-        let result = async { self.client()?.ask_frame(words).await }.await;
-        result.map_err(|failure| format!("{}: {}: {failure}", self.address, words.join(" ")))
+        let result = async { self.client()?.ask_frame(args).await }.await;
+        result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
     }
 
     /// Sends an encoded command once, without the usual time limit.
@@ -152,28 +149,26 @@ impl Member {
         client.ok_or_else(|| Failure::Unreachable("not connected".into()))
     }
 
-    /// What an option of it is set to; nothing if it has none of this name.
+    /// Returns the value of a configuration option, or `None` if it cannot be read.
     pub(super) async fn option(&mut self, name: &str) -> Option<String> {
         let client = self.client.as_mut()?;
         let frame = client.ask_frame(&["CONFIG", "GET", name]).await.ok()?;
         field(&frame, name).map(text_of)
     }
 
-    /// Its own line.
     pub(super) fn myself(&self) -> Option<&NodeLine> {
         self.nodes
             .iter()
             .find(|line| line.flags.contains(NodeFlags::MYSELF))
     }
 
-    /// Where it speaks to other nodes.
     pub(super) fn bus_port(&self) -> u16 {
         let own = self.myself().map(|line| line.cport);
         own.filter(|port| *port != 0)
             .unwrap_or(self.address.port.saturating_add(10_000))
     }
 
-    /// Whether it belongs to no cluster yet.
+    /// Returns `true` if the node has no peers and no slots.
     pub(super) fn is_alone(&self) -> bool {
         self.nodes.len() == 1 && self.slots().is_empty()
     }
@@ -182,13 +177,13 @@ impl Member {
         self.myself().is_some_and(|line| line.primary.is_some())
     }
 
-    /// Whether it could take slots, and has none.
+    /// Returns `true` if the node is a primary without slots.
     pub(super) fn is_empty_primary(&self) -> bool {
         let own = self.myself();
         own.is_some_and(|line| line.primary.is_none() && line.slots.is_empty())
     }
 
-    /// All slots that have an owner, as it sees it.
+    /// Returns all slots that have an owner in this node's view.
     pub(super) fn slots(&self) -> SlotSet {
         let mut slots = SlotSet::new();
         for line in &self.nodes {
@@ -197,20 +192,25 @@ impl Member {
         slots
     }
 
-    /// Whether it knows another node by its name.
-    pub(super) fn has_heard_of(&self, id: NodeId) -> bool {
+    /// Returns `true` if `id` appears in this node's `CLUSTER NODES`.
+    pub(super) fn knows_node(&self, id: NodeId) -> bool {
         self.nodes.iter().any(|line| line.id == id)
     }
 
-    /// The nodes that it knows and speaks to, itself included.
-    pub(super) fn in_touch_with(&self) -> BTreeSet<NodeId> {
-        let trouble = NodeFlags::HANDSHAKE | NodeFlags::NOADDR | NodeFlags::FAIL | NodeFlags::PFAIL;
-        let near = |line: &&NodeLine| line.connected && !line.flags.intersects(trouble);
-        self.nodes.iter().filter(near).map(|line| line.id).collect()
+    /// Returns the IDs of the connected, healthy nodes in this node's view, including its own.
+    pub(super) fn connected_nodes(&self) -> BTreeSet<NodeId> {
+        let unhealthy =
+            NodeFlags::HANDSHAKE | NodeFlags::NOADDR | NodeFlags::FAIL | NodeFlags::PFAIL;
+        let is_connected = |line: &&NodeLine| line.connected && !line.flags.intersects(unhealthy);
+        self.nodes
+            .iter()
+            .filter(is_connected)
+            .map(|line| line.id)
+            .collect()
     }
 }
 
-async fn reach(access: &Access, address: &Address) -> Result<Client, Failure> {
+async fn connect_and_ping(access: &Access, address: &Address) -> Result<Client, Failure> {
     let mut client = Client::connect(access, address).await?;
     client.ask(&["PING"]).await?;
     Ok(client)

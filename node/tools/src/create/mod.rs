@@ -1,5 +1,5 @@
-//! `shoal create`: makes one cluster of nodes that run, or adds nodes to one. What is done already is not done again, so that scripts may
-//! call it whenever they start.
+//! `shoal create`: forms a cluster from running nodes, or adds nodes to one. The command is
+//! idempotent, so scripts can run it at every start.
 
 mod form;
 mod member;
@@ -15,33 +15,34 @@ use shoal_gossip::wire::NodeFlags;
 use tokio::time::Instant;
 
 use crate::remote::{Address, Login};
-use crate::terminal::{options, run, say};
-pub(crate) use form::{add_replica, form_cluster, has_shard_data, wait_until_it_serves};
+use crate::terminal::{options, print, run};
+pub(crate) use form::{add_replica, form_cluster, has_shard_data, wait_until_up};
 pub(crate) use member::Member;
 
-/// From so many nodes on, each primary gets a replica if the operator does not say how many.
+/// The number of nodes from which `--replicas` defaults to 1.
 const REPLICAS_FROM: usize = 6;
-/// Fewer primaries cannot agree that one of them has failed.
+/// The minimum number of primaries for a majority to remain after one fails.
 const MAJORITY_FROM: usize = 3;
 
-/// Make one cluster of nodes that run with 'cluster-enabled yes'. Nodes that belong to none yet are added to the one that the others belong to.
+/// Create a cluster from nodes running with 'cluster-enabled yes'. If some of the nodes already
+/// form a cluster, add the others to it.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal create", version)]
 struct Options {
-    /// The nodes, by addresses at which they reach each other, too.
+    /// The nodes, at addresses that are also reachable from the other nodes.
     #[arg(value_name = "HOST:PORT", required = true)]
     nodes: Vec<Address>,
-    /// How many replicas each primary of a new cluster has [default: 1 if there are six nodes or more, else 0].
+    /// Replicas per primary in a new cluster [default: 1 with six or more nodes, otherwise 0].
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u16>,
-    /// How many seconds the nodes may take to start.
+    /// Time to wait for the nodes to start.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
     #[command(flatten)]
     login: Login,
 }
 
-/// Does it, and ends.
+/// Runs `shoal create` with the arguments of the process.
 pub fn main() -> ExitCode {
     run(create(options()))
 }
@@ -57,32 +58,32 @@ async fn create(options: Options) -> Result<(), String> {
         }
         members.push(member);
     }
-    check_places(&members)?;
+    check_addresses(&members)?;
     let formed = members.iter().any(|member| !member.slots().is_empty());
     expect_empty(&mut members).await?;
     if formed {
-        // Those who belong to it come first: they introduce the others.
+        // Existing members must come first, because they send `CLUSTER MEET` for the new nodes.
         members.sort_by_key(|member| member.slots().is_empty());
         expect_one_cluster(&members)?;
         let new = members.iter().filter(|member| member.is_alone()).count();
         match new {
-            0 => say("These nodes are one cluster already."),
-            _ => say(&format!("Adding {new} nodes to the cluster ...")),
+            0 => print("These nodes are one cluster already."),
+            _ => print(&format!("Adding {new} nodes to the cluster ...")),
         }
         form::join(&mut members).await?;
     } else {
         let primaries = primaries(members.len(), options.replicas)?;
-        say(&format!(
+        print(&format!(
             "Forming a cluster of {} nodes, {primaries} of them primaries ...",
             members.len()
         ));
         form_cluster(&mut members, primaries).await?;
     }
-    wait_until_it_serves(&mut members).await?;
+    wait_until_up(&mut members).await?;
     show(&mut members).await
 }
 
-/// How many nodes become primaries.
+/// Returns the number of primaries for a new cluster of `nodes` nodes.
 fn primaries(nodes: usize, replicas: Option<u16>) -> Result<usize, String> {
     let replicas = replicas.map_or(usize::from(nodes >= REPLICAS_FROM), usize::from);
     let primaries = nodes / (replicas + 1);
@@ -92,27 +93,27 @@ fn primaries(nodes: usize, replicas: Option<u16>) -> Result<usize, String> {
         ));
     }
     if primaries < MAJORITY_FROM {
-        say(&format!(
+        print(&format!(
             "Note: no replica takes over by itself where there are fewer than {MAJORITY_FROM} primaries, since most of them have to agree."
         ));
     }
     Ok(primaries)
 }
 
-/// The address of a node is told to the others.
-fn check_places(members: &[Member]) -> Result<(), String> {
-    let here = members.iter().find(|member| member.ip.is_loopback());
+/// Rejects a mix of loopback and other addresses, because each address is sent to all other nodes.
+fn check_addresses(members: &[Member]) -> Result<(), String> {
+    let local = members.iter().find(|member| member.ip.is_loopback());
     let elsewhere = members.iter().find(|member| !member.ip.is_loopback());
-    match here.zip(elsewhere) {
-        Some((here, elsewhere)) => Err(format!(
+    match local.zip(elsewhere) {
+        Some((local, elsewhere)) => Err(format!(
             "{} is at {}, which {} would take for itself. Name it by an address of the network",
-            here.address, here.ip, elsewhere.address
+            local.address, local.ip, elsewhere.address
         )),
         None => Ok(()),
     }
 }
 
-/// Nodes that come into a cluster get copies of its data, or slots that may not be those of their keys.
+/// Fails if a new node has keys: replication would erase them, or they may not match its slots.
 async fn expect_empty(members: &mut [Member]) -> Result<(), String> {
     for member in members.iter_mut().filter(|member| member.is_alone()) {
         let keys = member.ask(&["DBSIZE"]).await?;
@@ -132,7 +133,7 @@ fn expect_one_cluster(members: &[Member]) -> Result<(), String> {
     };
     let foreign = others
         .iter()
-        .find(|member| !member.is_alone() && !first.has_heard_of(member.id));
+        .find(|member| !member.is_alone() && !first.knows_node(member.id));
     match foreign {
         Some(member) => Err(format!(
             "{} and {} belong to different clusters. CLUSTER RESET makes a new node of one that is to leave its cluster",
@@ -142,33 +143,36 @@ fn expect_one_cluster(members: &[Member]) -> Result<(), String> {
     }
 }
 
-/// Shows the nodes, their roles and slots, and how to connect.
+/// Prints the nodes with their roles and slots, and a command for connecting.
 async fn show(members: &mut [Member]) -> Result<(), String> {
     let Some(first) = members.first_mut() else {
         return Ok(());
     };
-    first.look().await?;
-    let place = |line: &NodeLine| match line.flags.contains(NodeFlags::MYSELF) {
-        true => first.address.to_string(),
-        false => format!("{}:{}", line.ip.as_str(), line.port),
+    first.refresh_view().await?;
+    let address = |line: &NodeLine| {
+        if line.flags.contains(NodeFlags::MYSELF) {
+            first.address.to_string()
+        } else {
+            format!("{}:{}", line.ip.as_str(), line.port)
+        }
     };
     let mut rows: Vec<[String; 3]> = Vec::new();
     for line in &first.nodes {
-        let (role, about) = role_columns(line, &first.nodes, place);
-        rows.push([place(line), role.into(), about]);
+        let (role, about) = role_columns(line, &first.nodes, address);
+        rows.push([address(line), role.into(), about]);
     }
     rows.sort();
     let width = rows
         .iter()
-        .map(|[place, ..]| place.len())
+        .map(|[address, ..]| address.len())
         .max()
         .unwrap_or(0);
-    say("The cluster serves:");
-    for [place, role, about] in rows {
-        say(&format!("  {place:<width$}  {role}  {about}"));
+    print("The cluster serves:");
+    for [address, role, about] in rows {
+        print(&format!("  {address:<width$}  {role}  {about}"));
     }
     let Address { host, port } = &first.address;
-    say(&format!("Connect with:  redis-cli -c -h {host} -p {port}"));
+    print(&format!("Connect with:  redis-cli -c -h {host} -p {port}"));
     Ok(())
 }
 

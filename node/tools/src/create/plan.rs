@@ -1,19 +1,19 @@
-//! Who becomes what: the nodes of a shard should not stand on one host, which would take all copies of its slots with it.
+//! Role assignment that spreads each shard over hosts, so that no host has every copy of a slot.
 
 use std::net::IpAddr;
 
-/// The roles in a new cluster, by the numbers of the nodes.
+/// The roles in a new cluster, as node indices.
 #[derive(Debug, Eq, PartialEq)]
 pub(super) struct Plan {
     pub(super) primaries: Vec<usize>,
-    /// Each replica with its primary.
+    /// Pairs of a replica and its primary.
     pub(super) replicas: Vec<(usize, usize)>,
 }
 
-/// Shares nodes on these hosts out: so many primaries, every other node copies one of them.
+/// Selects `primaries` nodes as primaries and makes the rest replicas. `hosts` has each node's IP.
 pub(super) fn plan(hosts: &[IpAddr], primaries: usize) -> Plan {
     let count = primaries.max(1).min(hosts.len());
-    let mut primaries = one_of_each_host(hosts);
+    let mut primaries = interleave_by_host(hosts);
     let others = primaries.split_off(count);
     let host_of = |node: &usize| hosts.get(*node).copied();
     let mut shards: Vec<Vec<IpAddr>> = primaries
@@ -21,7 +21,7 @@ pub(super) fn plan(hosts: &[IpAddr], primaries: usize) -> Plan {
         .map(|node| host_of(node).into_iter().collect())
         .collect();
     let new: Vec<IpAddr> = others.iter().filter_map(host_of).collect();
-    let shard_of = place(&mut shards, &new);
+    let shard_of = assign_replicas(&mut shards, &new);
     let primary_of = |shard: usize| primaries.get(shard).copied();
     let replicas = others.iter().copied().zip(shard_of);
     let replicas = replicas.filter_map(|(node, shard)| Some((node, primary_of(shard)?)));
@@ -31,8 +31,8 @@ pub(super) fn plan(hosts: &[IpAddr], primaries: usize) -> Plan {
     }
 }
 
-/// All nodes: first one of each host, then the second ones, and so on.
-fn one_of_each_host(hosts: &[IpAddr]) -> Vec<usize> {
+/// Returns all node indices, ordered round-robin by host.
+fn interleave_by_host(hosts: &[IpAddr]) -> Vec<usize> {
     let round = |node: usize, host: &IpAddr| {
         let before = hosts.iter().take(node);
         before.filter(|other| *other == host).count()
@@ -46,42 +46,43 @@ fn one_of_each_host(hosts: &[IpAddr]) -> Vec<usize> {
     order.into_iter().map(|(_, node)| node).collect()
 }
 
-/// Adds a replica on each of these hosts to one of the shards, which are given by the hosts of their nodes. Answers with the number of its
-/// shard for each: those with the fewest nodes first, and hosts that a shard is not on yet.
-pub(super) fn place(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec<usize> {
-    let mut places = Vec::with_capacity(new.len());
+/// Assigns a replica on each host in `new` to a shard, and returns the shard indices.
+///
+/// Each shard is given as the hosts of its nodes. The smallest shards are preferred, and then those
+/// with the fewest nodes on the replica's host.
+pub(super) fn assign_replicas(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec<usize> {
+    let mut assignments = Vec::with_capacity(new.len());
     for host in new {
-        let cost = |(_, shard): &(usize, &Vec<IpAddr>)| (shard.len(), neighbours(shard, host));
-        let Some((place, _)) = shards.iter().enumerate().min_by_key(cost) else {
-            return places;
+        let cost = |(_, shard): &(usize, &Vec<IpAddr>)| (shard.len(), count_on_host(shard, host));
+        let Some((index, _)) = shards.iter().enumerate().min_by_key(cost) else {
+            return assignments;
         };
-        if let Some(shard) = shards.get_mut(place) {
+        if let Some(shard) = shards.get_mut(index) {
             shard.push(*host);
         }
-        places.push(place);
+        assignments.push(index);
     }
-    // The last ones had no choice: let them change places where that helps.
+    // The greedy pass leaves the last replicas no choice, so swap pairs where that helps.
     for one in 0..new.len() {
         for other in 0..one {
-            swap_if_better(shards, new, &mut places, one, other);
+            swap_if_better(shards, new, &mut assignments, one, other);
         }
     }
-    places
+    assignments
 }
 
-/// How many nodes of a shard are on a host.
-fn neighbours(shard: &[IpAddr], host: &IpAddr) -> usize {
+fn count_on_host(shard: &[IpAddr], host: &IpAddr) -> usize {
     shard.iter().filter(|other| *other == host).count()
 }
 
 fn swap_if_better(
     shards: &mut [Vec<IpAddr>],
     hosts: &[IpAddr],
-    places: &mut [usize],
+    assignments: &mut [usize],
     one: usize,
     other: usize,
 ) {
-    let (Some(&a), Some(&b)) = (places.get(one), places.get(other)) else {
+    let (Some(&a), Some(&b)) = (assignments.get(one), assignments.get(other)) else {
         return;
     };
     let (Some(host_a), Some(host_b)) = (hosts.get(one), hosts.get(other)) else {
@@ -90,8 +91,12 @@ fn swap_if_better(
     if a == b || host_a == host_b {
         return;
     }
-    let count = |shard: usize, host| shards.get(shard).map_or(0, |shard| neighbours(shard, host));
-    // They count themselves where they are.
+    let count = |shard: usize, host| {
+        shards
+            .get(shard)
+            .map_or(0, |shard| count_on_host(shard, host))
+    };
+    // Each replica counts itself in `now`, so add 2 to `then` to make the sums comparable.
     let now = count(a, host_a) + count(b, host_b);
     let then = count(a, host_b) + count(b, host_a) + 2;
     if then >= now {
@@ -103,7 +108,7 @@ fn swap_if_better(
             *node = *comes;
         }
     }
-    places.swap(one, other);
+    assignments.swap(one, other);
 }
 
 #[cfg(test)]
@@ -116,14 +121,14 @@ mod tests {
     }
 
     #[test]
-    fn on_one_host_nodes_have_their_roles_in_order() {
+    fn plan_on_single_host_assigns_roles_in_order() {
         let plan = plan(&hosts(&[1; 6]), 3);
         assert_eq!(plan.primaries, [0, 1, 2]);
         assert_eq!(plan.replicas, [(3, 0), (4, 1), (5, 2)]);
     }
 
     #[test]
-    fn no_shard_is_on_one_host_if_that_can_be() {
+    fn plan_spreads_each_shard_over_distinct_hosts() {
         for (numbers, primaries) in [
             (&[1, 1, 2, 2, 3, 3][..], 3),
             (&[1, 2, 3, 1, 2, 3], 3),
@@ -150,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn a_new_replica_goes_where_there_are_fewest() {
+    fn new_replica_joins_smallest_shard() {
         let mut shards = vec![hosts(&[1, 2]), hosts(&[2]), hosts(&[3])];
-        assert_eq!(place(&mut shards, &hosts(&[2, 3])), [2, 1]);
-        assert_eq!(place(&mut [], &hosts(&[1])), [0; 0]);
+        assert_eq!(assign_replicas(&mut shards, &hosts(&[2, 3])), [2, 1]);
+        assert_eq!(assign_replicas(&mut [], &hosts(&[1])), [0; 0]);
     }
 
     #[test]
-    fn there_is_a_primary_whatever_is_asked_for() {
+    fn plan_with_zero_primaries_still_selects_one() {
         let plan = plan(&hosts(&[1]), 0);
         assert_eq!((plan.primaries, plan.replicas), (vec![0], vec![]));
     }

@@ -1,5 +1,5 @@
-//! Why nodes do not find each other, in words for the operator. Clients reach a node at one port, and other nodes at another one, so that
-//! a cluster may be impossible though every node answers.
+//! Diagnoses why nodes cannot connect to each other. The cluster bus has its own port, so it can be
+//! unreachable even though every node answers clients.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -10,33 +10,32 @@ use tokio::time::timeout;
 
 use super::member::Member;
 
-/// How long a port may take to accept a connection from here.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// What has to be the same on all nodes, or their buses do not understand each other.
+/// The options that must be equal on all nodes for the cluster bus to work.
 const SHARED: [&str; 3] = ["tls-cluster", "cluster-name", "cluster-auth"];
 
-/// `missing`: who does not know whom.
+/// Returns a diagnosis for `missing`, the index pairs `(a, b)` where `a` is not connected to `b`.
 pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) -> String {
-    let mut strangers: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    let mut unreachable: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     for (one, other) in missing {
-        strangers.entry(*other).or_default().push(*one);
+        unreachable.entry(*other).or_default().push(*one);
     }
-    // The node that is unknown to most is to blame, and its own ignorance follows from that.
-    let most = strangers.values().map(Vec::len).max().unwrap_or(0);
-    strangers.retain(|_, by| by.len() == most);
+    // Report only the nodes that the most peers cannot reach. Other gaps are likely a consequence.
+    let most = unreachable.values().map(Vec::len).max().unwrap_or(0);
+    unreachable.retain(|_, by| by.len() == most);
     let mut causes = Vec::new();
-    for (stranger, by) in strangers {
-        let cause = cause(members, stranger, &by).await;
+    for (target, by) in unreachable {
+        let cause = cause(members, target, &by).await;
         let address = |node: &usize| members.get(*node).map(|node| node.address.to_string());
         let first = by.first().and_then(address).unwrap_or_default();
         let who = match by.len() {
             1 => first,
             count => format!("{first} and {} more", count - 1),
         };
-        let stranger = address(&stranger).unwrap_or_default();
-        causes.push((cause, format!("  {who} cannot speak to {stranger}: ")));
+        let target = address(&target).unwrap_or_default();
+        causes.push((cause, format!("  {who} cannot speak to {target}: ")));
     }
-    // Two nodes that do not know each other may have one cause.
+    // Both directions of a broken link may have one cause, so omit guesses if a cause was found.
     let found = causes.iter().any(|(cause, _)| cause.is_ok());
     let lines = causes.into_iter().filter_map(|(cause, who)| match cause {
         Ok(cause) => Some(who + &cause),
@@ -46,9 +45,9 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
     format!("The nodes do not find each other:\n{}", lines.join("\n"))
 }
 
-/// Why a node cannot be reached. `Err` is advice on where to look.
-async fn cause(members: &mut [Member], stranger: usize, by: &[usize]) -> Result<String, String> {
-    let node = members.get(stranger).ok_or_else(String::new)?;
+/// Returns why the nodes in `by` cannot reach `target`, or general advice as `Err` if unknown.
+async fn cause(members: &mut [Member], target: usize, by: &[usize]) -> Result<String, String> {
+    let node = members.get(target).ok_or_else(String::new)?;
     let (ip, port) = (node.ip, node.bus_port());
     let announced = node.myself().map(|line| line.ip.as_str().to_owned());
     match timeout(CONNECT_MAX, TcpStream::connect((ip, port))).await {
@@ -64,7 +63,7 @@ async fn cause(members: &mut [Member], stranger: usize, by: &[usize]) -> Result<
             ));
         }
     }
-    if let Some((name, theirs, ours)) = difference(members, stranger, by).await {
+    if let Some((name, theirs, ours)) = difference(members, target, by).await {
         return Ok(format!("its {name} is '{theirs}', and theirs is '{ours}'"));
     }
     let announced = announced.filter(|text| !text.is_empty() && *text != ip.to_string());
@@ -79,16 +78,16 @@ async fn cause(members: &mut [Member], stranger: usize, by: &[usize]) -> Result<
     ))
 }
 
-/// The first option in which they differ, with both values.
+/// Returns the first [`SHARED`] option that differs between two nodes, with both values.
 async fn difference(
     members: &mut [Member],
-    stranger: usize,
+    target: usize,
     by: &[usize],
 ) -> Option<(&'static str, String, String)> {
     let other = by.first().copied()?;
     for name in SHARED {
-        // What a node does not know is off.
-        let theirs = members.get_mut(stranger)?.option(name).await;
+        // An option that a node does not support counts as empty.
+        let theirs = members.get_mut(target)?.option(name).await;
         let ours = members.get_mut(other)?.option(name).await;
         let (theirs, ours) = (theirs.unwrap_or_default(), ours.unwrap_or_default());
         if theirs != ours {

@@ -1,4 +1,4 @@
-//! One watcher for all readers of the dashboard. While no reader reads, nodes are left in peace.
+//! Broadcasts one [`Watcher`]'s messages to all browsers. Nodes are not polled without subscribers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,98 +11,99 @@ use tokio::time::{Instant, sleep_until};
 use super::history::{Entry, History};
 use crate::remote::Watcher;
 
-/// For so long it is watched on when the last reader has gone: he may only load the page anew.
+/// The time that polling continues after the last subscriber leaves, to cover a page reload.
 const LINGER: Duration = Duration::from_secs(30);
-/// A reader who is so many messages behind begins anew.
-const BEHIND_MAX: usize = 1024;
-/// How often all nodes are kept for later readers; less often if they are many.
+/// The number of unread messages at which a subscriber is disconnected and must resubscribe.
+const LAG_MAX: usize = 1024;
+/// The base interval between snapshots of all nodes for the history.
 const SAMPLE: Duration = Duration::from_secs(2);
-/// A sample of so many nodes takes one [`SAMPLE`].
+/// The snapshot interval grows by one [`SAMPLE`] for each group of this many nodes.
 const NODES_PER_SAMPLE: u32 = 30;
 
-/// What a reader gets.
-pub(super) struct Joined {
-    /// What was before, and how everything is now.
+pub(super) struct Subscription {
+    /// The missed history, followed by the current state.
     pub(super) before: Vec<Entry>,
-    /// What comes.
     pub(super) live: broadcast::Receiver<Entry>,
 }
 
 enum Request {
-    Join {
-        /// The last message that the reader had, if he comes back.
+    Subscribe {
+        /// The ID of the last message that a reconnecting subscriber received.
         since: u64,
-        reply: oneshot::Sender<Joined>,
+        reply: oneshot::Sender<Subscription>,
     },
     Nodes(oneshot::Sender<Vec<Node>>),
-    Tell(Event),
+    Publish(Event),
 }
 
-/// A way to the task that watches.
+/// A handle to the task that polls the cluster.
 #[derive(Clone)]
 pub(super) struct Feed(mpsc::Sender<Request>);
 
 impl Feed {
-    /// Begins to watch.
     pub(super) fn start(watcher: Watcher) -> Self {
         let (sender, requests) = mpsc::channel(64);
-        tokio::spawn(Desk::new(watcher, requests).run());
+        tokio::spawn(FeedTask::new(watcher, requests).run());
         Self(sender)
     }
 
-    pub(super) async fn join(&self, since: u64) -> Option<Joined> {
-        let (reply, joined) = oneshot::channel();
-        self.0.send(Request::Join { since, reply }).await.ok()?;
-        joined.await.ok()
+    pub(super) async fn subscribe(&self, since: u64) -> Option<Subscription> {
+        let (reply, subscription) = oneshot::channel();
+        self.0
+            .send(Request::Subscribe { since, reply })
+            .await
+            .ok()?;
+        subscription.await.ok()
     }
 
-    /// All nodes, as they were when a reader looked last.
+    /// Returns the last known state of all nodes, which is stale if there are no subscribers.
     pub(super) async fn nodes(&self) -> Vec<Node> {
         let (reply, nodes) = oneshot::channel();
         let _ = self.0.send(Request::Nodes(reply)).await;
         nodes.await.unwrap_or_default()
     }
 
-    /// Tells all readers what a person did, and what came of it.
-    pub(super) async fn tell(&self, kind: Kind, nodes: Vec<String>, text: String) {
+    /// Publishes the result of an operator action to all subscribers.
+    pub(super) async fn publish(&self, kind: Kind, nodes: Vec<String>, text: String) {
         let event = Event::new(unix_micros() / 1000, kind, nodes, text);
-        let _ = self.0.send(Request::Tell(event)).await;
+        let _ = self.0.send(Request::Publish(event)).await;
     }
 }
 
-/// The task.
-struct Desk {
+struct FeedTask {
     watcher: Watcher,
     requests: mpsc::Receiver<Request>,
-    readers: broadcast::Sender<Entry>,
+    subscribers: broadcast::Sender<Entry>,
     history: History,
-    /// The next message has this one.
+    /// The ID of the latest message.
     id: u64,
-    /// When the last reader was there.
-    read: Option<Instant>,
+    /// The last time at which there was a subscriber.
+    subscribed_at: Option<Instant>,
     sample: Instant,
 }
 
-impl Desk {
+impl FeedTask {
     fn new(watcher: Watcher, requests: mpsc::Receiver<Request>) -> Self {
         Self {
             watcher,
             requests,
-            readers: broadcast::Sender::new(BEHIND_MAX),
+            subscribers: broadcast::Sender::new(LAG_MAX),
             history: History::default(),
-            // Readers of an earlier process have lower ones.
+            // Starting from the current time keeps IDs increasing across restarts.
             id: unix_micros(),
-            read: None,
+            subscribed_at: None,
             sample: Instant::now(),
         }
     }
 
     async fn run(mut self) {
         loop {
-            if self.readers.receiver_count() > 0 {
-                self.read = Some(Instant::now());
+            if self.subscribers.receiver_count() > 0 {
+                self.subscribed_at = Some(Instant::now());
             }
-            let watched = self.read.is_some_and(|read| read.elapsed() < LINGER);
+            let watched = self
+                .subscribed_at
+                .is_some_and(|subscribed_at| subscribed_at.elapsed() < LINGER);
             tokio::select! {
                 request = self.requests.recv() => match request {
                     Some(request) => self.serve(request),
@@ -116,18 +117,18 @@ impl Desk {
 
     fn serve(&mut self, request: Request) {
         match request {
-            Request::Join { since, reply } => {
-                let live = self.readers.subscribe();
+            Request::Subscribe { since, reply } => {
+                let live = self.subscribers.subscribe();
                 let mut before = self.history.since(since);
                 let now = self.watcher.observer().picture(self.watcher.now());
                 before.extend(now.iter().filter_map(|message| self.entry(message)));
-                // Who has gone already misses nothing.
-                let _ = reply.send(Joined { before, live });
+                // The subscriber may have disconnected already.
+                let _ = reply.send(Subscription { before, live });
             }
             Request::Nodes(reply) => {
                 let _ = reply.send(self.watcher.nodes().nodes);
             }
-            Request::Tell(event) => {
+            Request::Publish(event) => {
                 self.publish(Message::Event(event));
                 self.watcher.look_closely();
             }
@@ -144,12 +145,12 @@ impl Desk {
         let Some(entry) = self.entry(&message) else {
             return;
         };
-        // Samples tell of the nodes, and the rest is only of interest as it is now.
+        // Node history comes from periodic snapshots, and other messages matter only while current.
         if let Message::Event(_) | Message::Cluster(_) = message {
             let now = unix_micros() / 1000;
             self.history.push(now, entry.clone());
         }
-        let _ = self.readers.send(entry);
+        let _ = self.subscribers.send(entry);
     }
 
     fn take_sample(&mut self) {

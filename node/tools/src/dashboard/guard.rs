@@ -1,9 +1,9 @@
-//! Who may use the dashboard. It asks and commands the cluster with the operator's password, so that no page of another site may act
-//! through a browser that can reach it.
+//! Access control. The dashboard uses the operator's credentials, so other websites must not be
+//! able to send it requests through a browser.
 //!
-//! - A site whose name was made to lead here (DNS rebinding) gives itself away by the `Host` that the browser sends.
-//! - Whatever changes something needs an `Origin` that is ours, and a token that only our page knows.
-//! - Where others than the people of this machine can reach it, or where a password opens the cluster, even reading needs the token.
+//! - Checking the `Host` header prevents DNS rebinding.
+//! - Requests that change state need a matching `Origin` and a token that is embedded in the page.
+//! - Reads also need the token if the listener is not on loopback or the cluster needs credentials.
 
 use std::net::IpAddr;
 
@@ -11,13 +11,11 @@ use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use sha2::{Digest, Sha256};
 
-/// The header in which our page sends the token.
 const TOKEN: &str = "x-shoal-token";
 
-/// Why a request is refused.
-type Refusal = (StatusCode, &'static str);
+/// The status and body of the response to a rejected request.
+type Rejection = (StatusCode, &'static str);
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Guard {
     token: String,
@@ -28,10 +26,11 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    /// For a server at this address; `secret` if the cluster has a password that others may not know.
+    /// Creates a guard for a server bound to `listens`. Set `secret` if the cluster needs
+    /// credentials.
     ///
     /// # Errors
-    /// There is no randomness to make a token of.
+    /// Fails if the system cannot provide random bytes for the token.
     pub(super) fn new(listens: IpAddr, secret: bool) -> Result<Self, String> {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes)
@@ -48,27 +47,28 @@ impl Guard {
         &self.token
     }
 
-    /// What stands behind the address that is printed.
+    /// Returns the query string for the printed URL, which is empty if reads need no token.
     pub(super) fn query(&self) -> String {
-        match self.secret {
-            true => format!("?token={}", self.token),
-            false => String::new(),
+        if self.secret {
+            format!("?token={}", self.token)
+        } else {
+            String::new()
         }
     }
 
-    /// Whether a request is answered.
+    /// Checks whether a request is allowed.
     ///
     /// # Errors
-    /// Why not, for the browser.
+    /// Returns the response to send if the request is rejected.
     pub(super) fn check(
         &self,
         method: &Method,
         uri: &Uri,
         headers: &HeaderMap,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let header = |name: &str| headers.get(name)?.to_str().ok();
         let host = header(HOST.as_str()).unwrap_or_default();
-        if self.local && !is_this_machine(host) {
+        if self.local && !is_loopback_host(host) {
             return Err((
                 StatusCode::FORBIDDEN,
                 "This dashboard is at localhost, and not at the name that you asked for",
@@ -78,18 +78,19 @@ impl Guard {
         let in_query = in_query
             .filter_map(|pair| pair.strip_prefix("token="))
             .next();
-        let shown = header(TOKEN).or(in_query).unwrap_or_default();
+        let presented = header(TOKEN).or(in_query).unwrap_or_default();
         let reads = [Method::GET, Method::HEAD].contains(method);
         if reads {
-            return match !self.secret || self.knows(shown) {
-                true => Ok(()),
-                false => Err((
+            return if !self.secret || self.is_valid_token(presented) {
+                Ok(())
+            } else {
+                Err((
                     StatusCode::UNAUTHORIZED,
                     "Open the whole address that was printed, with its token",
-                )),
+                ))
             };
         }
-        // The browser says from which site it comes; programs that are none need not lie.
+        // Browsers set `Origin` reliably, and other clients cannot be used for cross-site requests.
         let origin = header(ORIGIN.as_str()).and_then(|origin| origin.split_once("://"));
         if !origin.is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host)) {
             return Err((
@@ -97,8 +98,8 @@ impl Guard {
                 "Only the dashboard's own page may do this",
             ));
         }
-        // Not in the address, which others may see.
-        if !self.knows(header(TOKEN).unwrap_or_default()) {
+        // Accept the token only from the header, because URLs can leak.
+        if !self.is_valid_token(header(TOKEN).unwrap_or_default()) {
             return Err((
                 StatusCode::UNAUTHORIZED,
                 "The dashboard was started again: load the page anew",
@@ -107,13 +108,13 @@ impl Guard {
         Ok(())
     }
 
-    /// Digests are compared, so that the time it takes says nothing about the token.
-    fn knows(&self, shown: &str) -> bool {
-        Sha256::digest(shown) == Sha256::digest(&self.token)
+    /// Checks a token. Compares digests, so that timing does not reveal the real token.
+    fn is_valid_token(&self, presented: &str) -> bool {
+        Sha256::digest(presented) == Sha256::digest(&self.token)
     }
 }
 
-/// Whether a body is said to be of this type, which no form of another site can send.
+/// Returns `true` if `Content-Type` is `wanted`. Cross-site forms cannot send JSON content.
 pub(super) fn has_type(headers: &HeaderMap, wanted: &str) -> bool {
     let value = headers
         .get(CONTENT_TYPE)
@@ -122,8 +123,9 @@ pub(super) fn has_type(headers: &HeaderMap, wanted: &str) -> bool {
     value.is_some_and(|value| value.trim().eq_ignore_ascii_case(wanted))
 }
 
-/// `localhost:7980`, `127.0.0.1`, `[::1]:7980`. The port may be that of a tunnel.
-fn is_this_machine(host: &str) -> bool {
+/// Returns `true` for a loopback host, such as `localhost:7980`, `127.0.0.1` or `[::1]:7980`. The
+/// port is ignored, because a tunnel may change it.
+fn is_loopback_host(host: &str) -> bool {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.split(':').next().unwrap_or_default(),
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_lead_here_are_not_enough() {
+    fn loopback_listener_rejects_other_host_headers() {
         let guard = Guard::new("127.0.0.1".parse().unwrap(), false).unwrap();
         for (host, answer) in [
             ("localhost:7980", Ok(())),
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn only_our_page_may_act() {
+    fn post_requires_same_origin_and_token_header() {
         let guard = Guard::new("127.0.0.1".parse().unwrap(), false).unwrap();
         let (host, token) = (("host", "localhost:7980"), guard.token().to_owned());
         let post = |more: &[(&'static str, &str)]| {
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_needs_a_token_where_others_can_connect_or_a_password_is_used() {
+    fn get_requires_token_on_public_listener_or_with_password() {
         for (address, secret) in [("10.0.0.1", false), ("0.0.0.0", false), ("127.0.0.1", true)] {
             let guard = Guard::new(address.parse().unwrap(), secret).unwrap();
             let host = [("host", "127.0.0.1:7980")];

@@ -1,21 +1,20 @@
-//! What a new reader is told of the last minutes.
+//! Recent messages, which are replayed to new subscribers.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// So many milliseconds are kept.
+/// The maximum age of a message, in milliseconds.
 const AGE_MAX: u64 = 10 * 60 * 1000;
-/// And so many bytes.
 const BYTES_MAX: usize = 8 << 20;
 
-/// A message as it is sent. Ids grow.
+/// A serialized message. IDs increase monotonically.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) id: u64,
     pub(super) json: Arc<str>,
 }
 
-/// See the module.
+/// A queue of timestamped messages, bounded by age and size.
 #[derive(Debug, Default)]
 pub(super) struct History {
     entries: VecDeque<(u64, Entry)>,
@@ -23,7 +22,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Keeps a message of this time.
+    /// Appends a message with the Unix time `at`, in milliseconds, and evicts old ones.
     pub(super) fn push(&mut self, at: u64, entry: Entry) {
         self.bytes += entry.json.len();
         self.entries.push_back((at, entry));
@@ -37,7 +36,6 @@ impl History {
         }
     }
 
-    /// What a reader has missed who knows everything up to this id.
     pub(super) fn since(&self, id: u64) -> Vec<Entry> {
         let entries = self.entries.iter().map(|(_, entry)| entry);
         entries.filter(|entry| entry.id > id).cloned().collect()
@@ -60,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_forgets_what_is_old_or_too_much() {
+    fn history_evicts_entries_beyond_age_or_size_limit() {
         let mut history = History::default();
         history.push(0, entry(1, 10));
         history.push(AGE_MAX, entry(2, 10));

@@ -1,4 +1,4 @@
-//! `shoal dashboard`: the picture of a cluster in a browser.
+//! `shoal dashboard`: a web interface for monitoring and operating a cluster.
 
 mod act;
 mod feed;
@@ -15,47 +15,47 @@ use clap::Parser;
 use tokio::signal::ctrl_c;
 
 use crate::remote::{Access, Address, Seeds};
-use crate::terminal::{options, run, say};
+use crate::terminal::{options, print, run};
 pub(crate) use server::Dashboard;
 
-/// The port, or the next one that is free.
+/// The default port. If it is in use, the following ports are tried, [`PORTS`] in total.
 const PORT: u16 = 7980;
 const PORTS: u16 = 100;
 
-/// Show a cluster in a browser, and do from there what operators do most. Ctrl-C ends it.
+/// Serve a web dashboard for monitoring and operating a cluster. Press Ctrl-C to exit.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal dashboard", version)]
 struct Options {
-    /// Where to listen. Anywhere but on this machine alone, the page opens only with the token that is printed [default: 127.0.0.1:7980, or the
-    /// next free port].
+    /// Address to listen on. Non-loopback addresses require the token in the printed URL [default:
+    /// 127.0.0.1:7980, or the next free port].
     #[arg(long, value_name = "IP[:PORT]|PORT", value_parser = listen_address)]
     listen: Option<SocketAddr>,
     #[command(flatten)]
     seeds: Seeds,
 }
 
-/// Serves it until the user ends it.
+/// Runs `shoal dashboard` with the arguments of the process, until Ctrl-C.
 pub fn main() -> ExitCode {
     run(serve(options()))
 }
 
 async fn serve(options: Options) -> Result<(), String> {
-    // A user that has mistyped an address learns it here, and not from an empty page.
+    // Connect first, so that a mistyped address causes an error instead of an empty page.
     let access = options.seeds.discover().await?.access;
     let nodes = options.seeds.nodes;
     let dashboard = match options.listen {
         Some(address) => Dashboard::open(address, 1, access, nodes).await?,
-        None => open_here(access, nodes).await?,
+        None => open_local(access, nodes).await?,
     };
-    say(&format!("The dashboard is at {}", dashboard.url()));
+    print(&format!("The dashboard is at {}", dashboard.url()));
     tokio::select! {
         () = dashboard.serve() => Ok(()),
         _ = ctrl_c() => Ok(()),
     }
 }
 
-/// A dashboard for the people of this machine.
-pub(crate) async fn open_here(access: Access, nodes: Vec<Address>) -> Result<Dashboard, String> {
+/// Opens a dashboard on the first free loopback port, starting at [`PORT`].
+pub(crate) async fn open_local(access: Access, nodes: Vec<Address>) -> Result<Dashboard, String> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, PORT));
     Dashboard::open(address, PORTS, access, nodes).await
 }

@@ -1,5 +1,5 @@
-//! The page: one document with its own style and script, which loads nothing from elsewhere. It shows messages of
-//! [`shoal_observer`]: as they come from `/feed`, or those of a recording that stands within the document.
+//! The dashboard's self-contained HTML page. It displays [`shoal_observer`] messages, either live
+//! from `/feed` or from an embedded recording.
 
 use std::sync::LazyLock;
 
@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 const TEMPLATE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
-/// What depends on nothing stands first.
+/// All scripts, in dependency order.
 const SCRIPT: &str = concat!(
     include_str!("page/words.js"),
     include_str!("page/dom.js"),
@@ -26,7 +26,7 @@ const SCRIPT: &str = concat!(
     include_str!("page/page.js"),
 );
 
-/// The document up to what the script reads, and the rest of it.
+/// The HTML before and after the `{data}` placeholder.
 static DOCUMENT: LazyLock<(String, String)> = LazyLock::new(|| {
     let document = TEMPLATE.replacen("{policy}", &POLICY, 1);
     let document = document.replacen("{style}", STYLE, 1);
@@ -34,8 +34,8 @@ static DOCUMENT: LazyLock<(String, String)> = LazyLock::new(|| {
     (before.to_owned(), after.replacen("{script}", SCRIPT, 1))
 });
 
-/// The `Content-Security-Policy`: nothing runs and nothing styles but what was written here, even if something of a node found its
-/// way into the document as markup.
+/// The `Content-Security-Policy`. It allows only the embedded script and style, in case data from a
+/// node is ever injected as markup.
 pub(crate) static POLICY: LazyLock<String> = LazyLock::new(|| {
     let hash = |text: &str| format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)));
     format!(
@@ -45,13 +45,13 @@ pub(crate) static POLICY: LazyLock<String> = LazyLock::new(|| {
     )
 });
 
-/// The page of a running cluster. It shows the token, of letters and digits, with everything that it asks for.
+/// Returns the page for a live cluster, which sends the alphanumeric `token` with every request.
 pub(crate) fn live(token: &str) -> String {
     let (before, after) = &*DOCUMENT;
     format!("{before}<meta name=\"shoal-token\" content=\"{token}\">{after}")
 }
 
-/// What stands before and after a recording, which is JSON without any `<`: `{"messages":[…]}`.
+/// Returns the HTML before and after a recording, which is `{"messages":[…]}` without any `<`.
 pub(crate) fn around_recording() -> (String, String) {
     let (before, after) = &*DOCUMENT;
     (
@@ -64,14 +64,14 @@ pub(crate) fn around_recording() -> (String, String) {
 mod tests {
     use super::*;
 
-    /// What an element holds.
+    /// Returns the text between the tags `open` and `close`.
     fn inside<'a>(document: &'a str, open: &str, close: &str) -> &'a str {
         let (_, rest) = document.split_once(open).unwrap_or_default();
         rest.split_once(close).unwrap_or_default().0
     }
 
     #[test]
-    fn the_policy_allows_the_script_and_the_style_as_they_stand_in_the_document() {
+    fn csp_contains_hashes_of_embedded_script_and_style() {
         let page = live("abc123");
         for (open, close) in [("<script>", "</script>"), ("<style>", "</style>")] {
             let text = inside(&page, open, close);
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_takes_nothing_from_elsewhere() {
+    fn page_loads_no_external_resources() {
         let page = live("");
         for word in ["http://", "https://", "@import", "url(", "innerHTML"] {
             assert!(!page.contains(word), "{word}");

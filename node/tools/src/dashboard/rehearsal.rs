@@ -1,6 +1,6 @@
-//! Lives through a scenario that a user wrote in the page, and gives back the page of that run.
+//! Simulates a scenario submitted from the dashboard, and returns an HTML replay of the run.
 //!
-//! `shoal simulate` does it, as a process of its own: should it take too long or too much, it ends without the dashboard.
+//! `shoal simulate` runs as a child process, so that it can be killed if it exceeds a limit.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -12,43 +12,41 @@ use shoal_sim::{Scenario, Trouble};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
-/// So many nodes are simulated at most. A user that wants more has a terminal.
+/// The maximum number of simulated nodes. Larger runs require the command line.
 const NODES_MAX: u32 = 200;
-/// How long a run may take.
 const TIME_MAX: Duration = Duration::from_secs(120);
-/// How many bytes its page may have.
+/// The maximum size of the generated page, in bytes.
 const PAGE_MAX: u64 = 64 << 20;
-/// How often it is looked at how many they are.
-const LOOK: Duration = Duration::from_millis(200);
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// There is one run at a time: it takes all of a processor.
+/// Allows only one run at a time, because each uses a whole CPU core.
 static RUNNING: Mutex<()> = Mutex::const_new(());
 
-/// A scenario to begin with.
+/// A built-in scenario, offered as a template.
 #[derive(Debug, Serialize)]
-pub(super) struct Named {
+pub(super) struct NamedScenario {
     name: &'static str,
     text: String,
 }
 
-/// Every scenario with a name, for a cluster like this one.
-pub(super) fn scenarios(nodes: &[Node]) -> Vec<Named> {
+/// Returns all built-in scenarios, sized to match the cluster of `nodes`.
+pub(super) fn scenarios(nodes: &[Node]) -> Vec<NamedScenario> {
     let mut cluster = Scenario::default();
     let count = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
     cluster.options.nodes = count.clamp(1, NODES_MAX);
     let shards = nodes.iter().filter(|node| !node.slots.is_empty()).count();
     let most = u16::try_from(cluster.options.nodes).unwrap_or(u16::MAX);
     cluster.shards = u16::try_from(shards).unwrap_or(most).clamp(1, most);
-    // The page begins when something happens.
+    // Shorten the idle period, so that the replay reaches the first fault quickly.
     cluster.quiet = Duration::from_secs(2);
-    let named = |trouble: Trouble| Named {
-        name: trouble.name(),
-        text: cluster.clone().with(trouble).to_string(),
+    let named = |fault: Trouble| NamedScenario {
+        name: fault.name(),
+        text: cluster.clone().with(fault).to_string(),
     };
     Trouble::ALL.map(named).into()
 }
 
-/// The page of a run, or why there is none.
+/// Simulates the scenario in `text`, and returns the HTML replay.
 pub(super) async fn run(text: &str) -> Result<String, String> {
     let scenario: Scenario = text.parse().map_err(|error| format!("{error}"))?;
     let nodes = scenario.options.nodes;
@@ -72,9 +70,9 @@ pub(super) async fn run(text: &str) -> Result<String, String> {
         .stderr(Stdio::null())
         .kill_on_drop(true)
         .spawn();
-    let ended = tokio::time::timeout(TIME_MAX, end(child.map_err(failed)?, &page)).await;
+    let ended = tokio::time::timeout(TIME_MAX, wait_for_exit(child.map_err(failed)?, &page)).await;
     ended.map_err(|_| format!("the run took longer than {} seconds", TIME_MAX.as_secs()))??;
-    // A run that does not end well has a page, too.
+    // Ignore the exit status, because a failed scenario also produces a page.
     let page = std::fs::read_to_string(&page).map_err(failed)?;
     let complete = page.trim_end().ends_with("</html>");
     complete
@@ -82,15 +80,15 @@ pub(super) async fn run(text: &str) -> Result<String, String> {
         .ok_or_else(|| "the simulator ended before its page was complete".to_owned())
 }
 
-/// Waits until the process ends. It is killed with its handle if its page becomes too large.
-async fn end(mut child: Child, page: &Path) -> Result<(), String> {
-    let mut look = tokio::time::interval(LOOK);
+/// Waits for `child` to exit. Kills it, by dropping its handle, if the page exceeds [`PAGE_MAX`].
+async fn wait_for_exit(mut child: Child, page: &Path) -> Result<(), String> {
+    let mut size_check = tokio::time::interval(SIZE_CHECK_INTERVAL);
     loop {
         tokio::select! {
             ended = child.wait() => {
                 return ended.map(drop).map_err(|error| error.to_string());
             }
-            _ = look.tick() => {
+            _ = size_check.tick() => {
                 if std::fs::metadata(page).is_ok_and(|page| page.len() > PAGE_MAX) {
                     return Err(format!("the page of the run has more than {} MB", PAGE_MAX >> 20));
                 }
@@ -104,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scenarios_are_about_a_cluster_like_this_one() {
+    fn builtin_scenarios_match_cluster_size() {
         let node = |number: u16| Node {
             slots: Vec::from_iter((number < 4).then_some((number, number))),
             ..Node::new(number.to_string(), "10.0.0.1:7000")
@@ -119,7 +117,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_cannot_be_run_is_told() {
+    async fn invalid_or_oversized_scenario_is_rejected() {
         for (text, why) in [
             ("nodes 6\nexplode 1\n", "line 2: unknown word"),
             ("nodes 201\n", "201 nodes are too many"),

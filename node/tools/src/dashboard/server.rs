@@ -1,4 +1,4 @@
-//! What the browser asks for.
+//! The dashboard's HTTP routes.
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -26,7 +26,6 @@ use super::guard::{Guard, has_type};
 use super::{page, rehearsal};
 use crate::remote::{Access, Address, Watcher};
 
-/// Everything that answers need.
 struct Site {
     guard: Guard,
     feed: Feed,
@@ -35,17 +34,16 @@ struct Site {
 
 type Shared = State<Arc<Site>>;
 
-/// A dashboard that serves.
 pub(crate) struct Dashboard {
     listener: TcpListener,
     site: Arc<Site>,
 }
 
 impl Dashboard {
-    /// Listens, on the next port that is free if this one need not be.
+    /// Binds to the first free one of `ports` consecutive ports, starting at `address`.
     ///
     /// # Errors
-    /// Why it cannot.
+    /// Fails if no port can be bound or no token can be generated.
     pub(crate) async fn open(
         address: SocketAddr,
         ports: u16,
@@ -71,11 +69,11 @@ impl Dashboard {
         Ok(Self { listener, site })
     }
 
-    /// What to open in a browser.
+    /// Returns the URL to open in a browser, including the token if reads require one.
     pub(crate) fn url(&self) -> String {
         let address = self.listener.local_addr().ok();
         let address = address.unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0)));
-        // A browser cannot open the address that stands for all.
+        // Browsers cannot connect to the wildcard address.
         let shown = match address.ip() {
             IpAddr::V4(ip) if ip.is_unspecified() => {
                 SocketAddr::from(([127, 0, 0, 1], address.port()))
@@ -85,20 +83,19 @@ impl Dashboard {
         format!("http://{shown}/{}", self.site.guard.query())
     }
 
-    /// Serves until the process ends.
     pub(crate) async fn serve(self) {
         let router = Router::new()
             .route("/", get(show))
-            .route("/feed", get(follow))
+            .route("/feed", get(stream_feed))
             .route("/act", post(act))
-            .route("/simulate", get(offer).post(simulate))
+            .route("/simulate", get(list_scenarios).post(simulate))
             .layer(from_fn_with_state(self.site.clone(), admit))
             .with_state(self.site);
         http::serve(vec![self.listener], router).await;
     }
 }
 
-/// Asks the guard, and tells the browser what it may do with the answer.
+/// Applies the [`Guard`] to a request, and adds security headers to the response.
 async fn admit(State(site): Shared, request: Request, next: Next) -> Response {
     let checked = site
         .guard
@@ -115,7 +112,7 @@ async fn admit(State(site): Shared, request: Request, next: Next) -> Response {
     for (name, value) in [
         (X_FRAME_OPTIONS, "DENY"),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // The token may stand in the address.
+        // The URL may contain the token.
         (REFERRER_POLICY, "no-referrer"),
         (CACHE_CONTROL, "no-store"),
     ] {
@@ -128,19 +125,19 @@ async fn show(State(site): Shared) -> Html<String> {
     Html(page::live(site.guard.token()))
 }
 
-/// The stream of messages: first what was, then how it is, then what comes.
-async fn follow(State(site): Shared, headers: HeaderMap) -> Response {
+/// Streams server-sent events: the history, the current state, and then live updates.
+async fn stream_feed(State(site): Shared, headers: HeaderMap) -> Response {
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
     let since = last.and_then(|id| id.parse().ok()).unwrap_or(0);
-    let Some(joined) = site.feed.join(since).await else {
+    let Some(subscription) = site.feed.subscribe(since).await else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
-    let live = stream::unfold(joined.live, async |mut live| {
-        // One who is too far behind is cut off, and begins anew.
+    let live = stream::unfold(subscription.live, async |mut live| {
+        // End the stream of a lagging subscriber. The browser then reconnects.
         let entry = live.recv().await.ok()?;
         Some((entry, live))
     });
-    let entries = stream::iter(joined.before).chain(live);
+    let entries = stream::iter(subscription.before).chain(live);
     let events = entries.map(|entry| {
         let event = sse::Event::default().id(entry.id.to_string());
         Ok::<_, Infallible>(event.data(&*entry.json))
@@ -154,7 +151,7 @@ fn send(
     Sse::new(events).keep_alive(KeepAlive::new().interval(http::IDLE_TIMEOUT / 2))
 }
 
-/// Does what a person wants, and says in words what came of it.
+/// Executes an operator action, and responds with a message that describes the result.
 async fn act(State(site): Shared, headers: HeaderMap, body: Bytes) -> Response {
     if !has_type(&headers, "application/json") {
         return StatusCode::UNSUPPORTED_MEDIA_TYPE.into_response();
@@ -169,12 +166,12 @@ async fn act(State(site): Shared, headers: HeaderMap, body: Bytes) -> Response {
     }
 }
 
-/// Scenarios to begin with, for a cluster like this one.
-async fn offer(State(site): Shared) -> Response {
+/// Responds with the built-in scenarios, sized to match this cluster.
+async fn list_scenarios(State(site): Shared) -> Response {
     json(&rehearsal::scenarios(&site.feed.nodes().await))
 }
 
-/// Lives through a scenario, and answers with the page of that run.
+/// Simulates a scenario, and responds with the HTML replay.
 async fn simulate(headers: HeaderMap, scenario: String) -> Response {
     if !has_type(&headers, "text/plain") {
         return StatusCode::UNSUPPORTED_MEDIA_TYPE.into_response();

@@ -12,23 +12,23 @@ use super::plan::Existing;
 use super::report::{Refusals, speed};
 use super::source::Source;
 use super::{Import, Tally};
-use crate::terminal::say;
+use crate::terminal::print;
 
 /// The number of comparisons after which an import that still finds differences fails.
 const ROUNDS: u32 = 3;
-/// Times to live are known to the millisecond, and asked for one after the other.
-const LATE: i64 = 2000;
+/// The tolerance for TTL differences, since the two sides are queried at different times.
+const TTL_SLACK_MS: i64 = 2000;
 
 impl Import {
     /// Compares until a pass finds nothing to copy, at most [`ROUNDS`] times. Returns the last pass.
     pub(super) async fn converge(&mut self, source: &mut Source) -> Result<Tally, String> {
-        let only_first = self.databases == Databases::Skip;
-        source.rewind(only_first).await?;
+        let only_db0 = self.databases == Databases::Skip;
+        source.rewind(only_db0).await?;
         let mut tally = Tally::default();
         for _ in 0..ROUNDS {
             tally = self.compare(source).await?;
             self.check_evictions().await?;
-            tally.resharded = !source.rewind(only_first).await?;
+            tally.resharded = !source.rewind(only_db0).await?;
             if tally.written == 0 && !tally.resharded {
                 break;
             }
@@ -61,10 +61,9 @@ impl Import {
         failures
     }
 
-    /// Reads both sides, and copies the keys that differ.
     async fn compare(&mut self, source: &mut Source) -> Result<Tally, String> {
         let (began, mut equal, mut tally) = (Instant::now(), 0, Tally::default());
-        // This pass meets every refused key again.
+        // This pass encounters every rejected key again.
         self.refused = Refusals::default();
         let bar = self.begin_pass("comparing", source)?;
         let budget = self.target.budget().await?;
@@ -81,15 +80,15 @@ impl Import {
             batch = next?;
         }
         bar.finish_and_clear();
-        say(&speed("compared and equal", equal, began.elapsed()));
+        print(&speed("compared and equal", equal, began.elapsed()));
         if tally.written > 0 {
-            say(&format!(
+            print(&format!(
                 "{} had changed, and were copied again",
                 HumanCount(tally.written)
             ));
         }
         if tally.taken + tally.shadowed > 0 {
-            say(&format!(
+            print(&format!(
                 "{} have another value in the cluster, which stays: their name was taken",
                 HumanCount(tally.taken + tally.shadowed)
             ));
@@ -125,7 +124,7 @@ impl Import {
             let pipeline = entries.split_off(..count).unwrap_or_default();
             let replies = self.ask(pipeline, 2, write).await?;
             let pairs = pipeline.iter().zip(&replies);
-            let found = pairs.filter(|(entry, reply)| !is_there(entry, reply));
+            let found = pairs.filter(|(entry, reply)| !target_has_entry(entry, reply));
             differing.extend(found.map(|(entry, _)| entry.clone()));
         }
         Ok(differing)
@@ -133,7 +132,7 @@ impl Import {
 }
 
 /// Returns whether the target has this entry, judging by its replies to PTTL and DUMP.
-fn is_there(entry: &Entry, reply: &[Frame]) -> bool {
+fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
     let Some(left) = entry.time_to_live() else {
         return true;
     };
@@ -143,7 +142,7 @@ fn is_there(entry: &Entry, reply: &[Frame]) -> bool {
             let in_time = match (*there, left) {
                 (-1, 0) => true,
                 (-1, _) | (_, 0) => false,
-                (there, left) => (there - left).abs() < LATE,
+                (there, left) => (there - left).abs() < TTL_SLACK_MS,
             };
             in_time && is_same(&entry.payload, payload)
         }
@@ -151,9 +150,11 @@ fn is_there(entry: &Entry, reply: &[Frame]) -> bool {
         _ => {
             let no_fields_left = || {
                 let value = dump::read(&entry.payload, &Limits::default());
-                value.is_ok_and(|value| lasting(value, now_ms() + LATE).is_empty_aggregate())
+                value.is_ok_and(|value| {
+                    drop_expiring(value, now_ms() + TTL_SLACK_MS).is_empty_aggregate()
+                })
             };
-            (1..LATE).contains(&left)
+            (1..TTL_SLACK_MS).contains(&left)
                 || (dump::family(&entry.payload).is_some() && no_fields_left())
         }
     }
@@ -163,13 +164,14 @@ fn is_same(one: &[u8], other: &[u8]) -> bool {
     if one == other {
         return true;
     }
-    let until = now_ms() + LATE;
-    let read = |payload| dump::read(payload, &Limits::default()).map(|value| lasting(value, until));
+    let until = now_ms() + TTL_SLACK_MS;
+    let read =
+        |payload| dump::read(payload, &Limits::default()).map(|value| drop_expiring(value, until));
     matches!((read(one), read(other)), (Ok(one), Ok(other)) if one.holds_same(&other))
 }
 
 /// Removes the hash fields that expire by `until`: a server may or may not have deleted them yet.
-fn lasting(mut value: Value, until: i64) -> Value {
+fn drop_expiring(mut value: Value, until: i64) -> Value {
     if let Value::TimedHash(fields) = &mut value {
         fields.retain(|TimedField { expire_at, .. }| expire_at.is_none_or(|at| at > until));
     }

@@ -10,36 +10,36 @@ use super::entry::{Databases, Entry};
 use super::journal::Journal;
 use super::plan::{Existing, check_fit};
 use super::report::{bar, speed};
-use super::source::{Batch, Place, Source, refusal};
+use super::source::{Batch, Position, Source, refusal};
 use super::{Import, Options, Tally, functions};
-use crate::terminal::say;
+use crate::terminal::print;
 
 /// The interval between checks for evictions in the target while keys are copied.
 const EVICTION_CHECK: Duration = Duration::from_secs(1);
 
 impl Import {
-    /// Copies everything from the place of the journal on.
+    /// Copies all keys, resuming from the position in the journal.
     pub(super) async fn copy(
         &mut self,
         source: &mut Source,
         journal: &mut Journal,
     ) -> Result<(), String> {
         let bar = self.begin_pass("copying", source)?;
-        match journal.place.clone() {
-            Some(place) if source.go_to(&place) => {
+        match journal.position.clone() {
+            Some(position) if source.seek(&position) => {
                 let copied = HumanCount(journal.copied);
                 bar.suspend(|| {
-                    say(&format!(
+                    print(&format!(
                         "Going on after {copied} keys that were copied before"
                     ))
                 });
             }
             Some(_) => {
-                bar.suspend(|| say("The source was started again or has changed: copying anew"));
+                bar.suspend(|| print("The source was started again or has changed: copying anew"));
                 journal.copied = 0;
             }
             // Saved before the first write, so that any interruption can be resumed.
-            None => journal.note(Place::Start)?,
+            None => journal.record(Position::Start)?,
         }
         let (began, before) = (Instant::now(), journal.copied);
         let (mut tally, mut checked) = (Tally::default(), began);
@@ -48,16 +48,16 @@ impl Import {
         while let Some(Batch {
             entries,
             read,
-            place,
+            position,
             ..
         }) = batch
         {
             self.record_names(&entries);
-            // The next keys are read while these are written.
+            // Read the next batch while this one is written.
             let (next, stored) = tokio::join!(source.next(), self.store(entries, &mut tally));
             stored?;
             journal.copied = before + tally.written;
-            journal.note(place)?;
+            journal.record(position)?;
             bar.inc(read);
             if checked.elapsed() >= EVICTION_CHECK {
                 self.check_evictions().await?;
@@ -65,10 +65,10 @@ impl Import {
             }
             batch = next?;
         }
-        journal.note(Place::End)?;
+        journal.record(Position::End)?;
         bar.finish_and_clear();
         self.check_evictions().await?;
-        say(&speed("copied", tally.written, began.elapsed()));
+        print(&speed("copied", tally.written, began.elapsed()));
         Ok(())
     }
 
@@ -104,7 +104,7 @@ impl Import {
         }
     }
 
-    /// Writes keys into the target.
+    /// Writes entries to the target, and records those that it rejects.
     pub(super) async fn store(
         &mut self,
         mut entries: Vec<Entry>,
@@ -156,9 +156,9 @@ impl Import {
         };
         let write = |index: usize, key: &[u8], out: &mut Vec<u8>| {
             if let (Some(entry), Some(left)) = (entries.get(index), lefts.get(index)) {
-                let words: [&[u8]; 5] =
+                let args: [&[u8]; 5] =
                     [b"RESTORE", key, left.as_bytes(), &entry.payload, b"REPLACE"];
-                write_command(out, words.get(..count).unwrap_or_default());
+                write_command(out, args.get(..count).unwrap_or_default());
             }
         };
         let replies = self.ask(&entries, 1, write).await?;
@@ -217,7 +217,7 @@ impl Import {
         };
         let outcome = functions::copy(&mut self.target, libraries, options.replace).await?;
         if outcome.copied > 0 {
-            say(&format!("{} libraries of functions copied", outcome.copied));
+            print(&format!("{} libraries of functions copied", outcome.copied));
         }
         let mut errors = outcome.refused;
         for error in &mut errors {
@@ -230,7 +230,7 @@ impl Import {
         }
         for error in outcome.taken {
             if self.existing == Existing::Keep {
-                say(&format!(
+                print(&format!(
                     "A function library of the cluster is kept: {error}"
                 ));
             } else {

@@ -1,4 +1,4 @@
-//! A key on its way, and what it is called where it arrives.
+//! A key being imported, and the mapping of source databases to the target.
 
 use std::borrow::Cow;
 
@@ -6,24 +6,23 @@ use bytes::Bytes;
 use clap::ValueEnum;
 use shoal_platform::clock::unix_micros;
 
-/// A key with its value.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) database: u32,
     pub(super) key: Bytes,
-    /// As DUMP writes it.
+    /// The value in `DUMP` format.
     pub(super) payload: Bytes,
-    /// In milliseconds since the Unix epoch.
+    /// The expiration time, in milliseconds since the Unix epoch.
     pub(super) expires: Option<i64>,
 }
 
 impl Entry {
-    /// An expiry as PTTL tells it, from now on.
+    /// Converts a `PTTL` reply to a Unix time in milliseconds, or `None` if there is no TTL.
     pub(super) fn expires_in(millis: i64) -> Option<i64> {
         (millis >= 0).then(|| now_ms().saturating_add(millis))
     }
 
-    /// How many milliseconds it has left: 0 if it does not expire, `None` if it has expired.
+    /// Returns the TTL in milliseconds: 0 if the key is persistent, `None` if it has expired.
     pub(super) fn time_to_live(&self) -> Option<i64> {
         match self.expires {
             None => Some(0),
@@ -32,26 +31,25 @@ impl Entry {
     }
 }
 
-/// What this machine's clock says, as commands and files have it.
 pub(super) fn now_ms() -> i64 {
     i64::try_from(unix_micros() / 1000).unwrap_or(i64::MAX)
 }
 
-/// What becomes of databases above 0.
+/// The handling of source databases other than 0.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
 pub(super) enum Databases {
-    /// They stay what they are, in a cluster that has as many.
+    /// Keep the database numbers. The cluster must have enough databases.
     Same,
-    /// Keys keep their names. Where two databases have the same name, the lower database counts, and the others are listed.
+    /// Copy all keys into database 0. If names collide, the lowest database wins and the other keys
+    /// are counted in the summary.
     Merge,
-    /// Key `a` of database 3 is called `db3:a`.
+    /// Copy all keys into database 0, renaming key `a` of database 3 to `db3:a`.
     Prefix,
-    /// Only database 0 is copied.
+    /// Copy only database 0.
     Skip,
 }
 
 impl Databases {
-    /// The name of a key in the cluster.
     pub(super) fn name(self, entry: &Entry) -> Cow<'_, [u8]> {
         match (self, entry.database) {
             (Self::Prefix, database @ 1..) => {
@@ -67,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_called_as_was_chosen() {
+    fn key_is_renamed_only_in_prefix_mode() {
         let entry = |database| Entry {
             database,
             key: "a".into(),
@@ -85,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_expired_has_no_time_left() {
+    fn time_to_live_distinguishes_persistent_expired_and_live_keys() {
         let entry = |expires| Entry {
             database: 0,
             key: Bytes::new(),

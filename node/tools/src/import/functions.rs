@@ -9,7 +9,6 @@ use crate::remote::field;
 /// The command whose reply [`parse_list`] reads.
 pub(super) const LIST: [&str; 3] = ["FUNCTION", "LIST", "WITHCODE"];
 
-/// The result of [`copy`].
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     /// The number of libraries that every primary now has.
@@ -39,7 +38,7 @@ pub(super) async fn copy(
     if libraries.is_empty() {
         return Ok(outcome);
     }
-    let lists = target.tell_all(&LIST.map(str::as_bytes)).await?;
+    let lists = target.broadcast(&LIST.map(str::as_bytes)).await?;
     let present: Vec<_> = lists.iter().map(parse_list).collect();
     // A function that has moved to another library can be loaded only after its old library has
     // been replaced, so failed libraries are retried as long as others succeed.
@@ -71,12 +70,12 @@ async fn load(
     present: &[Option<Vec<Bytes>>],
     replace: bool,
 ) -> Result<Option<String>, String> {
-    let words: &[&[u8]] = if replace {
+    let args: &[&[u8]] = if replace {
         &[b"FUNCTION", b"LOAD", b"REPLACE", code]
     } else {
         &[b"FUNCTION", b"LOAD", code]
     };
-    let replies = target.tell_all(words).await?;
+    let replies = target.broadcast(args).await?;
     let error = replies.iter().zip(present).find_map(|(reply, present)| {
         let has_code = present.as_ref().is_some_and(|all| all.contains(code));
         reply.as_error().filter(|_| !has_code)

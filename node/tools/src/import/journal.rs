@@ -1,4 +1,4 @@
-//! What an interrupted import leaves behind, so that the same command goes on with it.
+//! The state file, which lets the same command resume an interrupted import.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 
 use super::entry::Databases;
-use super::source::Place;
+use super::source::Position;
 
-/// How often the place is written down at most.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The minimum interval between saves while keys are being copied.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A file of three lines: what becomes of databases and of keys that were there, how many were copied, and where it goes on.
+/// A file with three lines: the [`Rules`], the number of copied keys, and the resume position.
 pub(super) struct Journal {
     path: PathBuf,
     pub(super) rules: Rules,
     pub(super) copied: u64,
-    pub(super) place: Option<Place>,
+    pub(super) position: Option<Position>,
     written: Option<Instant>,
 }
 
@@ -25,13 +25,13 @@ pub(super) struct Journal {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Rules {
     pub(super) databases: Databases,
-    /// Whether keys of the target stay as they are.
+    /// Whether existing keys in the target are kept.
     pub(super) keep: bool,
 }
 
 impl Journal {
-    /// The usual place for this source and this target.
-    pub(super) fn usual_path(source: &str, target: &str) -> PathBuf {
+    /// Returns the default path of the state file for a source and a target.
+    pub(super) fn default_path(source: &str, target: &str) -> PathBuf {
         let home = |name: &str| std::env::var_os(name).map(PathBuf::from);
         let state = home("XDG_STATE_HOME").or_else(|| Some(home("HOME")?.join(".local/state")));
         let safe = |char: char| {
@@ -49,18 +49,18 @@ impl Journal {
         folder.unwrap_or_default().join(name)
     }
 
-    /// What an earlier run has left, if anything.
+    /// Reads the state file of an earlier run. Returns `None` if there is none.
     pub(super) fn read(path: &Path) -> Result<Option<Self>, String> {
         let text = match std::fs::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(format!("{}: {error}", path.display())),
         };
-        let journal = parse(&text).map(|(rules, copied, place)| Self {
+        let journal = parse(&text).map(|(rules, copied, position)| Self {
             path: path.to_owned(),
             rules,
             copied,
-            place: Some(place),
+            position: Some(position),
             written: None,
         });
         journal.map(Some).ok_or_else(|| {
@@ -74,43 +74,43 @@ impl Journal {
             path: path.to_owned(),
             rules,
             copied: 0,
-            place: None,
+            position: None,
             written: None,
         }
     }
 
-    /// Everything before this place has arrived.
-    pub(super) fn note(&mut self, place: Place) -> Result<(), String> {
-        let due = matches!(place, Place::Start | Place::End | Place::Done)
-            || self.written.is_none_or(|at| at.elapsed() >= PAUSE);
-        self.place = Some(place);
+    /// Records that all keys before `position` are copied, and saves the file if a save is due.
+    pub(super) fn record(&mut self, position: Position) -> Result<(), String> {
+        let due = matches!(position, Position::Start | Position::End | Position::Done)
+            || self.written.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
+        self.position = Some(position);
         if due { self.write() } else { Ok(()) }
     }
 
-    /// Writes it down; a reader finds the old one or the new one.
+    /// Replaces the state file atomically.
     pub(super) fn write(&mut self) -> Result<(), String> {
-        let Some(place) = &self.place else {
+        let Some(position) = &self.position else {
             return Ok(());
         };
-        let said = |error: io::Error| format!("{}: {error}", self.path.display());
+        let with_context = |error: io::Error| format!("{}: {error}", self.path.display());
         if let Some(folder) = self.path.parent() {
-            std::fs::create_dir_all(folder).map_err(said)?;
+            std::fs::create_dir_all(folder).map_err(with_context)?;
         }
-        let mut aside = self.path.clone().into_os_string();
-        aside.push(".new");
-        let mut file = std::fs::File::create(&aside).map_err(said)?;
+        let mut temp_path = self.path.clone().into_os_string();
+        temp_path.push(".new");
+        let mut file = std::fs::File::create(&temp_path).map_err(with_context)?;
         let Rules { databases, keep } = self.rules;
         let databases = databases.to_possible_value();
         let databases = databases.as_ref().map_or("", |value| value.get_name());
-        writeln!(file, "{databases} {keep}\n{}\n{place}", self.copied).map_err(said)?;
-        file.sync_all().map_err(said)?;
-        std::fs::rename(&aside, &self.path).map_err(said)?;
+        writeln!(file, "{databases} {keep}\n{}\n{position}", self.copied).map_err(with_context)?;
+        file.sync_all().map_err(with_context)?;
+        std::fs::rename(&temp_path, &self.path).map_err(with_context)?;
         self.written = Some(Instant::now());
         Ok(())
     }
 }
 
-fn parse(text: &str) -> Option<(Rules, u64, Place)> {
+fn parse(text: &str) -> Option<(Rules, u64, Position)> {
     let mut lines = text.lines();
     let (databases, keep) = lines.next()?.split_once(' ')?;
     let rules = Rules {
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_found_again_and_other_files_are_refused() {
+    fn journal_round_trips_and_rejects_malformed_file() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("state").join("import");
         assert!(Journal::read(&path).unwrap().is_none());
@@ -139,10 +139,10 @@ mod tests {
         };
         let mut journal = Journal::new(&path, rules);
         journal.copied = 7;
-        journal.note(Place::End).unwrap();
+        journal.record(Position::End).unwrap();
         let read = Journal::read(&path).unwrap().unwrap();
         assert_eq!((read.rules, read.copied), (rules, 7));
-        assert_eq!(read.place, Some(Place::End));
+        assert_eq!(read.position, Some(Position::End));
         std::fs::write(&path, "prefix true\n").unwrap();
         let refused = Journal::read(&path).err().unwrap();
         assert!(refused.contains("Remove it"), "{refused}");

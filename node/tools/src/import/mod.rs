@@ -1,7 +1,8 @@
-//! `shoal import`: copies servers or a snapshot file into a cluster, over the network, and compares what has arrived.
+//! `shoal import`: copies a server, a cluster or an RDB file into a cluster, and verifies the copy.
 //!
-//! It is a client of both sides: SCAN and DUMP here, RESTORE there. So it works with every server that speaks these commands, and
-//! needs no files of theirs. While some keys are written the next ones are read.
+//! The tool is an ordinary client: it sends `SCAN` and `DUMP` to the source and `RESTORE` to the
+//! target. It therefore works with any server that has these commands, without access to its files.
+//! Each batch is read while the previous one is written.
 
 mod budget;
 mod compare;
@@ -25,52 +26,52 @@ use clap::Parser;
 use indicatif::HumanCount;
 
 use crate::remote::{Address, Login};
-use crate::terminal::{self, say};
+use crate::terminal::{self, print};
 use entry::Databases;
 use journal::Journal;
 use names::MergedNames;
 use plan::{Existing, plan};
 use report::Refusals;
-use source::{Place, Source};
+use source::{Position, Source};
 use target::Target;
 
-/// Copy a server, a cluster or a snapshot file into a cluster, and compare what has arrived.
+/// Copy a server, a cluster or an RDB file into a cluster, and verify the copy.
 ///
-/// Clients may go on writing to the source. When they have stopped, the same command with --replace
-/// copies the changes. The exit status is 0 only if the last comparison found nothing left to copy.
+/// Clients may keep writing to the source. After they stop, run the same command with --replace to
+/// copy the changes. The exit status is 0 only if the last comparison found nothing left to copy.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal import", version)]
 struct Options {
-    /// A server or any node of a cluster, as HOST:PORT or a local PORT, or a snapshot file.
+    /// A server or any node of a cluster (HOST:PORT or a local PORT), or an RDB file.
     source: String,
-    /// Any node of the cluster that gets the keys.
+    /// Any node of the target cluster.
     target: Address,
-    /// What becomes of databases above 0. Asked for if there are some that the cluster does not have.
+    /// How to import databases other than 0. Prompts if omitted and the cluster has too few.
     #[arg(long)]
     databases: Option<Databases>,
-    /// Overwrite keys and function libraries that the cluster has already.
+    /// Overwrite keys and function libraries that already exist in the cluster.
     #[arg(long, conflicts_with = "keep")]
     replace: bool,
-    /// Leave keys and function libraries alone that the cluster has already.
+    /// Keep keys and function libraries that already exist in the cluster.
     #[arg(long)]
     keep: bool,
-    /// The password of the source, if it has another one.
+    /// Password for the source, if it differs from the target's.
     #[arg(long, value_name = "PASSWORD")]
     from_pass: Option<String>,
-    /// The user of the source.
+    /// User name for the source, if it differs from the target's.
     #[arg(long, value_name = "NAME")]
     from_user: Option<String>,
-    /// Connect to the source with TLS, too.
+    /// Also use TLS for the source.
     #[arg(long, requires = "tls")]
     from_tls: bool,
-    /// Where it is written down how far it has come [default: a file in ~/.local/state/shoal].
+    /// State file for resuming an interrupted import [default: a file in ~/.local/state/shoal].
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
     login: Login,
 }
 
-/// Runs the import to its end.
+/// Runs `shoal import` with the arguments of the process.
 pub fn main() -> ExitCode {
     terminal::run(run(terminal::options()))
 }
@@ -86,22 +87,22 @@ async fn run(options: Options) -> Result<(), String> {
 async fn import(options: &Options) -> Result<(), String> {
     let access = options.login.prepare()?;
     let (user, password) = (options.from_user.clone(), options.from_pass.clone());
-    let from = access.of_others(user, password, options.from_tls);
+    let from = access.with_overrides(user, password, options.from_tls);
     let mut target = Target::open(access, options.target.clone()).await?;
     let mut source = Source::open(&options.source, from).await?;
-    let usual = || {
-        // A file is the same one from wherever it is named.
+    let default_path = || {
+        // Canonicalize the path, so that the state file does not depend on the working directory.
         let file = std::fs::canonicalize(&options.source).ok();
         let source = file.map_or(options.source.clone(), |file| file.display().to_string());
-        Journal::usual_path(&source, &options.target.to_string())
+        Journal::default_path(&source, &options.target.to_string())
     };
-    let path = options.state.clone().unwrap_or_else(usual);
+    let path = options.state.clone().unwrap_or_else(default_path);
     let target_databases = target.databases().await?;
     let (mut journal, existing) =
         plan(options, &path, &source, &mut target, target_databases).await?;
     let databases = journal.rules.databases;
     if databases == Databases::Skip {
-        source.keep_first();
+        source.keep_only_db0();
     }
     let mut import = Import {
         target,
@@ -113,17 +114,17 @@ async fn import(options: &Options) -> Result<(), String> {
     };
     let evicted_before = source.evicted_keys();
     import.check_evictions().await?;
-    if !matches!(journal.place, Some(Place::End | Place::Done)) {
+    if !matches!(journal.position, Some(Position::End | Position::Done)) {
         import.copy(&mut source, &mut journal).await?;
     }
     let libraries = import.copy_functions(&source, options).await?;
     let last = import.converge(&mut source).await?;
-    journal.note(Place::Done)?;
+    journal.record(Position::Done)?;
 
     let evicted = source.evicted_keys().saturating_sub(evicted_before);
     if evicted > 0 {
         let evicted = HumanCount(evicted);
-        say(&format!(
+        print(&format!(
             "Warning: the source evicted {evicted} keys during the import"
         ));
     }
@@ -134,12 +135,12 @@ async fn import(options: &Options) -> Result<(), String> {
     }
     let (there, total) = (import.target.count().await?, source.key_count());
     if last.taken + last.shadowed == 0 && there > total {
-        say(&format!(
+        print(&format!(
             "The cluster has {} keys more than the source: they were deleted there meanwhile, or are new here",
             HumanCount(there - total)
         ));
     }
-    say(
+    print(
         "If clients have written to the source since, the same command with --replace copies what has changed",
     );
     Ok(())
@@ -148,24 +149,21 @@ async fn import(options: &Options) -> Result<(), String> {
 /// The result of one pass over the source.
 #[derive(Debug, Default)]
 struct Tally {
-    /// Keys written to the target.
     written: u64,
-    /// Keys not written because the target has their name.
+    /// Keys not written because they already exist in the target.
     taken: u64,
-    /// Keys not written because a lower database of the source has their name.
+    /// Keys not written because a lower source database has a key of the same name.
     shadowed: u64,
     /// Whether slots of the source changed their primary during the pass.
     resharded: bool,
 }
 
-/// A running import.
 struct Import {
     target: Target,
-    /// The number of databases in the target.
     target_databases: u32,
     databases: Databases,
     existing: Existing,
-    /// Present if several databases are merged.
+    /// The key names seen so far; `None` unless several databases are merged.
     names: Option<MergedNames>,
     refused: Refusals,
 }

@@ -9,16 +9,16 @@ use indicatif::HumanCount;
 use super::Options;
 use super::entry::Databases;
 use super::journal::{Journal, Rules};
-use super::source::{Place, Source};
+use super::source::{Position, Source};
 use super::target::Target;
-use crate::terminal::say;
+use crate::terminal::print;
 
 /// The treatment of keys that the target has already.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Existing {
     Replace,
     Keep,
-    /// They are kept, and the import fails if any of them differs from the source.
+    /// Existing keys are kept, and the import fails if any of them differs from the source.
     Fail,
 }
 
@@ -36,13 +36,13 @@ pub(super) async fn plan(
     let (keys, databases) = (target.count().await?, source.databases());
     let earlier = Journal::read(path)?.filter(|journal| {
         let chosen = journal.rules.databases;
-        (keys > 0 || journal.place != Some(Place::Done))
+        (keys > 0 || journal.position != Some(Position::Done))
             && options.databases.is_none_or(|option| option == chosen)
             && check_fit(chosen, &databases, target_databases).is_ok()
     });
     let interrupted = earlier
         .as_ref()
-        .filter(|journal| journal.place != Some(Place::Done));
+        .filter(|journal| journal.position != Some(Position::Done));
     let existing = match interrupted {
         _ if options.keep => Existing::Keep,
         _ if options.replace || keys == 0 => Existing::Replace,
@@ -61,7 +61,7 @@ pub(super) async fn plan(
         Some(mut journal) => {
             journal.rules.keep = keep;
             if keys == 0 {
-                (journal.place, journal.copied) = (Some(Place::Start), 0);
+                (journal.position, journal.copied) = (Some(Position::Start), 0);
             }
             journal
         }
@@ -73,30 +73,34 @@ pub(super) async fn plan(
     Ok((journal, existing))
 }
 
-/// Fails if `chosen` needs a database beyond the `there` databases of the target.
+/// Fails if `chosen` needs more databases than the `available` ones of the target.
 pub(super) fn check_fit(
     chosen: Databases,
     databases: &[(u32, u64)],
-    there: u32,
+    available: u32,
 ) -> Result<(), String> {
-    match databases.iter().find(|(database, _)| *database >= there) {
+    match databases
+        .iter()
+        .find(|(database, _)| *database >= available)
+    {
         Some((database, _)) if chosen == Databases::Same => Err(format!(
-            "The cluster has {there} databases, and the source has keys in database {database}. Start the nodes with \
+            "The cluster has {available} databases, and the source has keys in database {database}. Start the nodes with \
              more `cluster-databases`, or choose another --databases"
         )),
         _ => Ok(()),
     }
 }
 
-/// What becomes of databases above 0, if the cluster has so many: what was said, or what the person at the terminal answers.
+/// Decides how to import databases other than 0. Uses `requested` if set, keeps the database
+/// numbers if the target has enough databases, and otherwise prompts the user.
 fn choose(
-    said: Option<Databases>,
+    requested: Option<Databases>,
     databases: &[(u32, u64)],
-    there: u32,
+    available: u32,
 ) -> Result<Databases, String> {
-    let chosen = said.unwrap_or(Databases::Same);
-    let fit = check_fit(chosen, databases, there);
-    if said.is_some() || fit.is_ok() {
+    let chosen = requested.unwrap_or(Databases::Same);
+    let fit = check_fit(chosen, databases, available);
+    if requested.is_some() || fit.is_ok() {
         return fit.map(|()| chosen);
     }
     let others: Vec<String> = databases
@@ -109,21 +113,21 @@ fn choose(
          merge   they keep their names; where two databases have the same one, the lower database counts\n  \
          prefix  key 'a' of database 3 is called 'db3:a'\n  \
          skip    only database 0 is copied",
-        there - 1,
+        available - 1,
         others.join(", ")
     );
     if !stdin().is_terminal() {
         return Err(format!("{question}\nSay which with --databases"));
     }
     loop {
-        say(&format!("{question}\nWhich one?"));
+        print(&format!("{question}\nWhich one?"));
         let mut line = String::new();
         let read = stdin().lock().read_line(&mut line);
         if read.map_err(|error| error.to_string())? == 0 {
             return Err("No answer: nothing was copied".into());
         }
         if let Ok(chosen) = Databases::from_str(line.trim(), true) {
-            return check_fit(chosen, databases, there).map(|()| chosen);
+            return check_fit(chosen, databases, available).map(|()| chosen);
         }
     }
 }

@@ -4,32 +4,32 @@ use std::time::Duration;
 
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 
-/// How many keys are named that could not be copied.
-const NAMED: usize = 10;
+/// The maximum number of rejected keys that the summary lists.
+const LISTED_MAX: usize = 10;
 
 /// The keys and libraries that cannot be copied: their number, and the first few with the reason.
 #[derive(Debug, Default)]
 pub(super) struct Refusals {
     count: usize,
-    named: Vec<String>,
+    listed: Vec<String>,
 }
 
 impl Refusals {
     pub(super) fn extend(&mut self, refusals: impl IntoIterator<Item = String>) {
         for refusal in refusals {
             self.count += 1;
-            if self.named.len() < NAMED {
-                self.named.push(refusal);
+            if self.listed.len() < LISTED_MAX {
+                self.listed.push(refusal);
             }
         }
     }
 
     pub(super) fn report(&self) -> Option<String> {
-        let (count, mut named) = (self.count, self.named.join("\n  "));
-        if count > NAMED {
-            named += &format!("\n  and {} more", count - NAMED);
+        let (count, mut listed) = (self.count, self.listed.join("\n  "));
+        if count > LISTED_MAX {
+            listed += &format!("\n  and {} more", count - LISTED_MAX);
         }
-        (count > 0).then(|| format!("{count} could not be copied:\n  {named}"))
+        (count > 0).then(|| format!("{count} could not be copied:\n  {listed}"))
     }
 }
 
@@ -43,11 +43,11 @@ pub(super) fn bar(what: &'static str, total: u64) -> ProgressBar {
 }
 
 fn write_rate(state: &ProgressState, out: &mut dyn std::fmt::Write) {
-    // Writing into a string does not fail.
+    // Writing to a string cannot fail.
     let _ = write!(out, "{}", HumanCount(state.per_sec() as u64));
 }
 
-/// `200,000 keys copied in 2.5 s, 80,000 a second`
+/// Formats a summary such as `200,000 keys copied in 2.5 s, 80,000 a second`.
 pub(super) fn speed(what: &str, keys: u64, took: Duration) -> String {
     let seconds = took.as_secs_f64();
     let rate = (keys as f64 / seconds.max(1e-3)) as u64;

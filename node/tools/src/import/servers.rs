@@ -1,4 +1,4 @@
-//! A source that runs: one server, or the primaries of a cluster. SCAN finds the keys, DUMP reads them.
+//! A live source: one server, or the primaries of a cluster, read with `SCAN` and `DUMP`.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use super::budget::Budget;
 use super::entry::Entry;
 use super::functions;
 use super::info::{evicted_keys, free_memory, incompleteness, predates_functions};
-use super::source::{Batch, PAYLOAD_MAX, Place, TOO_LONG, VERSION, refusal};
+use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, refusal};
 use super::target::{connect, connect_seed, slot_map};
 use crate::remote::{Access, Address, Client, Failure};
 
@@ -32,7 +32,6 @@ pub(super) struct Servers {
     scan: Scan,
 }
 
-/// The progress within one database.
 struct Scan {
     /// A connection on which the database is selected.
     client: Option<Client>,
@@ -49,7 +48,7 @@ struct Scan {
 #[derive(Clone, Debug)]
 struct Part {
     node: Address,
-    /// Another one after each start: its cursors mean nothing then.
+    /// The server's `run_id`. It changes on restart, which invalidates saved cursors.
     run: String,
     database: u32,
     keys: u64,
@@ -74,8 +73,8 @@ impl Servers {
         let (mut nodes, mut parts) = (Vec::new(), Vec::new());
         for node in addresses {
             let mut client = connect(&access, &node).await?;
-            let said = |failure: Failure| format!("{node}: {failure}");
-            let info = client.info(&["INFO"]).await.map_err(said)?;
+            let with_context = |failure: Failure| format!("{node}: {failure}");
+            let info = client.info(&["INFO"]).await.map_err(with_context)?;
             let mut reason = incompleteness(&info);
             if is_cluster && reason.is_none() {
                 reason = cluster_incompleteness(&mut client).await;
@@ -111,20 +110,19 @@ impl Servers {
         self.nodes.iter().map(|(_, info)| evicted_keys(info)).sum()
     }
 
-    /// How many keys each database has.
+    /// Returns the database number and key count of each remaining [`Part`].
     pub(super) fn databases(&self) -> Vec<(u32, u64)> {
         let parts = self.parts.iter();
         parts.map(|part| (part.database, part.keys)).collect()
     }
 
-    /// Leaves out all databases but the first.
-    pub(super) fn keep_first(&mut self) {
+    pub(super) fn keep_only_db0(&mut self) {
         self.parts.retain(|part| part.database == 0);
     }
 
-    /// Passes over what was read before. Whether there is such a place: a server that was started again has others.
-    pub(super) fn go_to(&mut self, place: &Place) -> bool {
-        let Place::Scan { server, cursor } = place else {
+    /// Skips to `position`. Returns `false` if it is no longer valid, as after a server restart.
+    pub(super) fn seek(&mut self, position: &Position) -> bool {
+        let Position::Scan { server, cursor } = position else {
             return false;
         };
         let found = self.parts.iter().position(|part| part.text() == *server);
@@ -135,7 +133,7 @@ impl Servers {
         found.is_some()
     }
 
-    /// The next keys with their values; `None` at the end.
+    /// Reads the next batch of keys and values. Returns `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, String> {
         while let Some(part) = self.parts.front() {
             let scan = &mut self.scan;
@@ -144,7 +142,7 @@ impl Servers {
                 *scan = Scan::at(START);
                 continue;
             }
-            let said = |failure: Failure| {
+            let with_context = |failure: Failure| {
                 let node = &part.node;
                 format!("{node}: {failure}. The same command goes on from here")
             };
@@ -154,13 +152,16 @@ impl Servers {
                     let mut client = connect(&self.access, &part.node).await?;
                     if part.database != 0 {
                         let database = part.database.to_string();
-                        client.ask(&["SELECT", &database]).await.map_err(said)?;
+                        client
+                            .ask(&["SELECT", &database])
+                            .await
+                            .map_err(with_context)?;
                     }
                     client
                 }
             };
             if scan.waiting.is_empty() {
-                scan.find_keys(&mut client).await.map_err(said)?;
+                scan.find_keys(&mut client).await.map_err(with_context)?;
             }
             let keys = scan.take_keys();
             let mut request = Vec::new();
@@ -171,7 +172,7 @@ impl Servers {
                 write_command(&mut request, &[b"DUMP", key]);
             }
             let frames = client.exchange(&request, 2 * keys.len()).await;
-            let frames = frames.map_err(said)?;
+            let frames = frames.map_err(with_context)?;
             scan.client = Some(client);
             if !keys.is_empty() {
                 return part.batch(&scan.cursor, keys, &frames).map(Some);
@@ -243,7 +244,10 @@ impl Scan {
         let mut frames = client.exchange(&request, 2).await?;
         frames.iter().try_for_each(Failure::check)?;
         let unexpected = || Failure::Refused("unexpected reply to SCAN".into());
-        let (next, keys) = frames.pop().and_then(scanned).ok_or_else(unexpected)?;
+        let (next, keys) = frames
+            .pop()
+            .and_then(parse_scan_reply)
+            .ok_or_else(unexpected)?;
         let free = frames.first().and_then(|info| free_memory(&info.into()));
         self.budget = Budget { free };
 
@@ -268,11 +272,11 @@ impl Scan {
     }
 }
 
-/// With this SCAN begins, and says that it has ended.
+/// The cursor that starts a `SCAN`, and that the server returns at its end.
 const START: Bytes = Bytes::from_static(b"0");
 
 impl Part {
-    /// What it is called when an import is interrupted.
+    /// Returns the identifier of this database in the state file.
     fn text(&self) -> String {
         format!("{} {} {}", self.node, self.run, self.database)
     }
@@ -316,7 +320,7 @@ impl Part {
             entries,
             refused,
             read: read as u64,
-            place: Place::Scan {
+            position: Position::Scan {
                 server: self.text(),
                 cursor: String::from_utf8_lossy(cursor).into_owned(),
             },
@@ -324,8 +328,8 @@ impl Part {
     }
 }
 
-/// The next cursor and the keys in a reply to SCAN.
-fn scanned(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
+/// Parses a `SCAN` reply into the next cursor and the keys.
+fn parse_scan_reply(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
     let [cursor, keys] = reply.as_items()? else {
         return None;
     };
@@ -342,9 +346,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_expires_between_the_answers_does_not_live_for_ever() {
+    fn batch_skips_key_that_pttl_reports_missing() {
         let part = Part {
-            node: Address::here(6379),
+            node: Address::local(6379),
             run: String::new(),
             database: 0,
             keys: 0,

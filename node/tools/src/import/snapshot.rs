@@ -1,4 +1,4 @@
-//! A source that is a snapshot file.
+//! An RDB file as the source of an import.
 
 use std::fs::File;
 use std::io::Read;
@@ -9,81 +9,83 @@ use bytes::Bytes;
 use shoal_rdb::{Attributes, Item, Limits, Reader, Value, dump};
 
 use super::entry::Entry;
-use super::source::{Batch, PAYLOAD_MAX, Place, TOO_LONG, VERSION, refusal};
+use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, refusal};
 
-/// How many keys go together.
+/// The maximum number of keys in a batch.
 const KEYS: usize = 1000;
-/// How many bytes of values go together, if it is more than one.
+/// The total size of values, in bytes, at which a batch is complete.
 const BYTES: usize = 2 << 20;
 
-/// A file, and what is in it.
 pub(super) struct Snapshot {
     path: PathBuf,
-    /// How many keys each database has.
+    /// Pairs of a database number and its key count.
     pub(super) databases: Vec<(u32, u64)>,
     pub(super) functions: Vec<Bytes>,
-    /// Tells it from another file of this name.
+    /// The size and modification time, which detect a replaced file when an import resumes.
     stamp: String,
     items: Items,
-    /// How many keys were read, and how many are to be passed over.
+    /// The number of keys read so far. The first `skip` keys were copied by an earlier run.
     read: u64,
     skip: u64,
-    only_first: bool,
+    only_db0: bool,
 }
 
-/// The entries of a file, each of them whole.
+/// A reader that reassembles the chunks of large values into complete entries.
 struct Items {
     file: File,
     reader: Reader,
     database: u32,
-    /// A value of which more may follow.
+    /// The current entry, whose value may continue in further chunks.
     open: Option<(Bytes, Value, Attributes)>,
     functions: Vec<Bytes>,
-    /// What newer servers have written and nothing here can hold.
-    left_out: Vec<String>,
+    /// Error messages for the values of newer servers that Shoal does not support.
+    unsupported: Vec<String>,
     ended: bool,
 }
 
 impl Snapshot {
-    /// Reads the whole file once: nothing is copied from one that is damaged somewhere.
+    /// Opens the file and validates all of it, so that nothing is copied from a corrupt file.
     pub(super) fn open(path: &Path) -> Result<Self, String> {
-        let said = |why: String| format!("{}: {why}", path.display());
+        let with_context = |why: String| format!("{}: {why}", path.display());
         let (mut items, mut databases) = (Items::open(path)?, Vec::<(u32, u64)>::new());
-        while let Some(entry) = items.next().map_err(said)? {
+        while let Some(entry) = items.next().map_err(with_context)? {
             match databases.last_mut() {
                 Some((database, keys)) if *database == entry.0 => *keys += 1,
                 _ => databases.push((entry.0, 1)),
             }
         }
-        let about = std::fs::metadata(path).map_err(|error| said(error.to_string()))?;
-        let changed = about.modified().ok();
+        let metadata = std::fs::metadata(path).map_err(|error| with_context(error.to_string()))?;
+        let changed = metadata.modified().ok();
         let changed = changed.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         Ok(Self {
             path: path.to_owned(),
             databases,
             functions: items.functions,
-            stamp: format!("{} {}", about.len(), changed.unwrap_or_default().as_nanos()),
+            stamp: format!(
+                "{} {}",
+                metadata.len(),
+                changed.unwrap_or_default().as_nanos()
+            ),
             items: Items::open(path)?,
             read: 0,
             skip: 0,
-            only_first: false,
+            only_db0: false,
         })
     }
 
-    /// Begins anew.
     pub(super) fn rewind(&mut self) -> Result<(), String> {
         self.items = Items::open(&self.path)?;
         (self.read, self.skip) = (0, 0);
         Ok(())
     }
 
-    pub(super) fn keep_first(&mut self) {
-        self.only_first = true;
+    pub(super) fn keep_only_db0(&mut self) {
+        self.only_db0 = true;
     }
 
-    pub(super) fn go_to(&mut self, place: &Place) -> bool {
-        match place {
-            Place::File { stamp, keys } if *stamp == self.stamp => {
+    pub(super) fn seek(&mut self, position: &Position) -> bool {
+        match position {
+            Position::File { stamp, keys } if *stamp == self.stamp => {
                 self.skip = *keys;
                 true
             }
@@ -101,7 +103,7 @@ impl Snapshot {
                 break;
             };
             self.read += 1;
-            if self.read <= self.skip || (self.only_first && database != 0) {
+            if self.read <= self.skip || (self.only_db0 && database != 0) {
                 continue;
             }
             let payload = dump::write(VERSION, false, |writer| writer.value(&value));
@@ -117,9 +119,9 @@ impl Snapshot {
                 expires: attributes.expire_at,
             });
         }
-        refused.append(&mut self.items.left_out);
+        refused.append(&mut self.items.unsupported);
         let read = self.read.saturating_sub(before);
-        let place = Place::File {
+        let position = Position::File {
             stamp: self.stamp.clone(),
             keys: self.read,
         };
@@ -127,7 +129,7 @@ impl Snapshot {
             entries,
             refused,
             read,
-            place,
+            position,
         }))
     }
 }
@@ -140,7 +142,7 @@ impl Items {
         Ok(Self {
             file,
             reader,
-            left_out: Vec::new(),
+            unsupported: Vec::new(),
             database: 0,
             open: None,
             functions: Vec::new(),
@@ -148,13 +150,10 @@ impl Items {
         })
     }
 
-    /// The next key, its value and what is said of it.
+    /// Returns the database, key, value and attributes of the next entry.
     fn next(&mut self) -> Result<Option<(u32, Bytes, Value, Attributes)>, String> {
         loop {
-            let item = match self.ended {
-                true => None,
-                false => self.item()?,
-            };
+            let item = if self.ended { None } else { self.item()? };
             let database = self.database;
             let whole = |open: Option<(Bytes, Value, Attributes)>| {
                 open.map(|(key, value, attributes)| (database, key, value, attributes))
@@ -185,7 +184,7 @@ impl Items {
                 }
                 Some(Item::LeftOut { key, why }) => {
                     let key = key.unwrap_or_default();
-                    self.left_out
+                    self.unsupported
                         .push(refusal(database, &key, &why.to_string()));
                 }
                 Some(Item::Function(code)) => self.functions.push(code),

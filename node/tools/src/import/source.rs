@@ -1,4 +1,4 @@
-//! Where keys come from.
+//! The source of an import, and resumable positions in it.
 
 use std::fmt;
 use std::path::Path;
@@ -11,41 +11,40 @@ use super::servers::Servers;
 use super::snapshot::Snapshot;
 use crate::remote::{Access, Address};
 
-/// The RDB version of payloads, which every server since Redis 7.0 reads. Hashes with field TTLs
-/// use version 12.
+/// The RDB version of payloads, readable since Redis 7.0. Hashes with field TTLs use version 12.
 pub(super) const VERSION: u16 = 10;
 
-/// The longest argument that servers take by default. With a longer one they end the connection, and all that is under way on it.
+/// The default maximum size of a command argument, in bytes. A server closes the connection on a
+/// larger one, which aborts the whole pipeline.
 pub(super) const PAYLOAD_MAX: usize = 512 << 20;
 pub(super) const TOO_LONG: &str = "its value is longer than 512 MB";
 
-/// Some keys on their way.
 pub(super) struct Batch {
     pub(super) entries: Vec<Entry>,
-    /// What cannot be copied, and why.
+    /// Error messages for the keys that cannot be copied.
     pub(super) refused: Vec<String>,
-    /// How many keys of the source this is.
+    /// The number of source keys consumed, including skipped ones.
     pub(super) read: u64,
-    /// From here it goes on when all of them have arrived.
-    pub(super) place: Place,
+    /// The position to resume from once this batch has been written.
+    pub(super) position: Position,
 }
 
-/// A place in a source, to which an import can come back.
+/// A position in the source from which an import can resume.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(super) enum Place {
-    /// The first keys may be on their way.
+pub(super) enum Position {
+    /// The beginning. The first keys may already have been written.
     Start,
-    /// All keys were copied: what is left is to compare.
+    /// All keys were copied, and only the comparison remains.
     End,
-    /// The import ran to its end, with or without success: there is nothing to resume.
+    /// The import has finished, successfully or not, so there is nothing to resume.
     Done,
-    /// The cursor of a SCAN, in one database of one start of one server.
+    /// A `SCAN` cursor. `server` identifies the address, the run ID and the database.
     Scan { server: String, cursor: String },
-    /// So many keys of a file, which is known by its length and time.
+    /// The number of keys read from a file. `stamp` holds the file's size and modification time.
     File { stamp: String, keys: u64 },
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Start => f.write_str("start"),
@@ -57,13 +56,13 @@ impl fmt::Display for Place {
     }
 }
 
-impl FromStr for Place {
+impl FromStr for Position {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = || format!("'{text}' is no place of an import");
-        let mut words = text.splitn(3, ' ');
-        match (words.next(), words.next(), words.next()) {
+        let mut tokens = text.splitn(3, ' ');
+        match (tokens.next(), tokens.next(), tokens.next()) {
             (Some("start"), None, None) => Ok(Self::Start),
             (Some("end"), None, None) => Ok(Self::End),
             (Some("done"), None, None) => Ok(Self::Done),
@@ -80,20 +79,19 @@ impl FromStr for Place {
     }
 }
 
-/// Says which key cannot be copied.
+/// Formats the error message for a key that cannot be copied.
 pub(super) fn refusal(database: u32, key: &[u8], why: &str) -> String {
     let key: String = key.iter().take(100).copied().map(char::from).collect();
     format!("{} of database {database}: {why}", key.escape_debug())
 }
 
-/// A file or servers.
 pub(super) enum Source {
     Servers(Box<Servers>, Access, Address),
     File(Box<Snapshot>),
 }
 
 impl Source {
-    /// Opens whatever the text names.
+    /// Opens `text` as an RDB file if it looks like a path, and otherwise as a server address.
     pub(super) async fn open(text: &str, access: Access) -> Result<Self, String> {
         let path = Path::new(text);
         if path.is_dir() {
@@ -110,7 +108,7 @@ impl Source {
         Ok(Self::Servers(Box::new(servers), access, seed))
     }
 
-    /// How many keys each database has, the lowest first.
+    /// Returns the number and key count of each database, in ascending order.
     pub(super) fn databases(&self) -> Vec<(u32, u64)> {
         let parts = match self {
             Self::Servers(servers, ..) => servers.databases(),
@@ -128,20 +126,19 @@ impl Source {
         self.databases().iter().map(|(_, keys)| keys).sum()
     }
 
-    /// Leaves out all databases but the first.
-    pub(super) fn keep_first(&mut self) {
+    pub(super) fn keep_only_db0(&mut self) {
         match self {
-            Self::Servers(servers, ..) => servers.keep_first(),
-            Self::File(file) => file.keep_first(),
+            Self::Servers(servers, ..) => servers.keep_only_db0(),
+            Self::File(file) => file.keep_only_db0(),
         }
     }
 
-    /// Goes to a place where an import has stopped, if it is still there.
-    pub(super) fn go_to(&mut self, place: &Place) -> bool {
+    /// Skips to the position of an interrupted import. Returns `false` if it is no longer valid.
+    pub(super) fn seek(&mut self, position: &Position) -> bool {
         match self {
-            _ if *place == Place::Start => true,
-            Self::Servers(servers, ..) => servers.go_to(place),
-            Self::File(file) => file.go_to(place),
+            _ if *position == Position::Start => true,
+            Self::Servers(servers, ..) => servers.seek(position),
+            Self::File(file) => file.seek(position),
         }
     }
 
@@ -149,7 +146,7 @@ impl Source {
     ///
     /// Returns `false` if slots have changed their primary, so that the last pass may have missed
     /// keys.
-    pub(super) async fn rewind(&mut self, only_first: bool) -> Result<bool, String> {
+    pub(super) async fn rewind(&mut self, only_db0: bool) -> Result<bool, String> {
         let mut stable = true;
         match self {
             Self::Servers(servers, access, seed) => {
@@ -159,8 +156,8 @@ impl Source {
             }
             Self::File(file) => file.rewind()?,
         }
-        if only_first {
-            self.keep_first();
+        if only_db0 {
+            self.keep_only_db0();
         }
         Ok(stable)
     }
@@ -173,7 +170,7 @@ impl Source {
         }
     }
 
-    /// The next keys; `None` at the end.
+    /// Reads the next batch of keys. Returns `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, String> {
         match self {
             Self::Servers(servers, ..) => servers.next().await,
@@ -181,7 +178,6 @@ impl Source {
         }
     }
 
-    /// The libraries of functions.
     pub(super) async fn functions(&self) -> Result<Vec<Bytes>, String> {
         match self {
             Self::Servers(servers, ..) => servers.functions().await,
@@ -195,24 +191,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_reads_back_as_the_same() {
-        for place in [
-            Place::Start,
-            Place::End,
-            Place::Done,
-            Place::Scan {
+    fn position_round_trips_through_text() {
+        for position in [
+            Position::Start,
+            Position::End,
+            Position::Done,
+            Position::Scan {
                 server: "127.0.0.1:7000 0123abcd 3".into(),
                 cursor: "17592186044416".into(),
             },
-            Place::File {
+            Position::File {
                 stamp: "1024 99".into(),
                 keys: 7,
             },
         ] {
-            assert_eq!(place.to_string().parse(), Ok(place));
+            assert_eq!(position.to_string().parse(), Ok(position));
         }
         for text in ["", "scan", "scan 0", "file x 1 2", "end of it"] {
-            assert!(text.parse::<Place>().is_err(), "{text}");
+            assert!(text.parse::<Position>().is_err(), "{text}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The cluster that gets the keys.
+//! The target cluster of an import.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use shoal_observer::Info;
 use shoal_observer::readiness::is_cluster_node;
 use shoal_resp::Frame;
 use shoal_slots::topology::parse_slots;
-use shoal_slots::{Address as Place, Redirect, RedirectKind, SLOT_COUNT, Slot, SlotMap};
+use shoal_slots::{Address as NodeAddress, Redirect, RedirectKind, SLOT_COUNT, Slot, SlotMap};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -15,12 +15,12 @@ use super::budget::Budget;
 use super::info::{evicted_keys, free_memory};
 use crate::remote::{Access, Address, Client, Failure, encode, field, text_of};
 
-/// How long a node may be away: a failover takes less.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long we wait before we ask a cluster again that is busy with itself.
-const PAUSE: Duration = Duration::from_millis(200);
-/// Errors that pass by themselves.
-const PASSING: [&[u8]; 6] = [
+/// The time without progress after which the import fails. A failover takes less.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The delay before retrying after a redirection or a transient error.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The prefixes of error replies that are worth retrying.
+const TRANSIENT: [&[u8]; 6] = [
     b"CLUSTERDOWN",
     b"LOADING",
     b"MASTERDOWN",
@@ -29,18 +29,17 @@ const PASSING: [&[u8]; 6] = [
     b"BUSY ",
 ];
 
-/// A cluster, and connections to its primaries.
 pub(super) struct Target {
     access: Access,
     seed: Address,
     map: SlotMap,
-    idle: BTreeMap<Place, Client>,
+    idle: BTreeMap<NodeAddress, Client>,
     /// The `evicted_keys` counter of each primary at the last check.
-    evicted: BTreeMap<Place, u64>,
+    evicted: BTreeMap<NodeAddress, u64>,
 }
 
 impl Target {
-    /// Learns the cluster from one of its nodes.
+    /// Connects to `seed` and loads the slot map. Fails unless every slot has an owner.
     pub(super) async fn open(access: Access, seed: Address) -> Result<Self, String> {
         if !connect_seed(&access, &seed).await?.1 {
             return Err(format!(
@@ -65,34 +64,35 @@ impl Target {
         }
     }
 
-    /// Asks any node that answers for the map of slots.
+    /// Reloads the slot map from the first node that replies.
     async fn refresh(&mut self) -> Result<(), String> {
         let known = self.map.primaries().map(Address::from);
-        let mut places: Vec<Address> = known.collect();
-        places.insert(0, self.seed.clone());
+        let mut addresses: Vec<Address> = known.collect();
+        addresses.insert(0, self.seed.clone());
         let mut reason = String::new();
-        for place in places {
-            match self.ask_slots(&place).await {
+        for address in addresses {
+            match self.ask_slots(&address).await {
                 Ok(map) => {
                     self.map = map;
                     return Ok(());
                 }
-                Err(why) => reason = format!("{place}: {why}"),
+                Err(why) => reason = format!("{address}: {why}"),
             }
         }
         Err(reason)
     }
 
-    async fn ask_slots(&self, place: &Address) -> Result<SlotMap, String> {
-        let client = Client::connect(&self.access, place).await;
+    async fn ask_slots(&self, address: &Address) -> Result<SlotMap, String> {
+        let client = Client::connect(&self.access, address).await;
         let mut client = client.map_err(|failure| failure.to_string())?;
-        slot_map(&mut client, &self.access, place).await
+        slot_map(&mut client, &self.access, address).await
     }
 
-    /// Sends so many commands for each key to the primary that has it, and answers with their replies, key by key.
+    /// Sends the `width` commands that `write` produces for each key to the key's primary, and
+    /// returns the replies per key. Retries after redirections and transient errors.
     ///
     /// # Errors
-    /// The reason why some node did not do it for too long.
+    /// Fails if no key succeeds for [`RETRY_TIMEOUT`].
     pub(super) async fn ask(
         &mut self,
         keys: &[&[u8]],
@@ -101,113 +101,111 @@ impl Target {
     ) -> Result<Vec<Vec<Frame>>, String> {
         let mut replies: Vec<Vec<Frame>> = keys.iter().map(|_| Vec::new()).collect();
         let mut open: Vec<usize> = (0..keys.len()).collect();
-        let mut deadline = Instant::now() + PATIENCE;
+        let mut deadline = Instant::now() + RETRY_TIMEOUT;
         while !open.is_empty() {
-            let (mut later, mut trouble) = (Vec::new(), None);
-            let mut parts: BTreeMap<Place, (Vec<usize>, Vec<u8>)> = BTreeMap::new();
+            let (mut later, mut last_error) = (Vec::new(), None);
+            let mut parts: BTreeMap<NodeAddress, (Vec<usize>, Vec<u8>)> = BTreeMap::new();
             for index in open {
                 let slot = Slot::of_key(keys.get(index).copied().unwrap_or_default());
                 match self.map.primary(slot) {
-                    Some(place) => {
-                        let (indices, bytes) = parts.entry(place.clone()).or_default();
+                    Some(address) => {
+                        let (indices, bytes) = parts.entry(address.clone()).or_default();
                         indices.push(index);
                         write(index, bytes);
                     }
                     None => {
                         later.push(index);
-                        trouble = Some(format!("no node serves slot {slot}"));
+                        last_error = Some(format!("no node serves slot {slot}"));
                     }
                 }
             }
             let mut work = JoinSet::new();
-            for (place, (indices, bytes)) in parts {
-                let (idle, access) = (self.idle.remove(&place), self.access.clone());
+            for (address, (indices, bytes)) in parts {
+                let (idle, access) = (self.idle.remove(&address), self.access.clone());
                 work.spawn(async move {
-                    let answers = exchange(idle, &access, &place, &bytes, indices.len() * width);
+                    let answers = exchange(idle, &access, &address, &bytes, indices.len() * width);
                     let answers = answers.await;
-                    (place, indices, answers)
+                    (address, indices, answers)
                 });
             }
             while let Some(done) = work.join_next().await {
-                let (place, indices, answers) = done.map_err(|error| error.to_string())?;
+                let (address, indices, answers) = done.map_err(|error| error.to_string())?;
                 let (client, frames) = match answers {
                     Ok(answers) => answers,
                     Err(failure) => {
-                        trouble = Some(format!("{place}: {failure}"));
+                        last_error = Some(format!("{address}: {failure}"));
                         later.extend(indices);
                         continue;
                     }
                 };
-                self.idle.insert(place.clone(), client);
+                self.idle.insert(address.clone(), client);
                 let mut frames = frames.into_iter();
                 for index in indices {
                     let own: Vec<Frame> = frames.by_ref().take(width).collect();
                     let error = own.iter().find_map(Frame::as_error).unwrap_or_default();
                     let moved = Redirect::parse(error);
                     if let Some(redirect) = &moved {
-                        let to = redirect.address(&place.host);
+                        let to = redirect.address(&address.host);
                         if let (RedirectKind::Moved, Some(to)) = (redirect.kind, to) {
                             self.map.patch(redirect.slot, to);
                         }
                     }
-                    if moved.is_some() || PASSING.iter().any(|code| error.starts_with(code)) {
-                        trouble = Some(format!("{place}: {}", String::from_utf8_lossy(error)));
+                    if moved.is_some() || TRANSIENT.iter().any(|code| error.starts_with(code)) {
+                        last_error = Some(format!("{address}: {}", String::from_utf8_lossy(error)));
                         later.push(index);
                     } else if let Some(replies) = replies.get_mut(index) {
                         *replies = own;
-                        deadline = Instant::now() + PATIENCE;
+                        deadline = Instant::now() + RETRY_TIMEOUT;
                     }
                 }
             }
             open = later;
-            if let Some(trouble) = trouble {
+            if let Some(last_error) = last_error {
                 if Instant::now() > deadline {
                     return Err(format!(
-                        "The cluster does not take keys any more: {trouble}"
+                        "The cluster does not take keys any more: {last_error}"
                     ));
                 }
-                sleep(PAUSE).await;
-                // A node that answers again says where the slots are.
+                sleep(RETRY_DELAY).await;
+                // Slots may have moved. If no node replies, the next round tries again.
                 let _ = self.refresh().await;
             }
         }
         Ok(replies)
     }
 
-    /// Tells every primary the same, and answers with what they say.
-    pub(super) async fn tell_all(&mut self, words: &[&[u8]]) -> Result<Vec<Frame>, String> {
-        let request = encode(words);
-        let places: Vec<Place> = self.map.primaries().cloned().collect();
+    /// Sends a command to every primary, and returns the replies.
+    pub(super) async fn broadcast(&mut self, args: &[&[u8]]) -> Result<Vec<Frame>, String> {
+        let request = encode(args);
+        let addresses: Vec<NodeAddress> = self.map.primaries().cloned().collect();
         let mut replies = Vec::new();
-        for place in places {
-            let idle = self.idle.remove(&place);
-            let answers = exchange(idle, &self.access, &place, &request, 1).await;
-            let (client, frames) = answers.map_err(|failure| format!("{place}: {failure}"))?;
-            self.idle.insert(place, client);
+        for address in addresses {
+            let idle = self.idle.remove(&address);
+            let answers = exchange(idle, &self.access, &address, &request, 1).await;
+            let (client, frames) = answers.map_err(|failure| format!("{address}: {failure}"))?;
+            self.idle.insert(address, client);
             replies.extend(frames);
         }
         Ok(replies)
     }
 
-    /// Returns one section of INFO from every primary.
-    async fn info(&mut self, section: &str) -> Result<Vec<(Place, Info)>, String> {
-        let words = [b"INFO", section.as_bytes()];
-        let replies = match self.tell_all(&words).await {
+    async fn info(&mut self, section: &str) -> Result<Vec<(NodeAddress, Info)>, String> {
+        let args = [b"INFO", section.as_bytes()];
+        let replies = match self.broadcast(&args).await {
             Ok(replies) => replies,
             // A primary may have been replaced since the last command.
             Err(_) => {
                 self.refresh().await?;
-                self.tell_all(&words).await?
+                self.broadcast(&args).await?
             }
         };
-        let infos = self.map.primaries().zip(replies).map(|(place, reply)| {
-            Failure::check(&reply).map_err(|failure| format!("{place}: {failure}"))?;
-            Ok((place.clone(), Info::from(&reply)))
+        let infos = self.map.primaries().zip(replies).map(|(address, reply)| {
+            Failure::check(&reply).map_err(|failure| format!("{address}: {failure}"))?;
+            Ok((address.clone(), Info::from(&reply)))
         });
         infos.collect()
     }
 
-    /// Returns the number of keys in all databases.
     pub(super) async fn count(&mut self) -> Result<u64, String> {
         let infos = self.info("keyspace").await?;
         let databases = infos.iter().flat_map(|(_, info)| info.databases());
@@ -224,17 +222,17 @@ impl Target {
     /// Returns the number of keys evicted since the previous call, and 0 at the first call.
     pub(super) async fn newly_evicted(&mut self) -> Result<u64, String> {
         let mut evicted = 0;
-        for (place, info) in self.info("stats").await? {
+        for (address, info) in self.info("stats").await? {
             let now = evicted_keys(&info);
-            evicted += now.saturating_sub(self.evicted.insert(place, now).unwrap_or(now));
+            evicted += now.saturating_sub(self.evicted.insert(address, now).unwrap_or(now));
         }
         Ok(evicted)
     }
 
-    /// How many databases every primary has. Redis does not know the option, and has one.
+    /// Returns the lowest `cluster-databases` of all primaries, or 1 for Redis, which lacks it.
     pub(super) async fn databases(&mut self) -> Result<u32, String> {
         let option: [&[u8]; 3] = [b"CONFIG", b"GET", b"cluster-databases"];
-        let replies = self.tell_all(&option).await?;
+        let replies = self.broadcast(&option).await?;
         let count = |reply| text_of(field(reply, "cluster-databases")?).parse().ok();
         let counts = replies.iter().map(|reply| count(reply).unwrap_or(1));
         Ok(counts.min().unwrap_or(1))
@@ -270,17 +268,17 @@ pub(super) async fn slot_map(
     Ok(SlotMap::from_topology(&topology, &node.host, tls))
 }
 
-/// Asks over a connection that is there, or a new one. What fails takes its connection with it.
+/// Sends a pipeline on `idle` or on a new connection. The connection is dropped on failure.
 async fn exchange(
     idle: Option<Client>,
     access: &Access,
-    place: &Place,
+    address: &NodeAddress,
     requests: &[u8],
     count: usize,
 ) -> Result<(Client, Vec<Frame>), Failure> {
     let mut client = match idle {
         Some(client) => client,
-        None => Client::connect(access, &place.into()).await?,
+        None => Client::connect(access, &address.into()).await?,
     };
     let frames = client.exchange(requests, count).await?;
     Ok((client, frames))

@@ -1,4 +1,4 @@
-//! The redis.conf of a node: with that file alone the very node starts, whether we start it or the person at the terminal.
+//! Generates each node's redis.conf, which is complete enough to start the node by hand.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -8,21 +8,23 @@ use std::path::{Path, PathBuf};
 
 use shoal_config::{quote, split_words};
 
-/// With what the file of a new node begins. CONFIG REWRITE adds to it.
-const FIRST: &[u8] = b"\
+/// The initial content of a new file. `CONFIG REWRITE` may add to it.
+const INITIAL_CONF: &[u8] = b"\
 # No further replica is expected to join a synchronisation, so there is nothing to wait for.
 repl-diskless-sync-delay 0
 cluster-node-timeout 2000
 ";
 
-/// Writes what is missing in a node's file, and answers where that is. Its own lines stay.
+/// Appends missing options to the redis.conf in `home`, keeping existing lines. Returns its path.
 pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
-    // The process will see its directory like this, too.
+    // The node canonicalizes `dir` too, so the value still matches after `CONFIG REWRITE`.
     let home = home.canonicalize()?;
     let path = home.join("redis.conf");
     let (old, mut more) = match std::fs::read(&path) {
         Ok(old) => (old, Vec::new()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => (Vec::new(), FIRST.to_vec()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            (Vec::new(), INITIAL_CONF.to_vec())
+        }
         Err(error) => return Err(error),
     };
     more.extend(missing(&old, port, &home));
@@ -37,7 +39,7 @@ pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// The lines without which it would be another node. The last line of an option counts.
+/// Returns a line for each required option whose last occurrence in `old` is absent or differs.
 fn missing(old: &[u8], port: u16, home: &Path) -> Vec<u8> {
     let port = port.to_string();
     let wanted: [(&str, &[u8]); 6] = [
@@ -68,7 +70,7 @@ fn missing(old: &[u8], port: u16, home: &Path) -> Vec<u8> {
             more.push(b'\n');
         }
     }
-    // The file may end in the middle of a line.
+    // The file may lack a final newline.
     if !more.is_empty() && old.last().is_some_and(|byte| *byte != b'\n') {
         more.insert(0, b'\n');
     }
@@ -80,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_completed_once_and_keeps_its_own_lines() {
+    fn complete_is_idempotent_and_keeps_existing_lines() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("redis.conf");
         std::fs::write(&path, "Port 1\nmaxclients 7\ncluster-enabled \"yes\"").unwrap();

@@ -1,34 +1,33 @@
-//! Forming the cluster as `shoal create` does, once its processes run; and waiting until it serves.
+//! Forms a cluster from the started processes, as `shoal create` does, and waits until it is up.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::nodes::{Node, Nodes, POLL};
-use super::{Options, say};
-use crate::create::{Member, form_cluster, wait_until_it_serves};
+use super::{Options, print};
+use crate::create::{Member, form_cluster, wait_until_up};
 use crate::remote::{Access, Address, may_retry};
 
-/// How long a process may take to accept commands.
 const START_MAX: Duration = Duration::from_secs(30);
 
-/// Brings the cluster to work, whether it is new or comes back.
+/// Forms a new cluster or waits for a restarted one, until it serves clients.
 pub(crate) async fn form(options: &Options, nodes: &mut Nodes) -> Result<(), String> {
     wait_for_processes(nodes).await?;
     let formed = form_or_wait(options, nodes).await;
-    // The log of a node that has ended tells more.
-    formed.map_err(|why| nodes.0.iter_mut().find_map(Node::death).unwrap_or(why))
+    // If a node has exited, its log explains the failure better.
+    formed.map_err(|why| nodes.0.iter_mut().find_map(Node::exit_error).unwrap_or(why))
 }
 
 async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
     let mut members = Vec::new();
     for node in &nodes.0 {
-        let address = Address::here(node.port);
+        let address = Address::local(node.port);
         members.push(Member::find(&Access::default(), &address, Instant::now()).await?);
     }
     let known: Vec<usize> = members.iter().map(|member| member.nodes.len()).collect();
     if known.iter().all(|known| *known == 1) {
-        say("Introducing the nodes to each other and giving out slots ...");
+        print("Introducing the nodes to each other and giving out slots ...");
         form_cluster(&mut members, usize::from(options.primaries)).await?;
     } else if known.iter().any(|known| *known != members.len()) {
         let first_port = nodes.0.iter().map(|node| node.port).min();
@@ -39,18 +38,18 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
             members.len()
         ));
     } else {
-        say("The cluster was here before; waiting for its nodes to find each other ...");
+        print("The cluster was here before; waiting for its nodes to find each other ...");
     }
-    wait_until_it_serves(&mut members).await
+    wait_until_up(&mut members).await
 }
 
-/// Waits until every port is served by the process that we started for it: something else may listen there, and
-/// would be turned into a member of our cluster.
+/// Waits until each port is served by the child process started for it. Otherwise an unrelated
+/// server on that port could be added to the cluster.
 async fn wait_for_processes(nodes: &mut Nodes) -> Result<(), String> {
     let deadline = Instant::now() + START_MAX;
     for node in &mut nodes.0 {
         while node.info("server").await.number("process_id") != Some(node.pid()) {
-            if let Some(reason) = node.death() {
+            if let Some(reason) = node.exit_error() {
                 return Err(reason);
             }
             if !may_retry(deadline, POLL).await {

@@ -1,7 +1,7 @@
-//! `shoal local`: a whole cluster on this machine, formed by itself, until Ctrl-C.
+//! `shoal local`: starts and forms a cluster on this machine, and runs it until Ctrl-C.
 //!
-//! The nodes are processes of this same binary, each with a directory of its own; what forms the cluster is what
-//! an operator would type. Every step waits for a condition with a deadline, never for a time.
+//! Each node is a child process of this binary with its own directory. The cluster is formed with
+//! ordinary commands. Every step polls for a condition with a deadline instead of sleeping.
 
 mod conf;
 mod form;
@@ -21,25 +21,27 @@ use nodes::Nodes;
 
 use crate::dashboard;
 use crate::remote::{Access, Address};
-use crate::terminal::{self, say};
+use crate::terminal::{self, print};
 
 /// Run a whole cluster on this machine until Ctrl-C.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal local", version)]
 pub(crate) struct Options {
-    /// How many primaries share the slots.
+    /// Number of primaries.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]
     primaries: u16,
-    /// How many replicas each primary has.
+    /// Number of replicas per primary.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(0..=100))]
     replicas: u16,
-    /// The port of the first node; the others follow. Bus ports are 10000 higher [default: the first free of 7000, 7100, ...].
+    /// Port of the first node; the others use consecutive ports. Bus ports are 10000 higher
+    /// [default: the first free of 7000, 7100, ...].
     #[arg(long)]
     base_port: Option<u16>,
-    /// After how many milliseconds of silence a node is suspected [default: 2000, or what CONFIG REWRITE kept].
+    /// Milliseconds of silence after which a node is suspected [default: 2000, or the value saved
+    /// by CONFIG REWRITE].
     #[arg(long)]
     node_timeout: Option<u32>,
-    /// Where the nodes keep their files; a cluster that is there already comes back.
+    /// Directory for the nodes' files. An existing cluster in it is restarted.
     #[arg(long)]
     dir: Option<PathBuf>,
 }
@@ -53,7 +55,7 @@ impl Options {
         }
         let base = ports::choose_base(count, self.dir.as_deref(), ports::is_free)?;
         if base != ports::DEFAULT_BASE {
-            say(&format!(
+            print(&format!(
                 "The first port is {base} instead of {}.",
                 ports::DEFAULT_BASE
             ));
@@ -67,7 +69,7 @@ impl Options {
     }
 }
 
-/// Runs the cluster to its end.
+/// Runs `shoal local` with the arguments of the process, until the user quits.
 pub fn main() -> ExitCode {
     terminal::run(run(&terminal::options()))
 }
@@ -81,12 +83,12 @@ async fn run(options: &Options) -> Result<(), String> {
         ended = serve(options, &mut nodes, started) => ended,
         () = stopped => Ok(()),
     };
-    say("\nStopping all nodes ...");
+    print("\nStopping all nodes ...");
     nodes.stop(Duration::from_secs(5)).await;
     outcome
 }
 
-/// Forms the cluster, says so, and watches it until a user wants the end.
+/// Forms the cluster, prints its layout, and monitors it until the user quits.
 async fn serve(options: &Options, nodes: &mut Nodes, started: Instant) -> Result<(), String> {
     form::form(options, nodes).await?;
     let page = open_dashboard(nodes).await;
@@ -94,10 +96,10 @@ async fn serve(options: &Options, nodes: &mut Nodes, started: Instant) -> Result
     watch::watch(nodes).await
 }
 
-/// Shows the cluster in a browser, too. Where that is; or why it is nowhere, which does no harm.
+/// Starts the dashboard. Returns its URL, or an error message, since the cluster works without it.
 async fn open_dashboard(nodes: &Nodes) -> String {
-    let addresses = nodes.0.iter().map(|node| Address::here(node.port));
-    match dashboard::open_here(Access::default(), addresses.collect()).await {
+    let addresses = nodes.0.iter().map(|node| Address::local(node.port));
+    match dashboard::open_local(Access::default(), addresses.collect()).await {
         Ok(dashboard) => {
             let url = dashboard.url();
             tokio::spawn(dashboard.serve());

@@ -1,4 +1,4 @@
-//! The processes of a local cluster: starting, watching, stopping, and starting again.
+//! The child processes of a local cluster.
 
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -11,44 +11,40 @@ use shoal_observer::Info;
 use shoal_platform::fs::make_directories;
 use tokio::time::Instant;
 
-use super::{Options, conf, say};
+use super::{Options, conf, print};
 use crate::remote::{Access, Address, Client, may_retry};
 
-/// How often conditions are looked at.
+/// The interval between checks while waiting for a node.
 pub(crate) const POLL: Duration = Duration::from_millis(20);
-/// How many lines of a log are shown when its node could not start.
+/// The number of log lines printed when a node fails to start.
 const LOG_LINES: usize = 5;
 
-/// One node.
 pub(crate) struct Node {
     pub(crate) port: u16,
     child: Child,
-    /// With these words it is started again.
-    words: Vec<String>,
+    /// The command-line arguments, kept for restarts.
+    args: Vec<String>,
     log: PathBuf,
     client: Option<Client>,
     state: State,
 }
 
-/// What is known of a process.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum State {
-    /// It runs, as far as we know.
     Running,
-    /// The person at the terminal has stopped it, and it can go on.
+    /// Suspended with SIGSTOP at the user's request.
     Paused,
-    /// It has ended, and that was told.
-    Ended,
+    /// Exited, and the exit has been reported.
+    Exited,
 }
 
 /// All nodes, primaries first.
 pub(crate) struct Nodes(pub(crate) Vec<Node>);
 
 impl Nodes {
-    /// Starts a process per port.
     pub(crate) fn start(options: &Options, ports: &[u16]) -> Result<Self, String> {
         let directory = options.directory(ports.first().copied().unwrap_or_default());
-        say(&format!(
+        print(&format!(
             "Starting {} nodes in {} ...",
             ports.len(),
             directory.display()
@@ -60,14 +56,14 @@ impl Nodes {
                 .map_err(|error| format!("Cannot make {}: {error}", home.display()))?;
             let conf = conf::complete(&home, *port)
                 .map_err(|error| format!("Cannot write the redis.conf of {port}: {error}"))?;
-            let mut words = vec![conf.to_string_lossy().into_owned()];
+            let mut args = vec![conf.to_string_lossy().into_owned()];
             if let Some(timeout) = options.node_timeout {
-                words.extend(["--cluster-node-timeout".into(), timeout.to_string()]);
+                args.extend(["--cluster-node-timeout".into(), timeout.to_string()]);
             }
             nodes.0.push(Node {
                 port: *port,
-                child: spawn(&words)?,
-                words,
+                child: spawn(&args)?,
+                args,
                 log: home.join("node.log"),
                 client: None,
                 state: State::Running,
@@ -96,16 +92,16 @@ impl Nodes {
         Vec::new()
     }
 
-    /// Stops all nodes: first politely, then for sure.
-    pub(crate) async fn stop(mut self, patience: Duration) {
+    /// Sends SIGTERM to all nodes, and kills those that are still running after `grace`.
+    pub(crate) async fn stop(mut self, grace: Duration) {
         for node in &mut self.0 {
             if let Ok(None) = node.child.try_wait() {
                 node.signal(Signal::TERM);
-                // One that was paused hears of it only then.
+                // A paused process handles SIGTERM only after it resumes.
                 node.signal(Signal::CONT);
             }
         }
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + grace;
         for node in &mut self.0 {
             while matches!(node.child.try_wait(), Ok(None)) && may_retry(deadline, POLL).await {}
         }
@@ -114,7 +110,7 @@ impl Nodes {
 }
 
 impl Drop for Nodes {
-    /// Whatever happens, no node stays behind.
+    /// Kills the remaining processes, so that no node outlives the tool.
     fn drop(&mut self) {
         for node in &mut self.0 {
             if let Ok(None) = node.child.try_wait() {
@@ -125,31 +121,31 @@ impl Drop for Nodes {
     }
 }
 
-fn spawn(words: &[String]) -> Result<Child, String> {
+fn spawn(args: &[String]) -> Result<Child, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     Command::new(program)
-        .args(words)
+        .args(args)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
-        // Ctrl-C is for us: the nodes are stopped by us, in order.
+        // A separate process group keeps Ctrl-C from reaching the nodes before `Nodes::stop`.
         .process_group(0)
         .spawn()
         .map_err(|error| format!("Cannot start a node: {error}"))
 }
 
 impl Node {
-    /// Asks the node, connecting first if need be.
-    pub(crate) async fn ask(&mut self, words: &[&str]) -> Result<String, String> {
+    /// Sends a command and returns its reply as text, connecting first if necessary.
+    pub(crate) async fn ask(&mut self, args: &[&str]) -> Result<String, String> {
         let port = self.port;
-        let describe = |why| format!("Node {port} failed at {}: {why}", words.join(" "));
+        let describe = |why| format!("Node {port} failed at {}: {why}", args.join(" "));
         let mut client = match self.client.take() {
             Some(client) => client,
-            None => Client::connect(&Access::default(), &Address::here(port))
+            None => Client::connect(&Access::default(), &Address::local(port))
                 .await
                 .map_err(describe)?,
         };
-        let answer = client.ask(words).await.map_err(describe)?;
+        let answer = client.ask(args).await.map_err(describe)?;
         self.client = Some(client);
         Ok(answer)
     }
@@ -159,7 +155,6 @@ impl Node {
         Info::new(self.ask(&["INFO", section]).await.unwrap_or_default())
     }
 
-    /// Its process.
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }
@@ -168,13 +163,13 @@ impl Node {
         self.state
     }
 
-    /// Whether it has ended since this was asked last, and how.
-    pub(super) fn has_ended(&mut self) -> Option<ExitStatus> {
-        if self.state == State::Ended {
+    /// Returns the exit status if the process has exited since the previous call.
+    pub(super) fn poll_exit(&mut self) -> Option<ExitStatus> {
+        if self.state == State::Exited {
             return None;
         }
         let status = self.child.try_wait().ok()??;
-        self.state = State::Ended;
+        self.state = State::Exited;
         self.client = None;
         Some(status)
     }
@@ -184,43 +179,43 @@ impl Node {
     }
 
     fn signal(&self, signal: Signal) {
-        // It may have ended since; then there is no process to signal.
+        // The process may already have exited.
         let _ = kill_process(Pid::from_child(&self.child), signal);
     }
 
-    /// Ends the process as a crash does.
+    /// Sends SIGKILL to simulate a crash.
     pub(super) fn kill(&self) {
         self.signal(Signal::KILL);
     }
 
-    /// Ends it as an operator does who has read the manual: a replica takes over first.
-    pub(super) async fn hand_over(&mut self) -> Result<(), String> {
+    /// Starts a graceful shutdown in which a replica is promoted first.
+    pub(super) async fn shut_down_with_failover(&mut self) -> Result<(), String> {
         self.ask(&["CONFIG", "SET", "shutdown-on-sigterm", "failover"])
             .await?;
         self.signal(Signal::TERM);
         Ok(())
     }
 
-    /// Stops the process where it is: it is there, and does not answer.
+    /// Suspends the process with SIGSTOP, so that its sockets stay open but it does not reply.
     pub(super) fn pause(&mut self) {
         self.signal(Signal::STOP);
         self.state = State::Paused;
         self.client = None;
     }
 
-    /// Lets it go on, or starts it again on its files.
+    /// Resumes a paused process, or restarts an exited one with its existing files.
     pub(super) fn revive(&mut self) -> Result<(), String> {
         match self.state {
             State::Running => {}
             State::Paused => self.signal(Signal::CONT),
-            State::Ended => self.child = spawn(&self.words)?,
+            State::Exited => self.child = spawn(&self.args)?,
         }
         self.state = State::Running;
         Ok(())
     }
 
-    /// Why the process ended, if it did.
-    pub(crate) fn death(&mut self) -> Option<String> {
+    /// Returns an error message with the last lines of the log if the process has exited.
+    pub(crate) fn exit_error(&mut self) -> Option<String> {
         let status = self.child.try_wait().ok()??;
         let log = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();

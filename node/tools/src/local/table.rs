@@ -1,4 +1,4 @@
-//! What the person at the terminal sees once the cluster serves.
+//! The tables of nodes that `shoal applied` prints.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use shoal_gossip::nodes_conf::NodeLine;
 use shoal_observer::Info;
 
 use super::nodes::Nodes;
-use super::say;
+use super::print;
 use crate::create::role_columns;
 
 /// Prints the nodes, their roles and slots, and how to connect.
@@ -17,25 +17,25 @@ pub(crate) async fn show(nodes: &mut Nodes, took: Duration, page: &str) {
     };
     let port = first.port;
     let view = sorted_view(nodes).await;
-    say(&format!(
+    print(&format!(
         "\nThe cluster serves after {:.1} s:\n",
         took.as_secs_f64()
     ));
-    say("  port   role     slots or primary   id");
+    print("  port   role     slots or primary   id");
     for line in &view {
-        say(&format!("{} {}", first_columns(line, &view), line.id));
+        print(&format!("{} {}", first_columns(line, &view), line.id));
     }
-    say(&format!("\nConnect with:  redis-cli -c -p {port}"));
-    say(&format!(
+    print(&format!("\nConnect with:  redis-cli -c -p {port}"));
+    print(&format!(
         "Or try:        redis-cli -c -p {port} set user:1 Alice"
     ));
-    say(&format!("Look at it:    {page}"));
-    say(
+    print(&format!("Look at it:    {page}"));
+    print(
         "Ctrl-C stops all nodes. k and Enter kill one, r and Enter bring it back, h and Enter show what else can be typed.",
     );
 }
 
-/// Prints what every node does right now.
+/// Prints the current role, key count, throughput, memory use and replication lag of every node.
 pub(super) async fn show_state(nodes: &mut Nodes) {
     let view = sorted_view(nodes).await;
     let mut infos = BTreeMap::new();
@@ -52,17 +52,17 @@ pub(super) async fn show_state(nodes: &mut Nodes) {
         let keys = keys.unwrap_or("0");
         let speed = info.get("instantaneous_ops_per_sec").unwrap_or("0");
         let behind = match line.primary.and_then(offset).zip(offset(line.id)) {
-            Some((end, here)) => format!("{} bytes", end.saturating_sub(here)),
+            Some((end, applied)) => format!("{} bytes", end.saturating_sub(applied)),
             None => String::new(),
         };
         Some(format!("{keys:>8} {speed:>8} {memory:>8}   {behind}"))
     };
-    say("\n  port   role     slots or primary       keys    ops/s   memory   behind");
+    print("\n  port   role     slots or primary       keys    ops/s   memory   behind");
     for line in &view {
         let statistics = statistics(line).unwrap_or_else(|| "    does not answer".into());
-        say(&format!("{} {statistics}", first_columns(line, &view)));
+        print(&format!("{} {statistics}", first_columns(line, &view)));
     }
-    say("");
+    print("");
 }
 
 async fn sorted_view(nodes: &mut Nodes) -> Vec<NodeLine> {

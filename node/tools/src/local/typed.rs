@@ -1,4 +1,4 @@
-//! What the person at the terminal types while the cluster runs.
+//! The interactive commands of `shoal local`, read from standard input.
 
 use std::io::{BufRead, IsTerminal, stdin};
 use std::os::fd::AsFd;
@@ -9,10 +9,9 @@ use rustix::process::getpgrp;
 use rustix::termios::tcgetpgrp;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-/// How often it is looked whether this process has come to the foreground.
-const BACKGROUND: Duration = Duration::from_millis(500);
+/// The interval between checks for whether this process is in the foreground.
+const FOREGROUND_POLL: Duration = Duration::from_millis(500);
 
-/// What can be typed, and what it does.
 pub(super) const HELP: &str =
     "  k [port]   kill a node, as a crash does (without a port: a primary)
   e [port]   end it as planned: a replica takes over first
@@ -21,42 +20,43 @@ pub(super) const HELP: &str =
   Enter      show all nodes
   q          stop all nodes, like Ctrl-C";
 
-/// What a user wants.
+/// An interactive command, with the port of the node that it applies to, if given.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Wish {
+pub(super) enum UserCommand {
     Show,
     Help,
     Quit,
     Kill(Option<u16>),
-    End(Option<u16>),
+    Shutdown(Option<u16>),
     Pause(Option<u16>),
     Revive(Option<u16>),
 }
 
-impl Wish {
-    /// What a line means, if anything.
+impl UserCommand {
+    /// Parses a line of input. Returns `None` if it is not a valid command.
     pub(super) fn parse(line: &str) -> Option<Self> {
-        let mut words = line.split_whitespace();
-        let (first, second) = (words.next(), words.next());
+        let mut tokens = line.split_whitespace();
+        let (first, second) = (tokens.next(), tokens.next());
         let port = second.map(str::parse).transpose().ok()?;
-        let wish = match (first, port) {
+        let command = match (first, port) {
             (None, _) => Self::Show,
             (Some("k" | "kill"), port) => Self::Kill(port),
-            (Some("e" | "end"), port) => Self::End(port),
+            (Some("e" | "end"), port) => Self::Shutdown(port),
             (Some("p" | "pause"), port) => Self::Pause(port),
             (Some("r" | "revive"), port) => Self::Revive(port),
             (Some("q" | "quit" | "exit"), None) => Self::Quit,
             (Some("h" | "help" | "?"), None) => Self::Help,
             _ => return None,
         };
-        words.next().is_none().then_some(wish)
+        tokens.next().is_none().then_some(command)
     }
 }
 
-/// The lines, from a thread of their own: nothing can end a read of a terminal. There are no more when the input has ended.
+/// Returns a channel of input lines, which closes at the end of input. A dedicated thread reads
+/// them, because a read from a terminal cannot be canceled.
 pub(super) fn lines() -> UnboundedReceiver<String> {
     let (sender, receiver) = unbounded_channel();
-    // Without the thread there is a cluster all the same.
+    // If the thread cannot be spawned, the cluster still runs, without interactive commands.
     let _ = thread::Builder::new().name("typed".into()).spawn(move || {
         loop {
             wait_for_foreground();
@@ -70,13 +70,13 @@ pub(super) fn lines() -> UnboundedReceiver<String> {
     receiver
 }
 
-/// The system stops a program that reads from a terminal in the background (`shoal local &`).
+/// Blocks while in the background (`shoal local &`), where a terminal read would raise SIGTTIN.
 fn wait_for_foreground() {
     let input = stdin();
     while input.is_terminal()
         && tcgetpgrp(input.as_fd()).is_ok_and(|foreground| foreground != getpgrp())
     {
-        thread::sleep(BACKGROUND);
+        thread::sleep(FOREGROUND_POLL);
     }
 }
 
@@ -85,23 +85,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_a_wish_or_nothing() {
-        for (line, wish) in [
-            ("\n", Some(Wish::Show)),
-            ("k\n", Some(Wish::Kill(None))),
-            (" kill 7000 ", Some(Wish::Kill(Some(7000)))),
-            ("e 7001", Some(Wish::End(Some(7001)))),
-            ("p", Some(Wish::Pause(None))),
-            ("r 7000", Some(Wish::Revive(Some(7000)))),
-            ("?", Some(Wish::Help)),
-            ("q", Some(Wish::Quit)),
+    fn parse_accepts_valid_commands_and_rejects_other_lines() {
+        for (line, command) in [
+            ("\n", Some(UserCommand::Show)),
+            ("k\n", Some(UserCommand::Kill(None))),
+            (" kill 7000 ", Some(UserCommand::Kill(Some(7000)))),
+            ("e 7001", Some(UserCommand::Shutdown(Some(7001)))),
+            ("p", Some(UserCommand::Pause(None))),
+            ("r 7000", Some(UserCommand::Revive(Some(7000)))),
+            ("?", Some(UserCommand::Help)),
+            ("q", Some(UserCommand::Quit)),
             ("q 7000", None),
             ("k 70000", None),
             ("k seven", None),
             ("k 7000 7001", None),
             ("set user:1 Alice", None),
         ] {
-            assert_eq!(Wish::parse(line), wish, "{line}");
+            assert_eq!(UserCommand::parse(line), command, "{line}");
         }
     }
 }

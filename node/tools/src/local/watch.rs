@@ -9,140 +9,139 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
 use super::nodes::{Node, Nodes, POLL, State};
-use super::typed::{self, HELP, Wish};
-use super::{say, table};
+use super::typed::{self, HELP, UserCommand};
+use super::{print, table};
 use crate::create::has_shard_data;
 
-/// How often it is looked at the cluster while nothing happens.
-const LOOK: Duration = Duration::from_secs(1);
-/// After this time no node will take over any more.
+/// The polling interval while all slots are served.
+const IDLE: Duration = Duration::from_secs(1);
+/// The time after which a failover is no longer expected.
 const TAKEOVER_MAX: Duration = Duration::from_secs(60);
 
-/// Slots whose primary has gone, until clients are served again.
-struct Lost {
+/// The slots of a failed primary, tracked until they are served again.
+struct Outage {
     port: u16,
     slots: String,
-    /// A key of theirs, with which it is tried.
+    /// A key in `slot`, used to probe whether the slots are served.
     key: String,
     slot: Slot,
     at: Instant,
-    /// The other node that has the slots now, and since when.
-    heir: Option<(u16, Duration)>,
+    /// The port of the promoted replica, and the time from the failure to the promotion.
+    promoted: Option<(u16, Duration)>,
 }
 
-/// See the module.
 struct Watch {
-    /// When the cluster began to serve: times count from then.
+    /// The time at which the cluster came up. Printed times are relative to it.
     began: Instant,
     /// The latest reply to `CLUSTER NODES`.
     view: Vec<NodeLine>,
-    lost: Vec<Lost>,
-    /// Something has happened, and not all is well yet.
-    troubled: bool,
+    lost: Vec<Outage>,
+    /// Whether the cluster has not yet recovered from the latest event.
+    degraded: bool,
 }
 
-/// Tells what happens, and does what is typed, until a user wants the end.
+/// Prints cluster events and executes interactive commands until the user quits.
 pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
-    let mut ended = signal(SignalKind::child()).map_err(|error| error.to_string())?;
+    let mut child_exits = signal(SignalKind::child()).map_err(|error| error.to_string())?;
     let mut lines = typed::lines();
     let view = nodes.view().await;
     let mut watch = Watch {
         began: Instant::now(),
         view,
         lost: Vec::new(),
-        troubled: false,
+        degraded: false,
     };
     loop {
-        let pause = if watch.lost.is_empty() { LOOK } else { POLL };
-        // The end of a process is news, and so is what the others say a moment later.
+        let pause = if watch.lost.is_empty() { IDLE } else { POLL };
+        // Poll immediately when a child exits, and periodically for the other nodes' reaction.
         tokio::select! {
-            _ = ended.recv() => {}
+            _ = child_exits.recv() => {}
             () = sleep(pause) => {}
-            Some(line) = lines.recv() => match Wish::parse(&line) {
-                Some(Wish::Quit) => return Ok(()),
-                Some(wish) => watch.fulfil(wish, nodes).await,
-                None => say(&format!("'{}' means nothing here. What does:\n{HELP}", line.trim())),
+            Some(line) = lines.recv() => match UserCommand::parse(&line) {
+                Some(UserCommand::Quit) => return Ok(()),
+                Some(command) => watch.execute(command, nodes).await,
+                None => print(&format!("'{}' means nothing here. What does:\n{HELP}", line.trim())),
             },
         }
-        watch.look(nodes).await;
+        watch.poll(nodes).await;
     }
 }
 
 impl Watch {
-    fn tell(&self, text: &str) {
+    fn report(&self, text: &str) {
         let since = self.began.elapsed().as_secs_f64();
-        say(&format!("{since:>10.3} s  {text}"));
+        print(&format!("{since:>10.3} s  {text}"));
     }
 
-    /// One look at everything.
-    async fn look(&mut self, nodes: &mut Nodes) {
-        self.tell_ends(nodes);
+    /// Checks the processes and the cluster state once, and prints any changes.
+    async fn poll(&mut self, nodes: &mut Nodes) {
+        self.report_exits(nodes);
         let view = nodes.view().await;
         if !view.is_empty() {
             let before = snapshot(&std::mem::replace(&mut self.view, view));
             for (kind, ports) in snapshot(&self.view).changes_since(&before) {
-                self.tell(&Event::new(0, kind, ports, "").to_string());
-                self.troubled = true;
+                self.report(&Event::new(0, kind, ports, "").to_string());
+                self.degraded = true;
             }
         }
-        self.tell_takeovers(nodes).await;
-        if self.troubled && self.lost.is_empty() && is_well(nodes, &self.view).await {
-            self.troubled = false;
-            self.tell(&Event::new(0, Kind::Well, None::<u16>, "").to_string());
+        self.report_failovers(nodes).await;
+        if self.degraded && self.lost.is_empty() && is_healthy(nodes, &self.view).await {
+            self.degraded = false;
+            self.report(&Event::new(0, Kind::Well, None::<u16>, "").to_string());
         }
     }
 
-    fn tell_ends(&mut self, nodes: &mut Nodes) {
-        let mut told = false;
+    fn report_exits(&mut self, nodes: &mut Nodes) {
+        let mut reported = false;
         for node in &mut nodes.0 {
-            if let Some(status) = node.has_ended() {
+            if let Some(status) = node.poll_exit() {
                 let (port, log) = (node.port, node.log().display());
-                self.tell(&format!("{port} ended: {status} (its log: {log})"));
-                self.lose(port);
-                told = true;
+                self.report(&format!("{port} ended: {status} (its log: {log})"));
+                self.track_outage(port);
+                reported = true;
             }
         }
-        if told {
-            self.troubled = true;
-            say("              r and Enter bring it back");
+        if reported {
+            self.degraded = true;
+            print("              r and Enter bring it back");
         }
     }
 
-    /// From now on no process answers at this port.
-    fn lose(&mut self, port: u16) {
-        self.troubled = true;
+    /// Starts tracking an outage if the stopped node at `port` owns slots.
+    fn track_outage(&mut self, port: u16) {
+        self.degraded = true;
         if let Some(line) = self.view.iter().find(|line| line.port == port)
             && let Some(slot) = line.slots.iter().next()
             && self.lost.iter().all(|lost| lost.port != port)
         {
-            self.lost.push(Lost {
+            self.lost.push(Outage {
                 port,
                 slots: line.slots.to_string(),
                 key: key_in(slot),
                 slot,
                 at: Instant::now(),
-                heir: None,
+                promoted: None,
             });
         }
     }
 
-    /// Asks for a key wherever slots are missed: what counts is when clients get answers again.
-    async fn tell_takeovers(&mut self, nodes: &mut Nodes) {
+    /// Probes a key of each outage, and reports the outage as over once the probe succeeds.
+    async fn report_failovers(&mut self, nodes: &mut Nodes) {
         for mut lost in std::mem::take(&mut self.lost) {
             let took = lost.at.elapsed();
             let owner = self.view.iter().find(|line| line.slots.contains(lost.slot));
             let owner = owner.map(|line| line.port);
-            if let Some(heir) = owner.filter(|port| *port != lost.port) {
-                lost.heir.get_or_insert((heir, took));
+            if let Some(promoted) = owner.filter(|port| *port != lost.port) {
+                lost.promoted.get_or_insert((promoted, took));
             }
             // `TYPE` changes nothing, and does not count as an access to the key.
             if let Some(node) = owner.and_then(|port| nodes.running(port))
                 && node.ask(&["TYPE", &lost.key]).await.is_ok()
             {
-                self.tell(&lost.end());
+                self.report(&lost.recovery_message());
             } else if took > TAKEOVER_MAX {
-                let Lost { port, slots, .. } = &lost;
-                self.tell(&format!(
+                let Outage { port, slots, .. } = &lost;
+                self.report(&format!(
                     "no node has taken over from {port} within {TAKEOVER_MAX:?}: slots {slots} are not served"
                 ));
             } else {
@@ -151,13 +150,15 @@ impl Watch {
         }
     }
 
-    async fn fulfil(&mut self, wish: Wish, nodes: &mut Nodes) {
-        let port = match wish {
-            Wish::Quit => return,
-            Wish::Help => return say(HELP),
-            Wish::Show => return table::show_state(nodes).await,
-            Wish::Revive(port) => return self.revive(port, nodes),
-            Wish::Kill(port) | Wish::End(port) | Wish::Pause(port) => port,
+    async fn execute(&mut self, command: UserCommand, nodes: &mut Nodes) {
+        let port = match command {
+            UserCommand::Quit => return,
+            UserCommand::Help => return print(HELP),
+            UserCommand::Show => return table::show_state(nodes).await,
+            UserCommand::Revive(port) => return self.revive(port, nodes),
+            UserCommand::Kill(port) | UserCommand::Shutdown(port) | UserCommand::Pause(port) => {
+                port
+            }
         };
         let port = port.or_else(|| {
             let owners = self.view.iter().filter(|line| !line.slots.is_empty());
@@ -165,20 +166,20 @@ impl Watch {
             ports.find(|port| nodes.running(*port).is_some())
         });
         let Some(node) = port.and_then(|port| nodes.running(port)) else {
-            return say("No such node runs. Enter shows all nodes");
+            return print("No such node runs. Enter shows all nodes");
         };
         let port = node.port;
-        match wish {
-            Wish::Kill(_) => node.kill(),
-            Wish::End(_) => {
-                if let Err(why) = node.hand_over().await {
-                    say(&why);
+        match command {
+            UserCommand::Kill(_) => node.kill(),
+            UserCommand::Shutdown(_) => {
+                if let Err(why) = node.shut_down_with_failover().await {
+                    print(&why);
                 }
             }
             _ => {
                 node.pause();
-                self.tell(&format!("{port} is paused"));
-                self.lose(port);
+                self.report(&format!("{port} is paused"));
+                self.track_outage(port);
             }
         }
     }
@@ -189,29 +190,29 @@ impl Watch {
         };
         let gone: Vec<&mut Node> = nodes.0.iter_mut().filter(gone).collect();
         if gone.is_empty() {
-            say("Every node runs");
+            print("Every node runs");
         }
         for node in gone {
             match node.revive() {
-                Ok(()) => self.tell(&format!("{} is started again", node.port)),
-                Err(why) => say(&why),
+                Ok(()) => self.report(&format!("{} is started again", node.port)),
+                Err(why) => print(&why),
             }
         }
     }
 }
 
-impl Lost {
-    /// What is told when clients are served again.
-    fn end(&self) -> String {
+impl Outage {
+    /// Returns the message to print when the slots are served again.
+    fn recovery_message(&self) -> String {
         let Self { port, slots, .. } = self;
         let away = format!(
             "slots {slots} were away for {:.1} s",
             self.at.elapsed().as_secs_f64()
         );
-        match &self.heir {
-            Some((heir, took)) => {
+        match &self.promoted {
+            Some((promoted, took)) => {
                 let took = took.as_secs_f64();
-                format!("{heir} took over from {port} after {took:.1} s; {away}")
+                format!("{promoted} took over from {port} after {took:.1} s; {away}")
             }
             None => format!("{port} serves again; {away}"),
         }
@@ -225,15 +226,15 @@ fn snapshot(view: &[NodeLine]) -> Snapshot<u16> {
     snapshot
 }
 
-/// A key of this slot. One in 16384 is, so it is soon found.
+/// Returns a key that hashes to `slot`. The search takes about 16384 attempts on average.
 fn key_in(slot: Slot) -> String {
     let mut keys = (0..).map(|number: u32| number.to_string());
     let key = keys.find(|key| Slot::of_key(key.as_bytes()) == slot);
     key.unwrap_or_default()
 }
 
-/// Whether every node runs, none is doubted, and every replica is connected.
-async fn is_well(nodes: &mut Nodes, view: &[NodeLine]) -> bool {
+/// Returns `true` if all nodes run, none is flagged PFAIL or FAIL, and all replicas are in sync.
+async fn is_healthy(nodes: &mut Nodes, view: &[NodeLine]) -> bool {
     let runs = |node: &Node| node.state() == State::Running;
     if view.iter().any(|line| Status::from(line).is_flagged()) || !nodes.0.iter().all(runs) {
         return false;
@@ -251,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_slot_has_a_short_key() {
+    fn key_in_finds_short_key_for_slot() {
         for slot in [0, 5461, 16383] {
             let slot = Slot::new(slot).unwrap();
             let key = key_in(slot);

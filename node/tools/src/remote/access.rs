@@ -1,37 +1,38 @@
-//! What a client shows to be let in: a password, certificates. The options have the names that redis-cli gives them.
+//! Client credentials: a password and TLS certificates. The options are named as in redis-cli.
 
 use clap::Args;
 use shoal_config::{Config, SetContext};
 use shoal_platform::tls::Contexts;
 use tokio_rustls::TlsConnector;
 
-/// Where redis-cli looks for a password that is not on the command line, where other users of the machine could read it.
+/// The environment variable for the password, as in redis-cli. Other users can read command lines.
 const PASSWORD: &str = "REDISCLI_AUTH";
 
-/// How to log in, as options of the command line.
+/// The command-line options for authentication and TLS.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Login {
-    /// The nodes' password. Better put it into the environment as REDISCLI_AUTH: command lines can be read by others.
+    /// Password for the nodes. Prefer the REDISCLI_AUTH environment variable, because other users
+    /// can read command lines.
     #[arg(short = 'a', long = "pass", value_name = "PASSWORD")]
     password: Option<String>,
-    /// The user whose password it is [default: default].
+    /// ACL user name [default: default].
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Connect with TLS.
     #[arg(long, requires = "cacert")]
     tls: bool,
-    /// Certificates of the authority that signed those of the nodes.
+    /// CA certificates for verifying the nodes.
     #[arg(long, value_name = "FILE", requires = "tls")]
     cacert: Option<String>,
-    /// Our own certificate, where nodes ask for one.
+    /// Client certificate, for nodes that require one.
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<String>,
-    /// Its key.
+    /// Private key of the client certificate.
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<String>,
 }
 
-/// The same, made ready: files are read once, whatever number of nodes is asked.
+/// The credentials loaded from a [`Login`], so that files are read only once for all nodes.
 #[derive(Clone, Default)]
 pub(crate) struct Access {
     pub(super) user: Option<String>,
@@ -40,8 +41,8 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    /// The same for other nodes, which may know another user, another password, or no TLS.
-    pub(crate) fn of_others(
+    /// Returns a copy with `user` and `password` replaced if given, and without TLS unless `tls`.
+    pub(crate) fn with_overrides(
         &self,
         user: Option<String>,
         password: Option<String>,
@@ -54,19 +55,19 @@ impl Access {
         }
     }
 
-    /// Whether it opens what others may not know how to open.
+    /// Returns `true` if a password or TLS is used, so that cluster access may be restricted.
     pub(crate) const fn is_secret(&self) -> bool {
         self.password.is_some() || self.connector.is_some()
     }
 
-    /// How one node logs in at another (`MIGRATE`).
-    pub(crate) fn auth_words(&self) -> Vec<String> {
-        let words = match (&self.user, &self.password) {
+    /// Returns the `AUTH` or `AUTH2` arguments for `MIGRATE`.
+    pub(crate) fn auth_args(&self) -> Vec<String> {
+        let args = match (&self.user, &self.password) {
             (_, None) => Vec::new(),
             (None, Some(password)) => vec!["AUTH", password],
             (Some(user), Some(password)) => vec!["AUTH2", user, password],
         };
-        words.into_iter().map(Into::into).collect()
+        args.into_iter().map(Into::into).collect()
     }
 
     pub(crate) const fn has_tls(&self) -> bool {
@@ -75,8 +76,7 @@ impl Access {
 }
 
 impl Login {
-    /// # Errors
-    /// What is wrong with a file.
+    /// Loads the credentials. Fails if a certificate or key file is unreadable or invalid.
     pub(crate) fn prepare(&self) -> Result<Access, String> {
         let from_environment = || std::env::var(PASSWORD).ok().filter(|text| !text.is_empty());
         Ok(Access {

@@ -1,11 +1,10 @@
-//! Where a node is, as an operator writes it.
+//! Node addresses as written on the command line.
 
 use std::fmt;
 use std::str::FromStr;
 
 use shoal_slots::NamedPlace;
 
-/// The port of a node that is named without one.
 const PORT: u16 = 6379;
 
 /// A host and a port: `db1:7000`, `10.0.0.1:7000` or `[::1]:7000`. `7000` and `:7000` name a port
@@ -17,8 +16,7 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    /// A node on this machine.
-    pub(crate) fn here(port: u16) -> Self {
+    pub(crate) fn local(port: u16) -> Self {
         Self {
             host: "127.0.0.1".into(),
             port,
@@ -69,7 +67,7 @@ impl FromStr for Address {
         };
         match host {
             "" if text.is_empty() => Err(wrong("the host is missing")),
-            "" => Ok(Self::here(port)),
+            "" => Ok(Self::local(port)),
             host if NamedPlace::is_bare_number(host) => Err(wrong(&format!(
                 "'{host}' is neither a host name nor an IP address"
             ))),
@@ -84,9 +82,10 @@ impl FromStr for Address {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port } = self;
-        match host.contains(':') {
-            true => write!(f, "[{host}]:{port}"),
-            false => write!(f, "{host}:{port}"),
+        if host.contains(':') {
+            write!(f, "[{host}]:{port}")
+        } else {
+            write!(f, "{host}:{port}")
         }
     }
 }
@@ -96,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_read_as_operators_write_it() {
+    fn address_parses_valid_forms_and_explains_errors() {
         for (text, expected) in [
             ("db1:7000", "db1:7000"),
             ("10.0.0.1", "10.0.0.1:6379"),
@@ -121,7 +120,7 @@ mod tests {
 
     #[test]
     fn bare_port_parses_as_local_port() {
-        assert_eq!("7100".parse(), Ok(Address::here(7100)));
+        assert_eq!("7100".parse(), Ok(Address::local(7100)));
         for text in ["0", "65536", "2130706433"] {
             let error = text.parse::<Address>().unwrap_err();
             assert!(error.contains("is no port"), "{text}: {error}");

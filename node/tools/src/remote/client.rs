@@ -1,4 +1,4 @@
-//! One connection to a node, one command at a time.
+//! A minimal RESP client for one node.
 
 use std::io;
 use std::net::IpAddr;
@@ -16,20 +16,20 @@ use tokio::time::timeout;
 
 use super::{Access, Address};
 
-/// How long a node may take to answer. A node that is busy starting is asked again by the caller.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// The timeout for connecting and for a single command. Callers retry if the node is starting.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How many bytes of many commands are written at once, and how long that, or the next bytes of their replies, may take.
-const PART: usize = 1 << 20;
-const PART_MAX: Duration = Duration::from_secs(60);
+/// The number of bytes of a pipeline that are written at once. [`CHUNK_TIMEOUT`] applies to each
+/// such write, and to each read of the replies.
+const CHUNK_LEN: usize = 1 << 20;
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Why there is no answer, or none that was hoped for.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// No node can be spoken to there.
+    /// The connection failed or timed out.
     #[error("{0}")]
     Unreachable(String),
-    /// The node has refused the command: its error reply.
+    /// The node returned this error reply.
     #[error("{0}")]
     Refused(String),
 }
@@ -43,7 +43,7 @@ impl Failure {
         }
     }
 
-    /// Whether this is an error reply that begins so.
+    /// Returns `true` if this is an error reply whose first word is `code`.
     pub(crate) fn is(&self, code: &str) -> bool {
         matches!(self, Self::Refused(text) if text.split(' ').next() == Some(code))
     }
@@ -61,7 +61,6 @@ impl From<Elapsed> for Failure {
     }
 }
 
-/// A client of one node.
 pub(crate) struct Client {
     stream: Stream,
     decoder: Decoder,
@@ -69,10 +68,10 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Connects, and logs in if there is a password.
+    /// Connects, and authenticates if a password is set.
     pub(crate) async fn connect(access: &Access, address: &Address) -> Result<Self, Failure> {
         let late = |_| Failure::Unreachable("no node answers there".into());
-        let stream = timeout(ANSWER_MAX, dial(access, address))
+        let stream = timeout(REPLY_TIMEOUT, dial(access, address))
             .await
             .map_err(late)??;
         let mut client = Self {
@@ -81,12 +80,12 @@ impl Client {
             input: BytesMut::new(),
         };
         if let Some(password) = &access.password {
-            let words = match &access.user {
+            let args = match &access.user {
                 Some(user) => vec!["AUTH", user, password],
                 None => vec!["AUTH", password],
             };
-            match client.ask(&words).await {
-                // A password that the server did not ask for does no harm.
+            match client.ask(&args).await {
+                // Ignore the error from a server that requires no password.
                 Err(Failure::Refused(text)) if text.contains("without any password") => {}
                 answer => drop(answer?),
             }
@@ -94,65 +93,63 @@ impl Client {
         Ok(client)
     }
 
-    /// The address that the node was reached at, whatever name it was called by.
     pub(crate) fn peer_ip(&self) -> Option<IpAddr> {
         let address = self.stream.tcp().peer_addr().ok()?;
         Some(address.ip().to_canonical())
     }
 
     /// Sends a command and reads its reply as text; an error reply is an error.
-    pub(crate) async fn ask(&mut self, words: &[&str]) -> Result<String, Failure> {
-        let frame = self.ask_frame(words).await?;
+    pub(crate) async fn ask(&mut self, args: &[&str]) -> Result<String, Failure> {
+        let frame = self.ask_frame(args).await?;
         Ok(text_of(&frame))
     }
 
     /// Sends `INFO` or `CLUSTER INFO`, and parses the reply.
-    pub(crate) async fn info(&mut self, words: &[&str]) -> Result<Info, Failure> {
-        self.ask(words).await.map(Info::new)
+    pub(crate) async fn info(&mut self, args: &[&str]) -> Result<Info, Failure> {
+        self.ask(args).await.map(Info::new)
     }
 
     /// Sends a command and returns its reply; an error reply is an error.
-    pub(crate) async fn ask_frame(&mut self, words: &[&str]) -> Result<Frame, Failure> {
-        let frames = timeout(ANSWER_MAX, self.exchange(&encode(words), 1)).await??;
+    pub(crate) async fn ask_frame(&mut self, args: &[&str]) -> Result<Frame, Failure> {
+        let frames = timeout(REPLY_TIMEOUT, self.exchange(&encode(args), 1)).await??;
         let frame = frames.into_iter().next().unwrap_or(Frame::Null);
         Failure::check(&frame).map(|()| frame)
     }
 
-    /// Sends commands that are written already, all in one go, and reads their replies, errors among them. It takes as long as it
-    /// takes, as long as something comes.
+    /// Sends a pipeline of encoded commands and returns `count` replies, including error replies.
+    /// There is no overall timeout as long as data keeps flowing.
     pub(crate) async fn exchange(
         &mut self,
         requests: &[u8],
         count: usize,
     ) -> Result<Vec<Frame>, Failure> {
-        for part in requests.chunks(PART) {
-            timeout(PART_MAX, self.stream.write_all(part)).await??;
+        for part in requests.chunks(CHUNK_LEN) {
+            timeout(CHUNK_TIMEOUT, self.stream.write_all(part)).await??;
         }
-        timeout(PART_MAX, self.stream.flush()).await??;
+        timeout(CHUNK_TIMEOUT, self.stream.flush()).await??;
         let mut frames = Vec::with_capacity(count);
         while frames.len() < count {
             let frame = self.decoder.decode(&mut self.input);
             if let Some(frame) = frame.map_err(io::Error::other)? {
                 frames.push(frame);
-            } else if timeout(PART_MAX, self.stream.read_buf(&mut self.input)).await?? == 0 {
+            } else if timeout(CHUNK_TIMEOUT, self.stream.read_buf(&mut self.input)).await?? == 0 {
                 return Err(Failure::Unreachable("it closed the connection".into()));
             }
         }
         Ok(frames)
     }
 
-    /// Returns when the node has closed the connection, or says something unasked.
-    pub(crate) async fn ended(&mut self) {
+    /// Completes when the node closes the connection or sends unsolicited data.
+    pub(crate) async fn closed(&mut self) {
         let _ = self.stream.read_buf(&mut self.input).await;
     }
 }
 
-/// Encodes one command.
-pub(crate) fn encode(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
+pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let mut request = Vec::new();
     write_command(
         &mut request,
-        &Vec::from_iter(words.iter().map(AsRef::as_ref)),
+        &Vec::from_iter(args.iter().map(AsRef::as_ref)),
     );
     request
 }
@@ -163,7 +160,7 @@ pub(crate) fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a Frame> {
     pairs.find_map(|(key, value)| (key.as_bytes() == Some(name.as_bytes())).then_some(value))
 }
 
-/// A text or a number as text; nothing of anything else.
+/// Converts a string or integer reply to text. Returns an empty string for other types.
 pub(crate) fn text_of(frame: &Frame) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     match frame.as_integer() {

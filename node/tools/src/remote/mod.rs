@@ -1,4 +1,4 @@
-//! Talking to nodes as their clients do, for the subcommands that look after them.
+//! The client connections that the subcommands use to query and manage nodes.
 
 mod access;
 mod address;

@@ -1,4 +1,4 @@
-//! Asks the nodes of a cluster what an observer wants to know of them, each over a connection of its own.
+//! The tokio driver of [`Observer`], which sends its queries over one connection per node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,19 +12,18 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::{Access, Address, Client, Login, encode};
 
-/// After this time a node counts as silent.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// The timeout after which a node counts as unresponsive.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The time limit for the first queries of all nodes.
 const DISCOVERY_MAX: Duration = Duration::from_secs(10);
 
-/// A connection that is not used is closed.
+/// The idle time after which a connection is closed.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The arguments of the commands that watch a cluster.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Seeds {
-    /// Some nodes of the cluster; they name the others.
+    /// One or more nodes of the cluster. The others are discovered automatically.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
     pub(crate) nodes: Vec<Address>,
     #[command(flatten)]
@@ -38,36 +37,35 @@ impl Seeds {
     }
 }
 
-/// What a connection has to say.
-enum News {
-    /// With the time when it came. It may have to wait until it is read.
+enum ConnectionEvent {
+    /// A query result with its arrival time, which may be earlier than the time it is processed.
     Answer(Now, Question, Answer),
     Closed(String),
 }
 
-/// A cluster that is watched as long as a caller calls [`Self::next`].
+/// A cluster monitor, which makes progress only while [`Self::next`] is polled.
 pub(crate) struct Watcher {
     pub(crate) access: Access,
     clock: Clock,
     observer: Observer,
-    /// One for each address; they end when this is dropped.
+    /// The channel to each address's connection task. Dropping a sender stops its task.
     connections: BTreeMap<String, UnboundedSender<Question>>,
-    news: UnboundedReceiver<News>,
-    /// For new connections.
-    reporter: UnboundedSender<News>,
+    events: UnboundedReceiver<ConnectionEvent>,
+    /// The sender for `events`, cloned into each new connection task.
+    reporter: UnboundedSender<ConnectionEvent>,
 }
 
 impl Watcher {
     pub(crate) fn new(access: Access, nodes: &[Address]) -> Self {
         let clock = Clock::start();
         let seeds = nodes.iter().map(ToString::to_string).collect();
-        let (reporter, news) = unbounded_channel();
+        let (reporter, events) = unbounded_channel();
         Self {
             access,
             clock,
             observer: Observer::new(seeds, clock.now()),
             connections: BTreeMap::new(),
-            news,
+            events,
             reporter,
         }
     }
@@ -76,7 +74,7 @@ impl Watcher {
         &self.observer
     }
 
-    /// All nodes as they were when they answered last.
+    /// Returns the last known state of all nodes.
     pub(crate) fn nodes(&self) -> Nodes {
         let picture = self.observer.picture(self.clock.now()).into_iter();
         let mut nodes = picture.filter_map(|message| match message {
@@ -86,7 +84,7 @@ impl Watcher {
         nodes.next().unwrap_or_default()
     }
 
-    /// An operator is doing something to the cluster.
+    /// Makes the observer poll more often for a while, after an operator action.
     pub(crate) fn look_closely(&mut self) {
         self.observer.look_closely(self.clock.now());
     }
@@ -95,7 +93,7 @@ impl Watcher {
         self.clock.now()
     }
 
-    /// Goes on until there is something new. Nothing is lost if the future is dropped.
+    /// Drives the observer until it produces a message. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Message {
         loop {
             self.send_questions();
@@ -135,18 +133,20 @@ impl Watcher {
         }
     }
 
-    /// Takes one piece of news, or lets the time pass.
+    /// Handles one connection event, or waits until the observer's next timeout.
     async fn wait(&mut self) {
         let deadline = self.clock.deadline(Some(self.observer.poll_timeout()));
-        let news = tokio::select! {
-            Some(news) = self.news.recv() => news,
+        let event = tokio::select! {
+            Some(event) = self.events.recv() => event,
             () = sleep_until(deadline) => return,
         };
-        match news {
-            News::Answer(now, question, answer) => {
+        match event {
+            ConnectionEvent::Answer(now, question, answer) => {
                 self.observer.handle_answer(now, &question, answer);
             }
-            News::Closed(address) => self.observer.handle_closed(self.clock.now(), &address),
+            ConnectionEvent::Closed(address) => {
+                self.observer.handle_closed(self.clock.now(), &address)
+            }
         }
     }
 
@@ -155,7 +155,7 @@ impl Watcher {
         let known = self.connections.get(&address);
         let question = match known {
             None => question,
-            // The task lives as long as its sender.
+            // Sending should not fail, because the task runs until its sender is dropped.
             Some(connection) => match connection.send(question) {
                 Ok(()) => return,
                 Err(refused) => refused.0,
@@ -169,9 +169,9 @@ impl Watcher {
     }
 }
 
-/// What an operator can do about it, where that is known.
+/// Appends advice to an error message if its cause is recognized.
 fn explain(why: &str) -> String {
-    for (words, advice) in [
+    for (pattern, advice) in [
         (
             "NOAUTH",
             "put the password into the environment as REDISCLI_AUTH",
@@ -181,28 +181,28 @@ fn explain(why: &str) -> String {
             "start it with 'cluster-enabled yes'",
         ),
     ] {
-        if why.contains(words) {
+        if why.contains(pattern) {
             return format!("{why}: {advice}");
         }
     }
     why.to_owned()
 }
 
-/// Carries questions to one node until there are no more.
+/// Sends queries to one node and reports the results, until the channel closes.
 async fn serve(
     access: Access,
     clock: Clock,
     mut questions: UnboundedReceiver<Question>,
-    reporter: UnboundedSender<News>,
+    reporter: UnboundedSender<ConnectionEvent>,
 ) {
     let mut client: Option<Client> = None;
     let mut address = String::new();
     loop {
         let question = tokio::select! {
             question = questions.recv() => question,
-            () = ended(&mut client) => {
+            () = closed(&mut client) => {
                 client = None;
-                let _ = reporter.send(News::Closed(address.clone()));
+                let _ = reporter.send(ConnectionEvent::Closed(address.clone()));
                 continue;
             }
             () = sleep(IDLE_MAX), if client.is_some() => {
@@ -212,7 +212,7 @@ async fn serve(
         };
         let Some(question) = question else { break };
         address.clone_from(&question.address);
-        let answer = match timeout(ANSWER_MAX, exchange(&access, &mut client, &question)).await {
+        let answer = match timeout(REPLY_TIMEOUT, exchange(&access, &mut client, &question)).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(why)) => Answer::Silence(why),
             Err(_) => Answer::Silence("it does not answer".into()),
@@ -220,13 +220,13 @@ async fn serve(
         if let Answer::Silence(_) = answer {
             client = None;
         }
-        let _ = reporter.send(News::Answer(clock.now(), question, answer));
+        let _ = reporter.send(ConnectionEvent::Answer(clock.now(), question, answer));
     }
 }
 
-async fn ended(client: &mut Option<Client>) {
+async fn closed(client: &mut Option<Client>) {
     match client {
-        Some(client) => client.ended().await,
+        Some(client) => client.closed().await,
         None => std::future::pending().await,
     }
 }
@@ -242,7 +242,7 @@ async fn exchange(
             let address: Address = question.address.parse()?;
             let connected = Client::connect(access, &address).await;
             let client = client.insert(connected.map_err(|failure| failure.to_string())?);
-            // Who may not say its name is called nothing.
+            // The name is optional, so ignore an ACL error.
             let _ = client.ask(&["CLIENT", "SETNAME", CLIENT_NAME]).await;
             client
         }

@@ -1,6 +1,5 @@
-//! `shoal simulate`: a whole cluster in this process and in virtual time, and something that goes wrong in it.
-//!
-//! What runs is the code of the real node, without its shell. The same arguments give the same run, event by event.
+//! `shoal simulate`: runs a failure scenario on a whole cluster, in one process and virtual time.
+//! The nodes run the real server code with simulated I/O, and equal arguments give equal runs.
 
 mod options;
 mod output;
@@ -15,26 +14,28 @@ use indicatif::ProgressBar;
 use shoal_config::Config;
 use shoal_sim::{Happening, Moment, Report, Scenario, Traffic};
 
-use crate::terminal::{self, say};
+use crate::terminal::{self, print};
 use options::Options;
 use output::Output;
 use view::View;
 
-/// The allocator's options, read when a process starts.
+/// The environment variable from which jemalloc reads its options at startup.
 const ALLOCATOR: &str = "_RJEM_MALLOC_CONF";
-/// A run that takes longer than this shows a terminal how far it is.
+/// The run time after which a progress indicator appears on a terminal.
 const QUIET_FOR: Duration = Duration::from_secs(1);
 
-/// A thousand nodes are gigabytes, touched here and there: with small pages the processor looks for pages half of the time. What is
-/// freed is needed again a moment later, so nothing goes back to the system.
-fn use_large_pages() {
+/// Re-executes the process with transparent huge pages enabled in jemalloc.
+///
+/// A thousand nodes access gigabytes at random, so TLB misses take half the time with small pages.
+/// Freed memory is soon reused, so it is never returned to the system.
+fn use_huge_pages() {
     if std::env::var_os(ALLOCATOR).is_some() {
         return;
     }
     if let Ok(program) = std::env::current_exe() {
         let mut again = Command::new(program);
         again.args(std::env::args_os().skip(1));
-        // Returns only if it cannot be done; then it is slower.
+        // `exec` returns only on failure. The simulation then runs more slowly.
         let _ = again
             .env(
                 ALLOCATOR,
@@ -44,16 +45,16 @@ fn use_large_pages() {
     }
 }
 
-/// Runs the simulation to its end.
+/// Runs `shoal simulate` with the arguments of the process.
 pub fn main() -> ExitCode {
-    use_large_pages();
+    use_huge_pages();
     let options: Options = terminal::options();
     let scenario = options.scenario();
     if options.print {
-        say(scenario.to_string().trim_end());
+        print(scenario.to_string().trim_end());
         return ExitCode::SUCCESS;
     }
-    say(&format!(
+    print(&format!(
         "{} nodes, {} of them primaries; seed {}\n{}\n",
         scenario.options.nodes,
         scenario.shards,
@@ -63,7 +64,7 @@ pub fn main() -> ExitCode {
     let mut trace = match options.trace.as_deref().map(Output::create).transpose() {
         Ok(trace) => trace,
         Err(error) => {
-            say(&format!("the trace cannot be written: {error}"));
+            print(&format!("the trace cannot be written: {error}"));
             return ExitCode::FAILURE;
         }
     };
@@ -71,18 +72,18 @@ pub fn main() -> ExitCode {
     let mut view = match view.map(|path| View::create(path, &scenario)).transpose() {
         Ok(view) => view,
         Err(error) => {
-            say(&format!("the page cannot be written: {error}"));
+            print(&format!("the page cannot be written: {error}"));
             return ExitCode::FAILURE;
         }
     };
     let started = Instant::now();
     let spinner = ProgressBar::new_spinner();
-    let mut tell = |moment: &Moment| {
+    let mut on_event = |moment: &Moment| {
         if let Some(trace) = &mut trace {
             trace.write(format_args!("{}\n", trace::line(moment)));
         }
-        if is_told(moment) {
-            spinner.suspend(|| say(&moment.to_string()));
+        if is_printed(moment) {
+            spinner.suspend(|| print(&moment.to_string()));
         }
     };
     let mut progress = |time: Duration| {
@@ -94,20 +95,20 @@ pub fn main() -> ExitCode {
     let report = match &mut view {
         Some(view) => {
             let show = &mut |message| view.add(&message);
-            scenario.run_with_progress(&mut tell, Some(show), &mut progress)
+            scenario.run_with_progress(&mut on_event, Some(show), &mut progress)
         }
-        None => scenario.run_with_progress(&mut tell, None, &mut progress),
+        None => scenario.run_with_progress(&mut on_event, None, &mut progress),
     };
     spinner.finish_and_clear();
     show(&report, scenario.options.nodes, started.elapsed());
     let traced = trace.map_or(Ok(()), Output::finish);
     if let Err(error) = &traced {
-        say(&format!("the trace is not complete: {error}"));
+        print(&format!("the trace is not complete: {error}"));
     }
     let viewed = view.map_or(Ok(()), |view| view.finish(&report));
     match (&viewed, &options.view) {
-        (Err(error), _) => say(&format!("the page is not complete: {error}")),
-        (Ok(()), Some(path)) => say(&format!(
+        (Err(error), _) => print(&format!("the page is not complete: {error}")),
+        (Ok(()), Some(path)) => print(&format!(
             "\nTo watch it, open {} in a browser.",
             path.display()
         )),
@@ -120,7 +121,7 @@ pub fn main() -> ExitCode {
             ExitCode::FAILURE
         };
     };
-    say(&format!(
+    print(&format!(
         "\nNot well: {stuck}. The same arguments show it again."
     ));
     if let Some(runs) = options.shrink {
@@ -129,31 +130,30 @@ pub fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// All times follow from this option, and a server that is not told otherwise has another one than these nodes.
+/// Describes the node timeout, on which all times depend, and the server's default if different.
 fn timeout(assumed: Duration) -> String {
-    let (assumed, usual) = (assumed, Config::new().cluster_node_timeout());
-    let said = format!("cluster-node-timeout {}", assumed.as_millis());
-    match assumed == usual {
-        true => said,
-        false => {
-            let usual = usual.as_millis();
-            format!("{said}; without that line a server has {usual}: --node-timeout {usual}")
-        }
+    let (assumed, default) = (assumed, Config::new().cluster_node_timeout());
+    let line = format!("cluster-node-timeout {}", assumed.as_millis());
+    if assumed == default {
+        line
+    } else {
+        let default = default.as_millis();
+        format!("{line}; without that line a server has {default}: --node-timeout {default}")
     }
 }
 
-/// Nodes write much into their logs, and vote much. That is for the trace and the page.
-const fn is_told(moment: &Moment) -> bool {
+/// Returns `false` for log lines and election steps, which only the trace and the page include.
+const fn is_printed(moment: &Moment) -> bool {
     !matches!(
         moment.what,
         Happening::Noted(..) | Happening::Stands(_) | Happening::Voted(_)
     )
 }
 
-/// Shows how little it takes for the same to go wrong.
+/// Minimizes a failing scenario within `runs` runs, and prints the result.
 fn shrink(scenario: &Scenario, runs: u32) {
     if let Some(shrunk) = scenario.shrink(runs) {
-        say(&format!(
+        print(&format!(
             "\nThis is the least of it after {} runs, as a file for --scenario:\n\n# {}\n{}",
             shrunk.runs, shrunk.stuck, shrunk.scenario
         ));
@@ -170,25 +170,25 @@ fn show(report: &Report, nodes: u32, took: Duration) {
     let speed = virtual_time / took.max(1e-6);
     let digits = if speed < 10.0 { 2 } else { 0 };
     let (events, hash) = (outcome.log.events(), outcome.log.fingerprint());
-    say(&format!("\nsome slot was not served   {outage}"));
+    print(&format!("\nsome slot was not served   {outage}"));
     if outcome.acknowledged > 0 {
         let (all, confirmed) = (outcome.acknowledged, outcome.confirmed);
-        say(&format!(
+        print(&format!(
             "writes                     {all}, {confirmed} of them confirmed by a replica"
         ));
     }
-    say(&format!(
+    print(&format!(
         "bus, when nothing happens  {}",
         per_node(report.idle, nodes)
     ));
-    say(&format!(
+    print(&format!(
         "bus, in trouble            {}",
         per_node(report.busy, nodes)
     ));
-    say(&format!(
+    print(&format!(
         "virtual time               {virtual_time:.1} s in {took:.1} s, {speed:.digits$} times as fast"
     ));
-    say(&format!(
+    print(&format!(
         "events                     {events}, fingerprint {hash:016x}"
     ));
 }

@@ -7,53 +7,53 @@ use clap::Parser;
 use shoal_config::read_text;
 use shoal_sim::{Scenario, Trouble};
 
-/// Live through a failure of a whole cluster in virtual time, and tell what happened.
+/// Simulate a failure scenario on a whole cluster in virtual time, and print the events.
 ///
-/// Where a file says what happens, it says how large the cluster is, too; what is given here counts more.
+/// A scenario file also sets the size of the cluster. Command-line options override the file.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal simulate", version)]
 pub(super) struct Options {
-    /// How many nodes there are in all. 6 without a word about it.
+    /// Total number of nodes [default: 6].
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5000))]
     nodes: Option<u32>,
-    /// How many replicas each primary has. 1 without a word about it.
+    /// Number of replicas per primary [default: 1].
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=100))]
     replicas: Option<u32>,
     #[arg(long, value_name = "NAME|FILE", default_value = "kill-one", value_parser = read, help = help())]
     scenario: Source,
-    /// Where everything that looks like chance comes from.
+    /// Seed of the random number generator.
     #[arg(long)]
     seed: Option<u64>,
-    /// After how many milliseconds of silence a node is suspected. 2000 without a word about it.
+    /// Milliseconds of silence after which a node is suspected [default: 2000].
     #[arg(long, value_parser = clap::value_parser!(u64).range(100..))]
     node_timeout: Option<u64>,
-    /// How many packets in a hundred are lost.
+    /// Packet loss, in percent.
     #[arg(long, value_parser = clap::value_parser!(u8).range(0..100))]
     loss: Option<u8>,
-    /// How many milliseconds a packet is under way at most.
+    /// Maximum packet delay, in milliseconds.
     #[arg(long)]
     delay: Option<u64>,
-    /// How many clients write, and ask a replica to confirm it.
+    /// Number of clients that write and wait for a replica's acknowledgment.
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1000))]
     clients: Option<u32>,
-    /// Let every node ping all others on the bus, as the nodes of Redis do.
+    /// Disable rosters, so that every node pings all others, as in Redis.
     #[arg(long)]
     without_rosters: bool,
-    /// Write everything that happens into this file, a JSON object a line.
+    /// Write all events to this file, as one JSON object per line.
     #[arg(long, value_name = "FILE")]
     pub(super) trace: Option<PathBuf>,
-    /// Write a page into this file that plays the run in a browser.
+    /// Write an HTML page that replays the run to this file.
     #[arg(long, value_name = "FILE")]
     pub(super) view: Option<PathBuf>,
-    /// Print the scenario as a file, and do nothing.
+    /// Print the scenario in file format and exit.
     #[arg(long)]
     pub(super) print: bool,
-    /// If it goes wrong, look in so many runs for the least with which it does.
+    /// If the scenario fails, minimize it using at most this many runs.
     #[arg(long, value_name = "RUNS", num_args = 0..=1, default_missing_value = "200")]
     pub(super) shrink: Option<u32>,
 }
 
-/// Where the steps come from.
+/// The value of `--scenario`: a built-in scenario or a parsed file.
 #[derive(Clone, Debug)]
 enum Source {
     Named(Trouble),
@@ -66,8 +66,8 @@ fn help() -> String {
 }
 
 fn read(text: &str) -> Result<Source, String> {
-    if let Ok(trouble) = text.parse() {
-        return Ok(Source::Named(trouble));
+    if let Ok(fault) = text.parse() {
+        return Ok(Source::Named(fault));
     }
     let file = std::fs::read(text).map_err(|error| {
         let names = Trouble::ALL.map(Trouble::name).join(", ");
@@ -81,20 +81,20 @@ fn read(text: &str) -> Result<Source, String> {
 }
 
 impl Options {
-    /// What these arguments mean.
+    /// Returns the selected scenario with the command-line overrides applied.
     pub(super) fn scenario(&self) -> Scenario {
         let mut scenario = match &self.scenario {
             Source::File(scenario) => (**scenario).clone(),
             Source::Named(_) => {
                 let mut usual = Scenario::default();
-                // No scenario measures rates or waits for keys to expire here.
+                // A low `hz` suffices, because no built-in scenario measures rates or expires keys.
                 usual.options.conf.push_str("hz 1\n");
                 usual
             }
         };
         self.adjust(&mut scenario);
         match self.scenario {
-            Source::Named(trouble) => scenario.with(trouble),
+            Source::Named(fault) => scenario.with(fault),
             Source::File(_) => scenario,
         }
     }

@@ -1,10 +1,11 @@
-//! The trace: every moment as a line of JSON, for programs that look for something.
+//! The `--trace` output: one line of JSON per event.
 
 use std::fmt::Write as _;
 
 use shoal_sim::Moment;
 
-/// `{"at":22.05,"what":"failed","nodes":["10.0.0.1"],"text":""}`, with the time in seconds since the beginning.
+/// Formats an event as `{"at":22.05,"what":"failed","nodes":["10.0.0.1"],"text":""}`, where `at` is
+/// the virtual time in seconds.
 pub(super) fn line(moment: &Moment) -> String {
     let Moment { at, what } = moment;
     let nodes: Vec<String> = what
@@ -49,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_a_line_of_json() {
+    fn event_is_formatted_as_one_json_line() {
         let noted = Moment {
             at: Duration::from_micros(22_050_000),
             what: Happening::Noted(HostId(0), "said \"no\"\n\\o/ ü".into()),

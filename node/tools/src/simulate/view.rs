@@ -1,4 +1,4 @@
-//! The view: a page that plays the run in a browser.
+//! The `--view` output: an HTML page that replays the run.
 
 use std::io;
 use std::path::Path;
@@ -9,10 +9,9 @@ use shoal_sim::{Report, Scenario};
 use super::output::Output;
 use crate::dashboard::page;
 
-/// A page that is being written.
 pub(super) struct View {
     file: Output,
-    /// What separates the next message from what stands before it.
+    /// The separator to write before the next message.
     comma: &'static str,
 }
 
@@ -33,7 +32,7 @@ impl View {
         self.comma = ",\n";
     }
 
-    /// The last thing to see is whether it went well.
+    /// Appends an error finding if the run failed, and completes the page.
     pub(super) fn finish(mut self, report: &Report) -> io::Result<()> {
         if let Err(stuck) = &report.outcome.result {
             let finding = Finding {
@@ -54,7 +53,7 @@ impl View {
     }
 }
 
-/// JSON within a document: a `<` stands only in strings, and there it could end the element.
+/// Serializes `value` for embedding in HTML. Escapes `<`, which could close the script element.
 fn json(value: &impl serde::Serialize) -> String {
     // Serializing strings and messages cannot fail.
     let json = serde_json::to_string(value).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What is shown of a cluster: a line for each node, shard by shard, and the last events.
+//! The screen content of `shoal top`: one row per node, grouped by shard, and the latest events.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,7 +7,6 @@ use jiff::{Timestamp, tz::TimeZone};
 use shoal_observer::{Cluster, Event, Finding, Health, Kind, Level, Message, Node, NodeId, Role};
 use shoal_slots::SLOT_COUNT;
 
-/// So many events are shown.
 const EVENTS_MAX: usize = 15;
 
 type Row = [String; 7];
@@ -22,12 +21,12 @@ const HEADINGS: [&str; 7] = [
     "behind",
 ];
 
-/// What the stream of messages has told so far.
+/// The cluster state accumulated from the observer's messages.
 #[derive(Default)]
 pub(super) struct Board {
     cluster: Option<Cluster>,
     nodes: BTreeMap<NodeId, Node>,
-    /// Each with the time when the trouble began that it belongs to.
+    /// The latest events, each with the start time of its incident in Unix milliseconds.
     events: VecDeque<(u64, Event)>,
     findings: Vec<Finding>,
 }
@@ -36,15 +35,15 @@ impl Board {
     pub(super) fn take(&mut self, message: Message) {
         match message {
             Message::Cluster(cluster) => self.cluster = Some(cluster),
-            Message::Nodes(news) => {
-                for node in news.nodes {
+            Message::Nodes(update) => {
+                for node in update.nodes {
                     self.nodes.insert(node.id.clone(), node);
                 }
-                for id in news.gone {
+                for id in update.gone {
                     self.nodes.remove(&id);
                 }
             }
-            // There is no room for logs.
+            // Skip server log lines, for lack of space.
             Message::Event(event) if event.kind == Kind::Noted => {}
             Message::Event(event) => {
                 let last = self.events.back();
@@ -60,7 +59,7 @@ impl Board {
         }
     }
 
-    /// The whole picture.
+    /// Renders the summary, the table of nodes and the events.
     pub(super) fn text(&self) -> String {
         let mut rows = vec![HEADINGS.map(str::to_owned)];
         let mut primaries: Vec<&Node> = self
@@ -78,7 +77,7 @@ impl Board {
             rows.push(row(primary, ""));
             rows.extend(self.replicas(Some(&primary.id)));
         }
-        // Their primary is not known, or not any more.
+        // List the replicas whose primary is unknown or is no longer a primary.
         let orphans = self.nodes.values().filter(|node| !is_primary(node));
         let orphans = orphans.filter(|node| {
             let primary = node.primary.as_ref().and_then(|id| self.nodes.get(id));
@@ -131,7 +130,7 @@ impl Board {
         replicas.into_iter().map(|node| row(node, "  "))
     }
 
-    /// `12:03:07.512  +2.014 s  primary now: 127.0.0.1:7003`
+    /// Formats an event as `12:03:07.512  +2.014 s  primary now: 127.0.0.1:7003`.
     fn event(&self, began: u64, event: &Event) -> String {
         let at = i64::try_from(event.at).unwrap_or(i64::MAX);
         let time = Timestamp::from_millisecond(at).unwrap_or_default();
@@ -188,7 +187,7 @@ fn row(node: &Node, indent: &str) -> Row {
     .map(Option::unwrap_or_default)
 }
 
-/// Columns as wide as they have to be: names to the left, numbers to the right.
+/// Formats rows as columns of minimal width, with names left-aligned and numbers right-aligned.
 fn table(rows: &[Row]) -> impl Iterator<Item = String> {
     let width = |column: usize| {
         let lengths = rows.iter().map(|row| row[column].chars().count());
@@ -228,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_shows_shards_and_what_happened() {
+    fn board_renders_shards_and_events() {
         let mut board = Board::default();
         board.take(Message::Nodes(Nodes {
             nodes: vec![

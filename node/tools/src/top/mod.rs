@@ -1,4 +1,4 @@
-//! `shoal top`: a cluster in a terminal, as it is right now.
+//! `shoal top`: a live view of a cluster in the terminal.
 
 mod board;
 
@@ -12,26 +12,26 @@ use tokio::signal::ctrl_c;
 use tokio::time::{Instant, interval, sleep_until};
 
 use crate::remote::Seeds;
-use crate::terminal::{options, raw, run, say};
+use crate::terminal::{options, print, print_raw, run};
 use board::Board;
 
-/// Commands a second are known when a node was asked twice.
-const TWICE: Duration = Duration::from_millis(2200);
-/// How often it is drawn.
-const REDRAW: Duration = Duration::from_millis(500);
+/// The time needed to poll each node twice, which the command rate requires.
+const SAMPLING_TIME: Duration = Duration::from_millis(2200);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Show a cluster: for each shard who is primary, who follows and how far behind, and what happened last. Ctrl-C ends it.
+/// Show each shard's primary, replicas and replication lag, and the latest cluster events. Press
+/// Ctrl-C to exit.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal top", version)]
 struct Options {
-    /// Print it once, as is done without a terminal.
+    /// Print once and exit. This is the default if the output is not a terminal.
     #[arg(long)]
     once: bool,
     #[command(flatten)]
     seeds: Seeds,
 }
 
-/// Shows it until the user ends it.
+/// Runs `shoal top` with the arguments of the process.
 pub fn main() -> ExitCode {
     run(show(options()))
 }
@@ -40,18 +40,18 @@ async fn show(options: Options) -> Result<(), String> {
     let mut watcher = options.seeds.discover().await?;
     let mut board = Board::default();
     if options.once || !stdout().is_terminal() {
-        let end = Instant::now() + TWICE;
+        let end = Instant::now() + SAMPLING_TIME;
         loop {
             tokio::select! {
                 message = watcher.next() => board.take(message),
                 () = sleep_until(end) => break,
             }
         }
-        say(board.text().trim_end());
+        print(board.text().trim_end());
         return Ok(());
     }
     let screen = Screen::open();
-    let mut redraw = interval(REDRAW);
+    let mut redraw = interval(REDRAW_INTERVAL);
     let ended = ctrl_c();
     tokio::pin!(ended);
     loop {
@@ -63,17 +63,17 @@ async fn show(options: Options) -> Result<(), String> {
     }
 }
 
-/// The terminal, which looks as before when this ends.
+/// A guard that restores the terminal when dropped.
 struct Screen;
 
 impl Screen {
-    /// Another page, without a cursor.
+    /// Switches to the alternate screen and hides the cursor.
     fn open() -> Self {
-        raw("\x1b[?1049h\x1b[?25l");
+        print_raw("\x1b[?1049h\x1b[?25l");
         Self
     }
 
-    /// Writes over what is there, as far as there is room.
+    /// Overwrites the screen with `text`, clipped to the terminal size.
     fn draw(&self, text: &str) {
         let size = tcgetwinsize(stdout()).ok();
         let size = size.filter(|size| size.ws_row > 1 && size.ws_col > 0);
@@ -84,12 +84,12 @@ impl Screen {
             page.push_str("\x1b[K\n");
         }
         page.push_str("\x1b[J");
-        raw(&page);
+        print_raw(&page);
     }
 }
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        raw("\x1b[?25h\x1b[?1049l");
+        print_raw("\x1b[?25h\x1b[?1049l");
     }
 }

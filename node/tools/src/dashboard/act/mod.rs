@@ -1,4 +1,4 @@
-//! What a person can do from the page: the commands are those that the manual names.
+//! Operator actions on the dashboard, implemented with the commands that the manual documents.
 
 mod moving;
 
@@ -14,36 +14,34 @@ use super::feed::Feed;
 use crate::create::{Member, add_replica};
 use crate::remote::{Access, Address, Watcher};
 
-/// How long a user waits for the end of what is being done. Most of it is soon over.
-const TURN_MAX: Duration = Duration::from_secs(2);
-/// How long nodes may take to say how they are.
-const LOOK_MAX: Duration = Duration::from_secs(5);
-/// How long a replica may take to become the primary.
-const HAND_OVER_MAX: Duration = Duration::from_secs(10);
-/// How often it is looked whether something is done.
+/// The maximum wait for the previous action to finish. Most actions are short.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The interval between checks for the end of a failover.
 const POLL: Duration = Duration::from_millis(50);
 
-/// A wish.
+/// An action requested by the browser.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) enum Act {
-    /// A replica takes over; of a primary, its best one.
+    /// Fails over to `node`, or to its least lagging replica if it is a primary.
     HandOver { node: String },
-    /// So many slots go to another primary, while clients go on.
+    /// Migrates `slots` slots to another primary while the cluster keeps serving clients.
     MoveSlots {
         from: String,
         to: String,
         slots: u16,
     },
-    /// An empty node joins the cluster and copies a primary.
+    /// Adds an empty node to the cluster as a replica of `primary`.
     AddReplica { address: String, primary: String },
 }
 
-/// Does what people want, one thing at a time.
+/// The executor of actions, which runs one at a time.
 #[derive(Clone)]
 pub(super) struct Operator {
     access: Access,
-    /// The nodes that were named.
+    /// The addresses from the command line.
     seeds: Vec<Address>,
     feed: Feed,
     busy: Arc<Mutex<()>>,
@@ -59,15 +57,16 @@ impl Operator {
         }
     }
 
-    /// Does it, or begins to: what comes of a long work is told to all readers.
+    /// Executes an action and publishes its result to all subscribers. A slot migration continues
+    /// in the background after this returns.
     ///
     /// # Errors
-    /// Why it cannot be done.
+    /// Returns a message for the user if the action is invalid or fails, or if another is running.
     pub(super) async fn act(&self, act: Act) -> Result<String, String> {
-        let busy = timeout(TURN_MAX, self.busy.clone().lock_owned()).await;
+        let busy = timeout(LOCK_TIMEOUT, self.busy.clone().lock_owned()).await;
         let busy = busy.map_err(|_| "Something else is being done: wait for its end")?;
         let (nodes, result) = match act {
-            Act::HandOver { node } => (vec![node.clone()], self.hand_over(&node).await),
+            Act::HandOver { node } => (vec![node.clone()], self.fail_over(&node).await),
             Act::AddReplica { address, primary } => {
                 let added = self.add_replica(&address, &primary).await;
                 (vec![primary], added)
@@ -79,60 +78,61 @@ impl Operator {
                 let (slots, text) = moving::choose(&from, &to, slots)?;
                 tokio::spawn(async move {
                     let nodes = vec![from.id.clone(), to.id.clone()];
-                    let moved = moving::carry(&operator.access, &from, &to, &slots).await;
-                    operator.tell(nodes, &moved).await;
+                    let moved = moving::migrate(&operator.access, &from, &to, &slots).await;
+                    operator.publish(nodes, &moved).await;
                     drop(busy);
                 });
                 return Ok(text);
             }
         };
-        self.tell(nodes, &result).await;
+        self.publish(nodes, &result).await;
         result
     }
 
-    async fn tell(&self, nodes: Vec<String>, result: &Result<String, String>) {
+    async fn publish(&self, nodes: Vec<String>, result: &Result<String, String>) {
         let (kind, text) = match result {
             Ok(text) => (Kind::Done, text),
             Err(why) => (Kind::Refused, why),
         };
-        self.feed.tell(kind, nodes, text.clone()).await;
+        self.feed.publish(kind, nodes, text.clone()).await;
     }
 
-    /// The nodes as they are at this moment: a user that acts need not have looked.
+    /// Queries the current state of all nodes, because the feed is stale without subscribers.
     async fn nodes(&self) -> Result<Vec<Node>, String> {
         let known = self.feed.nodes().await;
         let addresses = known.iter().filter_map(|node| node.address.parse().ok());
         let addresses: Vec<Address> = self.seeds.iter().cloned().chain(addresses).collect();
-        let watcher = Watcher::discover(self.access.clone(), &addresses, LOOK_MAX).await?;
+        let watcher = Watcher::discover(self.access.clone(), &addresses, DISCOVERY_TIMEOUT).await?;
         Ok(watcher.nodes().nodes)
     }
 
-    async fn hand_over(&self, id: &str) -> Result<String, String> {
+    async fn fail_over(&self, id: &str) -> Result<String, String> {
         let nodes = self.nodes().await?;
-        let mut heir = pick(&nodes, id)?;
-        if heir.role == Role::Primary {
+        let mut candidate = pick(&nodes, id)?;
+        if candidate.role == Role::Primary {
             let replicas = nodes.iter().filter(|node| {
                 node.primary.as_deref() == Some(id)
                     && node.health == Health::Well
                     && node.connected != Some(false)
             });
             let best = replicas.min_by_key(|node| node.lag.unwrap_or(u64::MAX));
-            heir = best.ok_or_else(|| format!("{} has no replica that follows", heir.address))?;
+            candidate =
+                best.ok_or_else(|| format!("{} has no replica that follows", candidate.address))?;
         }
-        let mut member = find(&self.access, &heir.address).await?;
+        let mut member = find(&self.access, &candidate.address).await?;
         member.ask(&["CLUSTER", "FAILOVER"]).await?;
-        let deadline = Instant::now() + HAND_OVER_MAX;
+        let deadline = Instant::now() + FAILOVER_TIMEOUT;
         while Instant::now() < deadline {
             let info = member.ask(&["INFO", "replication"]).await?;
             if Info::new(info).get("role") == Some("master") {
-                return Ok(format!("{} is the primary now", heir.address));
+                return Ok(format!("{} is the primary now", candidate.address));
             }
             sleep(POLL).await;
         }
         Err(format!(
             "{} has not become the primary within {} seconds: its log says why",
-            heir.address,
-            HAND_OVER_MAX.as_secs()
+            candidate.address,
+            FAILOVER_TIMEOUT.as_secs()
         ))
     }
 
@@ -151,7 +151,7 @@ fn pick<'a>(nodes: &'a [Node], id: &str) -> Result<&'a Node, String> {
     node.ok_or_else(|| format!("{id} is no node of this cluster"))
 }
 
-/// A node as it sees the cluster now.
+/// Connects to a node without retrying, and reads its view of the cluster.
 async fn find(access: &Access, address: &str) -> Result<Member, String> {
     let address: Address = address.parse()?;
     Member::find(access, &address, Instant::now()).await

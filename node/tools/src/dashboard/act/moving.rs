@@ -1,4 +1,4 @@
-//! Slots on their way to another primary: as one where both ends know how, key by key between all others.
+//! Slot migration: atomic if both nodes support the same protocol, otherwise key by key.
 
 use std::time::Duration;
 
@@ -11,16 +11,15 @@ use super::find;
 use crate::create::Member;
 use crate::remote::{Access, encode, field, text_of};
 
-/// How often it is looked how far a migration is.
+/// The interval between checks of an atomic migration's state.
 const POLL: Duration = Duration::from_millis(200);
-/// A migration that says nothing new for so long is given up.
-const PATIENCE: Duration = Duration::from_secs(600);
-/// So many keys go at once.
+const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
 const KEYS_AT_ONCE: &str = "100";
-/// How many milliseconds that may take.
+/// The timeout of `MIGRATE`, in milliseconds.
 const MIGRATE_MAX: &str = "10000";
 
-/// The last slots of a node, so that what stays is in few ranges; and what to say about it.
+/// Selects the highest `count` slots of `from`, so that the remaining ones stay in few ranges. Also
+/// returns a message for the user.
 pub(super) fn choose(from: &Node, to: &Node, count: u16) -> Result<(SlotSet, String), String> {
     for node in [from, to] {
         if node.role != Role::Primary {
@@ -43,8 +42,8 @@ pub(super) fn choose(from: &Node, to: &Node, count: u16) -> Result<(SlotSet, Str
     Ok((slots, text))
 }
 
-/// Moves them, and says so in the end.
-pub(super) async fn carry(
+/// Migrates `slots`, and returns a message for the user.
+pub(super) async fn migrate(
     access: &Access,
     from: &Node,
     to: &Node,
@@ -55,12 +54,9 @@ pub(super) async fn carry(
         let server = node.server.as_deref().unwrap_or_default();
         server.split(' ').next().map(str::to_owned)
     };
-    // Shoal and Valkey know the same command, and not each other's way to do it.
-    let whole = match family(from) == family(to) {
-        true => migrate_slots(&mut source, to, slots).await?,
-        false => false,
-    };
-    if !whole {
+    // Shoal and Valkey both have `CLUSTER MIGRATESLOTS`, but their protocols are incompatible.
+    let migrated = family(from) == family(to) && migrate_slots(&mut source, to, slots).await?;
+    if !migrated {
         move_keys(access, &mut source, from, to, slots).await?;
     }
     Ok(format!(
@@ -69,7 +65,7 @@ pub(super) async fn carry(
     ))
 }
 
-/// `CLUSTER MIGRATESLOTS`; whether the node knows it.
+/// Runs `CLUSTER MIGRATESLOTS` to completion. Returns `false` if the source lacks the command.
 async fn migrate_slots(source: &mut Member, to: &Node, slots: &SlotSet) -> Result<bool, String> {
     let (command, target) = (["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"], ["NODE", &to.id]);
     match source.ask_with_ranges(&command, slots, &target).await {
@@ -77,10 +73,10 @@ async fn migrate_slots(source: &mut Member, to: &Node, slots: &SlotSet) -> Resul
         answer => drop(answer?),
     }
     let text = |row: &Frame, name| field(row, name).map(text_of).unwrap_or_default();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + MIGRATION_TIMEOUT;
     while Instant::now() < deadline {
         let rows = source.ask_frame(&["CLUSTER", "GETSLOTMIGRATIONS"]).await?;
-        // The newest comes first.
+        // The reply lists the newest migration first.
         let row = rows.as_items().and_then(|rows| {
             let mut rows = rows.iter();
             rows.find(|row| text(row, "target_node") == to.id && text(row, "operation") == "EXPORT")
@@ -100,7 +96,7 @@ async fn migrate_slots(source: &mut Member, to: &Node, slots: &SlotSet) -> Resul
     Err("The migration does not end. CLUSTER GETSLOTMIGRATIONS tells how far it is".into())
 }
 
-/// As `redis-cli --cluster reshard` does it.
+/// Migrates `slots` key by key, like `redis-cli --cluster reshard`.
 async fn move_keys(
     access: &Access,
     source: &mut Member,
@@ -110,10 +106,10 @@ async fn move_keys(
 ) -> Result<(), String> {
     let mut target = find(access, &to.address).await?;
     check_databases(source, &mut target, to, slots).await?;
-    // Where the source reaches the target, which may not be where we do.
-    let place = source.nodes.iter().find(|line| line.id.as_str() == to.id);
-    let place = place.map(|line| (line.ip.as_str().to_owned(), line.port.to_string()));
-    let (host, port) = place.ok_or("The source does not know the target")?;
+    // Use the source's address for the target, which may differ from the dashboard's.
+    let endpoint = source.nodes.iter().find(|line| line.id.as_str() == to.id);
+    let endpoint = endpoint.map(|line| (line.ip.as_str().to_owned(), line.port.to_string()));
+    let (host, port) = endpoint.ok_or("The source does not know the target")?;
     let mut others = Vec::new();
     for line in &source.nodes {
         let other = ![from.id.as_str(), to.id.as_str()].contains(&line.id.as_str());
@@ -137,7 +133,7 @@ async fn move_keys(
             )
         })?;
     }
-    // They would hear of it, only later.
+    // Best effort: the other primaries would also learn the new owner through the cluster bus.
     for address in others {
         if let Ok(mut other) = find(access, &address).await {
             for slot in slots.iter() {
@@ -175,7 +171,7 @@ async fn move_slot(
             move_database(access, source, (host, port), slot, &db).await?;
         }
     }
-    // The new owner first: a client that asks the old one in between is sent on, and not away.
+    // Update the target first, so that it accepts the clients that the source redirects to it.
     for member in [target, source] {
         member
             .ask(&["CLUSTER", "SETSLOT", slot, "NODE", &to.id])
@@ -205,14 +201,14 @@ async fn move_database(
         if keys.is_empty() {
             return Ok(());
         }
-        let login = access.auth_words();
-        let mut words: Vec<&[u8]> = ["MIGRATE", host, port, "", db, MIGRATE_MAX]
+        let login = access.auth_args();
+        let mut args: Vec<&[u8]> = ["MIGRATE", host, port, "", db, MIGRATE_MAX]
             .map(str::as_bytes)
             .into();
-        words.extend(login.iter().map(String::as_bytes));
-        words.push(b"KEYS");
-        words.extend(keys);
-        source.send(&encode(&words)).await?;
+        args.extend(login.iter().map(String::as_bytes));
+        args.push(b"KEYS");
+        args.extend(keys);
+        source.send(&encode(&args)).await?;
     }
 }
 
@@ -251,15 +247,14 @@ async fn databases_with_keys(node: &mut Member, slot: &str) -> Result<Vec<String
     Ok(found)
 }
 
-/// Returns the databases of a node that have any key.
 async fn used_databases(node: &mut Member) -> Result<Vec<String>, String> {
     let info = Info::new(node.ask(&["INFO", "keyspace"]).await?);
     Ok(info.databases().map(|(db, _)| db.to_string()).collect())
 }
 
 async fn has_keys(node: &mut Member, db: &str, slot: &str) -> Result<bool, String> {
-    let words = ["CLUSTER", "COUNTKEYSINSLOT", slot];
-    Ok(node.ask_in(db, &words).await?.as_integer() != Some(0))
+    let args = ["CLUSTER", "COUNTKEYSINSLOT", slot];
+    Ok(node.ask_in(db, &args).await?.as_integer() != Some(0))
 }
 
 #[cfg(test)]
@@ -267,7 +262,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_slots_go() {
+    fn choose_selects_highest_slots() {
         let mut from = Node::new("a", "10.0.0.1:7000");
         from.slots = vec![(0, 99), (200, 209)];
         let to = Node::new("b", "10.0.0.2:7000");
