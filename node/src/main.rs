@@ -1,6 +1,6 @@
-//! The binary `shoal`: a Redis Cluster node with redis-server's command line, and our own subcommands.
+//! The `shoal` binary: a Redis Cluster node with redis-server's command line, plus subcommands.
 //!
-//! It only dispatches: `shoal-server` runs the node, and `shoal-tools` has the subcommands.
+//! This crate only dispatches: `shoal-server` runs the node, and `shoal-tools` the subcommands.
 
 #![forbid(unsafe_code)]
 
@@ -45,21 +45,21 @@ Examples:
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    let words: Vec<Vec<u8>> = std::env::args_os()
+    let args: Vec<Vec<u8>> = std::env::args_os()
         .skip(1)
         .map(OsStringExt::into_vec)
         .collect();
-    let program = own_name();
+    let program = program_name();
     if program.contains("-check-aof") {
-        return shoal_tools::check_aof("redis-check-aof", &texts(&words));
+        return shoal_tools::check_aof("redis-check-aof", &to_strings(&args));
     }
     if program.contains("-check-rdb") {
-        return shoal_tools::check_rdb("redis-check-rdb", &texts(&words));
+        return shoal_tools::check_rdb("redis-check-rdb", &to_strings(&args));
     }
-    if let Some(text) = other_roles::refusal(&program, &words) {
-        return refuse(text);
+    if let Some(text) = other_roles::rejection(&program, &args) {
+        return fail(text);
     }
-    match words.first().map(Vec::as_slice) {
+    match args.first().map(Vec::as_slice) {
         Some(b"local") => shoal_tools::local(),
         Some(b"simulate") => shoal_tools::simulate(),
         Some(b"import") => shoal_tools::import(),
@@ -70,32 +70,32 @@ fn main() -> ExitCode {
         Some(b"dashboard") => shoal_tools::dashboard(),
         Some(b"check-aof") => shoal_tools::check_aof(
             "shoal check-aof",
-            &texts(words.get(1..).unwrap_or_default()),
+            &to_strings(args.get(1..).unwrap_or_default()),
         ),
         Some(b"check-rdb") => shoal_tools::check_rdb(
             "shoal check-rdb",
-            &texts(words.get(1..).unwrap_or_default()),
+            &to_strings(args.get(1..).unwrap_or_default()),
         ),
         Some(b"-v" | b"--version") => print_version(),
         Some(b"-h" | b"--help") => print(USAGE),
-        _ => shoal_server::main(&words),
+        _ => shoal_server::main(&args),
     }
 }
 
-/// The name by which the binary was called, perhaps through a link. `redis-check-rdb` and its like may have a version behind them,
-/// and be those of Valkey.
-fn own_name() -> String {
+/// Returns the file name in `argv[0]`, which may be that of a link. Callers match substrings,
+/// because names such as `redis-check-rdb` may have a version suffix or a Valkey prefix.
+fn program_name() -> String {
     let called = std::env::args_os().next().unwrap_or_default();
     let name = Path::new(&called).file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()
 }
 
-fn texts(words: &[Vec<u8>]) -> Vec<String> {
-    let text = |word: &Vec<u8>| String::from_utf8_lossy(word).into_owned();
-    words.iter().map(text).collect()
+fn to_strings(args: &[Vec<u8>]) -> Vec<String> {
+    let text = |arg: &Vec<u8>| String::from_utf8_lossy(arg).into_owned();
+    args.iter().map(text).collect()
 }
 
-/// `--version`. Tools look for `v=` and a number that Redis has.
+/// Prints the output of `--version`. External tools expect `v=` followed by a Redis version.
 fn print_version() -> ExitCode {
     let malloc = if cfg!(feature = "jemalloc") {
         "jemalloc"
@@ -116,7 +116,7 @@ fn print(text: &str) -> ExitCode {
 }
 
 #[allow(clippy::print_stderr, reason = "no log exists yet")]
-fn refuse(reason: &str) -> ExitCode {
+fn fail(reason: &str) -> ExitCode {
     eprintln!("{reason}");
     ExitCode::FAILURE
 }

@@ -1,10 +1,10 @@
-//! What redis-server can be besides a data server, and Shoal cannot. That is refused, in words that say what to use instead: a data
-//! server in the place of a Sentinel would answer its operator, and watch no primary.
+//! Rejects the modes of redis-server that Shoal lacks, and suggests alternatives. A data server
+//! that silently started instead of a Sentinel would look healthy but monitor nothing.
 
 use shoal_config::NO_SENTINEL;
 
-/// Words that redis-server knows as the first of its command line only.
-const FIRST: [(&[u8], &str); 2] = [
+/// Flags that redis-server recognizes only as the first argument, each with its error message.
+const LEADING_FLAGS: [(&[u8], &str); 2] = [
     (
         b"--test-memory",
         "Shoal does not test memory. Use memtest86 (https://www.memtest86.com) or memtester \
@@ -17,13 +17,13 @@ const FIRST: [(&[u8], &str); 2] = [
     ),
 ];
 
-/// Why the process does not become what its name or its words ask for, if so.
-pub(crate) fn refusal(program: &str, words: &[Vec<u8>]) -> Option<&'static str> {
-    if program.contains("-sentinel") || words.iter().any(|word| word == b"--sentinel") {
+/// Returns an error message if the program name or the arguments select an unsupported mode.
+pub(crate) fn rejection(program: &str, args: &[Vec<u8>]) -> Option<&'static str> {
+    if program.contains("-sentinel") || args.iter().any(|arg| arg == b"--sentinel") {
         return Some(NO_SENTINEL);
     }
-    let first = words.first()?;
-    let known = FIRST.iter().find(|(word, _)| word == first);
+    let first = args.first()?;
+    let known = LEADING_FLAGS.iter().find(|(arg, _)| arg == first);
     known.map(|(_, text)| *text)
 }
 
@@ -32,10 +32,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_data_server_starts() {
+    fn sentinel_and_system_check_modes_are_rejected() {
         let refused = |program: &str, line: &str| {
-            let words: Vec<Vec<u8>> = line.split_whitespace().map(Into::into).collect();
-            refusal(program, &words).is_some()
+            let args: Vec<Vec<u8>> = line.split_whitespace().map(Into::into).collect();
+            rejection(program, &args).is_some()
         };
         for (program, line) in [
             ("shoal", "--sentinel"),

@@ -1,11 +1,13 @@
-//! What becomes of a server when something is ten times as large as usual, beside redis-server.
+//! Compares how Shoal and redis-server scale when a workload grows tenfold.
 //!
-//! Each subject (`subjects/`) is done at its usual size and at ten times that, each time to a server of its own. What
-//! counts are ratios: of the CPU to that of redis-server, and of ten times the size to once. Meanwhile a client asks for
-//! something small a thousand times a second; its longest wait is told, too, and the most memory that the server took.
+//! Each workload in `subjects.rs` runs at its base size and at ten times that, each time on a new
+//! server. The results that matter are two CPU ratios: Shoal to redis-server, and tenfold size to
+//! base size. The table also shows peak memory, and the maximum latency of a client that sends 1000
+//! small requests per second.
 //!
-//! `cargo bench -p shoal-node --bench growth` prints the table, and `-- eviction RESTORE` keeps to subjects with such names;
-//! `cargo test --benches` tries everything once, with little. `SIDE_BY_SIDE_SHOAL=path` measures another build.
+//! `cargo bench -p shoal-node --bench growth` prints the table, and `-- eviction RESTORE` filters
+//! workloads by name. `cargo test --benches` runs each once at a small size.
+//! `SIDE_BY_SIDE_SHOAL=path` measures another build.
 
 #![allow(clippy::print_stdout)]
 
@@ -21,32 +23,32 @@ use parts::prober::Prober;
 use parts::program::Program;
 use parts::server::Server;
 use parts::{cluster, median};
-use subjects::{SUBJECTS, Subject};
+use subjects::{WORKLOADS, Workload};
 
-/// How much is measured.
+/// The parameters of a full run or a smoke test.
 #[derive(Clone, Copy)]
 struct Scale {
-    /// What part of the usual size is the usual size.
-    part: u32,
-    /// Measurements of each program at each size; the median counts.
+    /// The divisor applied to each workload's base size.
+    divisor: u32,
+    /// The number of runs per program and size. The median is reported.
     runs: usize,
-    /// How long a server may go on with what it has put off.
-    rest: Duration,
-    /// How many subjects are under way at once.
-    at_once: usize,
+    /// The time allowed after a workload for deferred work, whose CPU time is included.
+    settle_time: Duration,
+    /// The number of workloads that run concurrently.
+    concurrency: usize,
 }
 
 const FULL: Scale = Scale {
-    part: 1,
+    divisor: 1,
     runs: 3,
-    rest: Duration::from_millis(300),
-    at_once: 1,
+    settle_time: Duration::from_millis(300),
+    concurrency: 1,
 };
 const SMOKE: Scale = Scale {
-    part: 100,
+    divisor: 100,
     runs: 1,
-    rest: Duration::ZERO,
-    at_once: 8,
+    settle_time: Duration::ZERO,
+    concurrency: 8,
 };
 const TIMES: u32 = 10;
 const HEADER: &str = "                                        CPU ms            ratio   10 times / once     MiB at most       longest wait, ms
@@ -57,27 +59,27 @@ fn main() -> ExitCode {
 }
 
 fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let names: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();
-    let chosen = |subject: &&Subject| {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let names: Vec<&String> = args.iter().filter(|word| !word.starts_with('-')).collect();
+    let chosen = |workload: &&Workload| {
         names.is_empty()
             || names
                 .iter()
-                .any(|name| subject.name.contains(name.as_str()))
+                .any(|name| workload.name.contains(name.as_str()))
     };
     println!("{HEADER}");
-    let subjects: Vec<&Subject> = SUBJECTS.iter().filter(chosen).collect();
-    parts::for_each(&subjects, scale.at_once, |subject| {
-        let usual = (subject.size / scale.part).max(1);
-        let once = measure(subject, usual, scale)?;
-        println!("{}", line(subject.name, usual, &once, None));
-        let more = measure(subject, usual * TIMES, scale)?;
-        println!("{}", line("", usual * TIMES, &more, Some(&once)));
+    let subjects: Vec<&Workload> = WORKLOADS.iter().filter(chosen).collect();
+    parts::for_each(&subjects, scale.concurrency, |workload| {
+        let base_size = (workload.size / scale.divisor).max(1);
+        let once = measure(workload, base_size, scale)?;
+        println!("{}", line(workload.name, base_size, &once, None));
+        let more = measure(workload, base_size * TIMES, scale)?;
+        println!("{}", line("", base_size * TIMES, &more, Some(&once)));
         Ok(())
     })
 }
 
-/// What one program needed.
+/// The resources that one program used for one workload.
 #[derive(Clone, Copy)]
 struct Cost {
     cpu_ms: f64,
@@ -85,20 +87,20 @@ struct Cost {
     wait_ms: f64,
 }
 
-/// Both programs by turns. What one of them cannot do is told, and costs it nothing.
-fn measure(subject: &Subject, size: u32, scale: Scale) -> Result<[Cost; 2], Box<dyn Error>> {
+/// Measures both programs alternately. In a full run, a failure is printed and its sample omitted.
+fn measure(workload: &Workload, size: u32, scale: Scale) -> Result<[Cost; 2], Box<dyn Error>> {
     let mut costs = [const { Vec::new() }; 2];
     for _ in 0..scale.runs {
         for (program, costs) in [Program::peer(), Program::Shoal]
             .into_iter()
             .zip(&mut costs)
         {
-            match subject.run(program, size, scale.rest) {
+            match workload.run(program, size, scale.settle_time) {
                 Ok(cost) => costs.push(cost),
-                Err(error) if scale.part == 1 => {
-                    println!("{}, {size}: {program:?} fails: {error}", subject.name);
+                Err(error) if scale.divisor == 1 => {
+                    println!("{}, {size}: {program:?} fails: {error}", workload.name);
                 }
-                Err(error) => return Err(format!("{}: {program:?}: {error}", subject.name).into()),
+                Err(error) => return Err(format!("{}: {program:?}: {error}", workload.name).into()),
             }
         }
     }
@@ -112,24 +114,29 @@ fn measure(subject: &Subject, size: u32, scale: Scale) -> Result<[Cost; 2], Box<
     }))
 }
 
-impl Subject {
-    /// Does it to a new server.
-    fn run(&self, program: Program, size: u32, rest: Duration) -> Result<Cost, Box<dyn Error>> {
-        let servers = match self.in_cluster {
-            true => cluster::found(program, self.options, 2, 0)?,
-            false => vec![Server::start_alone(
+impl Workload {
+    fn run(
+        &self,
+        program: Program,
+        size: u32,
+        settle_time: Duration,
+    ) -> Result<Cost, Box<dyn Error>> {
+        let servers = if self.in_cluster {
+            cluster::create(program, self.options, 2, 0)?
+        } else {
+            vec![Server::start_alone(
                 program,
                 &[&["--save", ""], self.options].concat(),
-            )?],
+            )?]
         };
         let server = servers.first().ok_or("no server")?;
         server.wait_for_keys(0)?;
-        let act = (self.prepare)(server, size)?;
+        let action = (self.prepare)(server, size)?;
         let prober = Prober::start(server.port())?;
         let before = server.cpu_nanos()?;
-        act()?;
+        action()?;
         let longest_wait = prober.stop()?.per_mille(1000);
-        std::thread::sleep(rest);
+        std::thread::sleep(settle_time);
         let spent = server.cpu_nanos()?.saturating_sub(before);
         Ok(Cost {
             cpu_ms: spent as f64 / 1e6,
@@ -139,7 +146,7 @@ impl Subject {
     }
 }
 
-/// A line of the table. `once` is what the usual size has cost.
+/// Formats a table row. `once` is the cost at the base size.
 fn line(name: &str, size: u32, [peer, shoal]: &[Cost; 2], once: Option<&[Cost; 2]>) -> String {
     let growth = match once {
         Some([of_peer, of_shoal]) => format!(

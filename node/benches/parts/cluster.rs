@@ -1,4 +1,4 @@
-//! Servers that form a cluster.
+//! Cluster setup for benchmarks.
 
 use std::error::Error;
 
@@ -9,9 +9,9 @@ use super::server::Server;
 
 const SLOTS: usize = 16_384;
 
-/// Starts servers with these options and makes a cluster of them. First come the primaries, which share the slots, then
-/// their replicas, each primary's in turn.
-pub(crate) fn found(
+/// Starts servers and forms a cluster. Returns the primaries, which share the slots evenly,
+/// followed by the replicas, which are assigned to the primaries round-robin.
+pub(crate) fn create(
     program: Program,
     options: &[&str],
     primaries: usize,
@@ -21,21 +21,21 @@ pub(crate) fn found(
     let mut servers: Vec<Server> = Vec::new();
     for number in 0..primaries + replicas {
         let server = Server::start_alone(program, &options)?;
-        // Until it listens, its port is free.
+        // Wait until the server listens, so that its port is not chosen again.
         server.wait_for_keys(0)?;
         let mut admin = server.connect()?;
         if number < primaries {
             let epoch = (number + 1).to_string();
             let edge = |number: usize| SLOTS * number / primaries;
             let (first, last) = (edge(number).to_string(), (edge(number + 1) - 1).to_string());
-            admin.insist(&[
+            admin.run_all(&[
                 &["CLUSTER", "SET-CONFIG-EPOCH", &epoch],
                 &["CLUSTER", "ADDSLOTSRANGE", &first, &last],
             ])?;
         }
         if let Some(first) = servers.first() {
             let port = first.port().to_string();
-            admin.insist(&[&["CLUSTER", "MEET", "127.0.0.1", &port]])?;
+            admin.run_all(&[&["CLUSTER", "MEET", "127.0.0.1", &port]])?;
         }
         servers.push(server);
     }
@@ -48,12 +48,15 @@ pub(crate) fn found(
         })?;
     }
     let all: Vec<&Server> = servers.iter().collect();
-    wait_until_whole(&all, replicas)?;
+    wait_until_healthy(&all, replicas)?;
     Ok(servers)
 }
 
-/// Every node sees all others and a cluster that serves, and every replica has its data.
-pub(crate) fn wait_until_whole(servers: &[&Server], replicas: usize) -> Result<(), Box<dyn Error>> {
+/// Waits until all nodes know each other, none is failing, and every replica is in sync.
+pub(crate) fn wait_until_healthy(
+    servers: &[&Server],
+    replicas: usize,
+) -> Result<(), Box<dyn Error>> {
     let known = format!("cluster_known_nodes:{}", servers.len());
     for server in servers {
         server.wait_until("a cluster without failures", |admin| {

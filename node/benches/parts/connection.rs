@@ -1,4 +1,4 @@
-//! One connection, used by turns: commands go out, then their replies are read.
+//! A blocking RESP client that sends a pipeline and then reads its replies.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -8,12 +8,11 @@ use bytes::BytesMut;
 use shoal_observer::Info;
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 
-/// What is read at once, at most.
+/// The size of the read buffer, in bytes.
 const READ_LEN: usize = 65536;
-/// Commands that are sent at once while data is written.
-const COMMANDS_AT_ONCE: u32 = 500;
+/// The pipeline depth for loading data.
+const PIPELINE_DEPTH: u32 = 500;
 
-/// See the module.
 pub(crate) struct Connection {
     stream: TcpStream,
     decoder: Decoder,
@@ -21,7 +20,6 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects to a server on loopback.
     pub(crate) fn open(port: u16) -> io::Result<Self> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;
@@ -37,12 +35,11 @@ impl Connection {
         &self.stream
     }
 
-    /// Sends encoded commands.
     pub(crate) fn send(&mut self, commands: &[u8]) -> io::Result<()> {
         self.stream.write_all(commands)
     }
 
-    /// Reads the replies to so many commands, none of which may be an error.
+    /// Reads `count` replies. Fails on an error reply.
     pub(crate) fn read_replies(&mut self, count: usize) -> io::Result<()> {
         let mut left = count;
         while left > 0 {
@@ -54,7 +51,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Takes the replies that were read already, at most `max`. Returns how many there were.
+    /// Consumes up to `max` buffered replies, and returns their number.
     pub(crate) fn take_replies(&mut self, max: usize) -> io::Result<usize> {
         let mut taken = 0;
         while taken < max {
@@ -69,7 +66,7 @@ impl Connection {
         Ok(taken)
     }
 
-    /// Reads what has come, and waits if nothing has.
+    /// Reads from the socket once, blocking until data is available.
     pub(crate) fn read_some(&mut self) -> io::Result<()> {
         let mut chunk = [0; READ_LEN];
         let n = self.stream.read(&mut chunk)?;
@@ -81,9 +78,9 @@ impl Connection {
     }
 
     /// Sends one command and waits for its reply.
-    pub(crate) fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<Frame> {
+    pub(crate) fn ask(&mut self, args: &[impl AsRef<[u8]>]) -> io::Result<Frame> {
         let mut request = Vec::new();
-        command(&mut request, words);
+        command(&mut request, args);
         self.send(&request)?;
         loop {
             if let Some(frame) = self.next_frame()? {
@@ -93,8 +90,8 @@ impl Connection {
         }
     }
 
-    /// Sends the commands that `write` appends for each number below `count`, some at a time, and reads the replies.
-    /// `write` says how many commands it has appended.
+    /// Sends, in pipelines, the commands that `write` appends for each number below `count`, and
+    /// reads the replies. `write` returns the number of commands that it appended.
     pub(crate) fn write_all(
         &mut self,
         count: u32,
@@ -103,7 +100,7 @@ impl Connection {
         let mut batch = Vec::new();
         let mut next = 0;
         while next < count {
-            let end = count.min(next + COMMANDS_AT_ONCE);
+            let end = count.min(next + PIPELINE_DEPTH);
             batch.clear();
             let commands = (next..end).map(|nth| write(nth, &mut batch)).sum();
             self.send(&batch)?;
@@ -113,16 +110,16 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends these commands; none may fail.
-    pub(crate) fn insist(&mut self, commands: &[&[&str]]) -> io::Result<()> {
+    /// Sends `commands` as one pipeline. Fails if any reply is an error.
+    pub(crate) fn run_all(&mut self, commands: &[&[&str]]) -> io::Result<()> {
         let mut requests = Vec::new();
-        let replies = commands.iter().map(|words| command(&mut requests, words));
+        let replies = commands.iter().map(|args| command(&mut requests, args));
         let replies = replies.sum();
         self.send(&requests)?;
         self.read_replies(replies)
     }
 
-    /// A field of `INFO`; empty if there is no such field.
+    /// Returns a field of `INFO`, or an empty string if it is missing.
     pub(crate) fn info(&mut self, section: &str, field: &str) -> io::Result<String> {
         let Frame::Bulk(text) = self.ask(&["INFO", section])? else {
             return Err(io::ErrorKind::InvalidData.into());
@@ -131,7 +128,6 @@ impl Connection {
         Ok(info.get(field).unwrap_or_default().to_owned())
     }
 
-    /// A field of `INFO` that is a number.
     pub(crate) fn info_number(&mut self, section: &str, field: &str) -> io::Result<u64> {
         let text = self.info(section, field)?;
         text.parse().map_err(|_| io::ErrorKind::InvalidData.into())
@@ -144,9 +140,9 @@ impl Connection {
     }
 }
 
-/// Appends a request, which gets one reply.
-pub(crate) fn command(out: &mut Vec<u8>, words: &[impl AsRef<[u8]>]) -> usize {
-    let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
-    write_command(out, &words);
+/// Appends a command to `out`. Returns 1, the number of replies to expect.
+pub(crate) fn command(out: &mut Vec<u8>, args: &[impl AsRef<[u8]>]) -> usize {
+    let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
+    write_command(out, &args);
     1
 }

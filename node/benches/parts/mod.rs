@@ -1,4 +1,4 @@
-//! What all comparisons with redis-server need: a server, connections to it, a prober, and what the kernel counts.
+//! Shared benchmark code: server processes, connections, latency probes and process statistics.
 #![allow(dead_code, reason = "every bench uses its own part")]
 
 pub(crate) mod cluster;
@@ -15,7 +15,7 @@ use std::thread;
 
 use program::Program;
 
-/// Runs a comparison. It is told whether this is a measurement; otherwise everything is tried once, with little.
+/// Runs a benchmark. `compare` receives `true` under `cargo bench`, and `false` for a smoke test.
 #[allow(clippy::print_stdout, clippy::print_stderr)]
 pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> ExitCode {
     if Program::Redis.version().is_none() {
@@ -41,11 +41,11 @@ pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> E
     }
 }
 
-/// Runs a job for every item: `at_once` is 1 for a measurement. When everything is only tried, several jobs run side by
-/// side, because servers wait for most of that time.
+/// Runs `job` for every item on `concurrency` threads. Measurements use one thread. Smoke tests use
+/// several, because they mostly wait for servers.
 pub(crate) fn for_each<T: Sync>(
     items: &[T],
-    at_once: usize,
+    concurrency: usize,
     job: impl Fn(&T) -> Result<(), Box<dyn Error>> + Sync,
 ) -> Result<(), Box<dyn Error>> {
     let next = AtomicUsize::new(0);
@@ -56,7 +56,7 @@ pub(crate) fn for_each<T: Sync>(
         Ok(())
     };
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..at_once).map(|_| scope.spawn(work)).collect();
+        let workers: Vec<_> = (0..concurrency).map(|_| scope.spawn(work)).collect();
         for worker in workers {
             worker.join().map_err(|_| "a job panicked")??;
         }
@@ -64,7 +64,7 @@ pub(crate) fn for_each<T: Sync>(
     })
 }
 
-/// The middle value (the upper one of an even count); NaN without values.
+/// Returns the median (the upper one for an even count), or NaN if there are no values.
 pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut sorted: Vec<f64> = values.collect();
     sorted.sort_by(f64::total_cmp);

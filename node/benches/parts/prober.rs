@@ -1,7 +1,7 @@
-//! A client that asks for one small thing a thousand times a second, and notes how long each answer took.
+//! A latency probe that sends 1000 small requests per second.
 //!
-//! A question that is late because the answer before it was late counts from when it was due: a server that stands still
-//! is late for every client that would have asked meanwhile.
+//! To avoid coordinated omission, a request that was delayed by the previous reply is timed from
+//! its scheduled start.
 
 use std::io;
 use std::sync::Arc;
@@ -11,16 +11,14 @@ use std::time::{Duration, Instant};
 
 use super::connection::Connection;
 
-const BETWEEN: Duration = Duration::from_millis(1);
+const INTERVAL: Duration = Duration::from_millis(1);
 
-/// A prober at work.
 pub(crate) struct Prober {
     stop: Arc<AtomicBool>,
     thread: JoinHandle<io::Result<Vec<Duration>>>,
 }
 
 impl Prober {
-    /// Begins to ask a server.
     pub(crate) fn start(port: u16) -> io::Result<Self> {
         let mut connection = Connection::open(port)?;
         let stop = Arc::new(AtomicBool::new(false));
@@ -28,10 +26,10 @@ impl Prober {
         let thread = thread::spawn(move || {
             let mut latencies = Vec::new();
             let mut due = Instant::now();
-            // At least once: what is quickly over is a measurement, too.
+            // Probe at least once, so that even a very short run has a sample.
             loop {
                 latencies.push(probe(&mut connection, due)?);
-                due += BETWEEN;
+                due += INTERVAL;
                 if stopped.load(Ordering::Relaxed) {
                     return Ok(latencies);
                 }
@@ -40,7 +38,6 @@ impl Prober {
         Ok(Self { stop, thread })
     }
 
-    /// Ends it, and returns what it saw.
     pub(crate) fn stop(self) -> io::Result<Latencies> {
         self.stop.store(true, Ordering::Relaxed);
         let ended = self.thread.join();
@@ -50,13 +47,13 @@ impl Prober {
     }
 }
 
-/// Asks once.
+/// Sends one request at the time `due`, and returns its latency.
 fn probe(connection: &mut Connection, due: Instant) -> io::Result<Duration> {
     let now = Instant::now();
     let began = match due.checked_duration_since(now) {
         Some(early) => {
             thread::sleep(early);
-            // That the timer woke us late is not the server's fault.
+            // Do not count oversleeping as server latency.
             Instant::now()
         }
         None => due,
@@ -65,13 +62,13 @@ fn probe(connection: &mut Connection, due: Instant) -> io::Result<Duration> {
     Ok(began.elapsed())
 }
 
-/// How long the answers took, the quickest first.
+/// Latency samples in ascending order.
 pub(crate) struct Latencies {
     sorted: Vec<Duration>,
 }
 
 impl Latencies {
-    /// So many of a thousand were answered within this many milliseconds.
+    /// Returns the latency quantile `part / 1000`, in milliseconds.
     pub(crate) fn per_mille(&self, part: usize) -> f64 {
         let rank = (self.sorted.len() * part).div_ceil(1000).max(1);
         let found = self.sorted.get(rank - 1);

@@ -1,21 +1,21 @@
-//! What the kernel knows of a process.
+//! Process statistics from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 
-/// CPU time of all living threads since the start, in nanoseconds.
+/// Returns the total CPU time of all live threads, in nanoseconds.
 pub(crate) fn cpu_nanos(pid: u32) -> io::Result<u64> {
     Ok(cpu_nanos_by_thread(pid)?.values().sum())
 }
 
-/// The same for each thread, by its id. That of the first thread is the id of the process.
+/// Returns the CPU time in nanoseconds by thread ID. The main thread's ID equals `pid`.
 pub(crate) fn cpu_nanos_by_thread(pid: u32) -> io::Result<BTreeMap<u32, u64>> {
     let mut threads = BTreeMap::new();
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {
         let task = task?;
         let text = match fs::read_to_string(task.path().join("schedstat")) {
-            // It ended just now.
+            // The thread has just exited.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             text => text?,
         };
@@ -29,32 +29,31 @@ pub(crate) fn cpu_nanos_by_thread(pid: u32) -> io::Result<BTreeMap<u32, u64>> {
     Ok(threads)
 }
 
-/// CPU time of a process and of the children that it waited for, in seconds; the kernel counts it in ticks.
+/// Returns the CPU time of a process and its reaped children, in seconds with tick resolution.
 pub(crate) fn cpu_seconds_of_family(pid: u32) -> io::Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The name may contain anything; four times stand from the twelfth field behind it on.
-    let behind_name = text.rsplit(')').next().unwrap_or_default();
-    let times = behind_name.split_whitespace().skip(11).take(4);
+    // The command name may contain any character. Fields 12 to 15 after it are the CPU times.
+    let after_name = text.rsplit(')').next().unwrap_or_default();
+    let times = after_name.split_whitespace().skip(11).take(4);
     let ticks: u64 = times.filter_map(|word| word.parse::<u64>().ok()).sum();
     Ok(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
 }
 
-/// The resident set, in bytes.
+/// Returns the resident set size (RSS), in bytes.
 pub(crate) fn resident_bytes(pid: u32) -> io::Result<u64> {
     field(&format!("/proc/{pid}/status"), "VmRSS:")
 }
 
-/// The largest that the resident set ever was, in bytes.
+/// Returns the peak RSS, in bytes.
 pub(crate) fn peak_bytes(pid: u32) -> io::Result<u64> {
     field(&format!("/proc/{pid}/status"), "VmHWM:")
 }
 
-/// The memory of a process and its children, in bytes. What several share is split among them, so that the sum counts
-/// it once.
+/// Returns the memory of a process and its children in bytes, counting shared pages once (PSS).
 pub(crate) fn family_bytes(pid: u32) -> io::Result<u64> {
     let mut total = proportional_bytes(pid)?;
     for child in children(pid)? {
-        // It may have ended just now.
+        // The child may have just exited.
         total += proportional_bytes(child).unwrap_or(0);
     }
     Ok(total)
@@ -70,7 +69,7 @@ fn children(pid: u32) -> io::Result<Vec<u32>> {
     Ok(pids.collect())
 }
 
-/// A field that is given in KiB.
+/// Reads a field that is given in KiB, and returns it in bytes.
 fn field(path: &str, name: &str) -> io::Result<u64> {
     let text = fs::read_to_string(path)?;
     let kib = text.lines().find_map(|line| line.strip_prefix(name));

@@ -1,4 +1,4 @@
-//! A server under test: started, configured, accounted for.
+//! The lifecycle and resource usage of a server under test.
 
 use std::error::Error;
 use std::fs;
@@ -15,8 +15,7 @@ use super::connection::Connection;
 use super::process;
 use super::program::Program;
 
-/// How long a server may take for anything.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A running server; killed and cleaned up when dropped.
 pub(crate) struct Server {
@@ -28,21 +27,21 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts a cluster of one node without files, and waits until it serves all slots.
+    /// Starts a single-node cluster without persistence, and waits until it serves all slots.
     pub(crate) fn start(program: Program, options: &[&str]) -> Result<Self, Box<dyn Error>> {
         let options = [&["--cluster-enabled", "yes", "--save", ""], options].concat();
         let server = Self::start_alone(program, &options)?;
-        server.wait_until("PONG", |admin| answers(admin, &["PING"], "PONG"))?;
+        server.wait_until("PONG", |admin| reply_contains(admin, &["PING"], "PONG"))?;
         server
             .connect()?
             .ask(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])?;
         server.wait_until("a cluster that is up", |admin| {
-            answers(admin, &["CLUSTER", "INFO"], "cluster_state:ok")
+            reply_contains(admin, &["CLUSTER", "INFO"], "cluster_state:ok")
         })?;
         Ok(server)
     }
 
-    /// Starts the program with these options, and waits for nothing.
+    /// Starts the program with `options`, without waiting for it to be ready.
     pub(crate) fn start_alone(program: Program, options: &[&str]) -> Result<Self, Box<dyn Error>> {
         let port = free_port()?;
         let dir =
@@ -59,23 +58,21 @@ impl Server {
         })
     }
 
-    /// Ends it in good order. What it wrote stays.
+    /// Sends `SHUTDOWN` with the arguments `how`, and waits for the exit. Keeps the data files.
     pub(crate) fn shut_down(&mut self, how: &[&str]) -> Result<(), Box<dyn Error>> {
-        let words: Vec<&str> = ["SHUTDOWN"].iter().chain(how).copied().collect();
-        // The answer is the end of the connection.
-        let _ = self.connect()?.ask(&words);
+        let args: Vec<&str> = ["SHUTDOWN"].iter().chain(how).copied().collect();
+        // The server closes the connection instead of replying.
+        let _ = self.connect()?.ask(&args);
         self.child.wait()?;
         Ok(())
     }
 
-    /// Ends it without a word.
     pub(crate) fn kill(&mut self) -> io::Result<()> {
         self.child.kill()?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// Its name in the cluster.
     pub(crate) fn node_id(&self) -> Result<String, Box<dyn Error>> {
         match self.connect()?.ask(&["CLUSTER", "MYID"])? {
             Frame::Bulk(id) => Ok(String::from_utf8_lossy(&id).into_owned()),
@@ -83,13 +80,12 @@ impl Server {
         }
     }
 
-    /// Starts it again, with the files that it wrote.
-    pub(crate) fn start_again(&mut self) -> io::Result<()> {
+    /// Restarts the server with its existing data files.
+    pub(crate) fn restart(&mut self) -> io::Result<()> {
         self.child = spawn(self.program, self.port, &self.dir, &self.options)?;
         Ok(())
     }
 
-    /// The client port.
     pub(crate) const fn port(&self) -> u16 {
         self.port
     }
@@ -98,60 +94,58 @@ impl Server {
         self.child.id()
     }
 
-    /// A connection to it.
     pub(crate) fn connect(&self) -> io::Result<Connection> {
         Connection::open(self.port)
     }
 
-    /// CPU time of all threads since the start, in nanoseconds.
+    /// Returns the total CPU time of all live threads, in nanoseconds.
     pub(crate) fn cpu_nanos(&self) -> io::Result<u64> {
         process::cpu_nanos(self.child.id())
     }
 
-    /// CPU time of the process and of the children that it waited for, in seconds.
+    /// Returns the CPU time of the process and its reaped children, in seconds.
     pub(crate) fn cpu_seconds(&self) -> io::Result<f64> {
         process::cpu_seconds_of_family(self.child.id())
     }
 
-    /// The resident set, in bytes.
+    /// Returns the resident set size (RSS), in bytes.
     pub(crate) fn resident_bytes(&self) -> io::Result<u64> {
         process::resident_bytes(self.child.id())
     }
 
-    /// The largest that the resident set ever was, in bytes.
+    /// Returns the peak RSS, in bytes.
     pub(crate) fn peak_bytes(&self) -> io::Result<u64> {
         process::peak_bytes(self.child.id())
     }
 
-    /// The memory of the process and its children, what they share counted once, in bytes.
+    /// Returns the memory of the process and its children in bytes, counting shared pages once.
     pub(crate) fn family_bytes(&self) -> io::Result<u64> {
         process::family_bytes(self.child.id())
     }
 
-    /// Waits until it has so many keys.
     pub(crate) fn wait_for_keys(&self, keys: u32) -> Result<(), Box<dyn Error>> {
         self.wait_until("all keys", |admin| {
             Ok(admin.ask(&["DBSIZE"])? == Frame::Integer(keys.into()))
         })
     }
 
-    /// Asks again and again, on one connection for as long as it lasts.
+    /// Polls `condition` until it holds, reconnecting after errors. Fails after [`TIMEOUT`].
     pub(crate) fn wait_until(
         &self,
         what: &str,
-        mut is_so: impl FnMut(&mut Connection) -> io::Result<bool>,
+        mut condition: impl FnMut(&mut Connection) -> io::Result<bool>,
     ) -> Result<(), Box<dyn Error>> {
-        const BETWEEN: Duration = Duration::from_millis(1);
-        let deadline = Instant::now() + PATIENCE;
+        const INTERVAL: Duration = Duration::from_millis(1);
+        let deadline = Instant::now() + TIMEOUT;
         let mut admin = None;
         while Instant::now() < deadline {
             admin = admin.or_else(|| self.connect().ok());
-            match admin.as_mut().map(&mut is_so) {
+            match admin.as_mut().map(&mut condition) {
                 Some(Ok(true)) => return Ok(()),
                 Some(Ok(false)) => {}
                 Some(Err(_)) | None => admin = None,
             }
-            std::thread::sleep(BETWEEN);
+            std::thread::sleep(INTERVAL);
         }
         Err(format!(
             "{:?} on port {}: no sign of {what}",
@@ -179,13 +173,15 @@ fn spawn(program: Program, port: u16, dir: &PathBuf, options: &[String]) -> io::
         .spawn()
 }
 
-/// Whether the reply to a command contains a text.
-fn answers(admin: &mut Connection, words: &[&str], wanted: &str) -> io::Result<bool> {
-    Ok(format!("{:?}", admin.ask(words)?).contains(wanted))
+/// Sends a command, and returns whether its reply contains `wanted`.
+fn reply_contains(admin: &mut Connection, args: &[&str], wanted: &str) -> io::Result<bool> {
+    Ok(format!("{:?}", admin.ask(args)?).contains(wanted))
 }
 
-/// A client port that is free and whose bus port (10000 above) is free too. Each is given once, since servers take their
-/// ports some time later. Both lie below those that the system gives to connections, which could take them meanwhile.
+/// Returns a free client port whose bus port (10000 higher) is also free.
+///
+/// No port is returned twice, because servers bind only later. Both ports are below the ephemeral
+/// range, so that outgoing connections cannot take them in the meantime.
 fn free_port() -> io::Result<u16> {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
     let first = 11_000 + (std::process::id() % 5000) as u16;

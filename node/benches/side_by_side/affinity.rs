@@ -1,11 +1,11 @@
-//! Which cores this process, and what it starts, may run on.
+//! CPU pinning for this process and its children.
 
 use std::io;
 
 #[cfg(target_os = "linux")]
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-/// Only one core may be used for as long as this lives.
+/// A guard that restricts the thread to one core until it is dropped.
 pub(crate) struct OneCore {
     #[cfg(target_os = "linux")]
     before: CpuSet,
@@ -21,7 +21,7 @@ impl OneCore {
 
 #[cfg(target_os = "linux")]
 impl OneCore {
-    /// Pins this thread, and all that it will start, to the last core that it may run on.
+    /// Pins this thread, and its future threads and children, to the last core that it may use.
     pub(crate) fn pin() -> io::Result<Self> {
         let before = sched_getaffinity(None)?;
         let last = (0..CpuSet::MAX_CPU)
@@ -38,7 +38,7 @@ impl OneCore {
 #[cfg(target_os = "linux")]
 impl Drop for OneCore {
     fn drop(&mut self) {
-        // It was allowed before.
+        // Restoring the previous mask is not expected to fail.
         let _ = sched_setaffinity(None, &self.before);
     }
 }

@@ -1,4 +1,4 @@
-//! Clients that know nothing of each other: each sends its next batch as soon as the last one is answered.
+//! Independent closed-loop clients: each sends its next pipeline once its previous one completes.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -9,14 +9,14 @@ use crate::connection::Connection;
 use crate::load::Random;
 use crate::operations::set_string;
 
-/// Nothing may take longer.
-const PATIENCE: Timespec = Timespec {
+/// The maximum wait for any reply.
+const TIMEOUT: Timespec = Timespec {
     tv_sec: 30,
     tv_nsec: 0,
 };
 
-/// Runs `clients` clients for `time`, which write random ones of `keys` keys in batches of `pipeline`. Returns how many
-/// writes per second were answered.
+/// Returns the `SET` throughput per second of `clients` clients that run for `time`. Each writes
+/// pipelines of `pipeline` commands to keys chosen at random from `keys`.
 pub(crate) fn writes_per_second(
     port: u16,
     clients: usize,
@@ -34,20 +34,20 @@ pub(crate) fn writes_per_second(
     while began.elapsed() < time {
         for index in ready(&all)? {
             if let Some(client) = all.get_mut(index) {
-                answered += client.go_on(pipeline, keys, &mut random)?;
+                answered += client.advance(pipeline, keys, &mut random)?;
             }
         }
     }
     Ok(answered as f64 / began.elapsed().as_secs_f64())
 }
 
-/// Who has got something to read.
+/// Waits for readable connections, and returns their indices.
 fn ready(all: &[Client]) -> io::Result<Vec<usize>> {
     let listening = all
         .iter()
         .map(|client| PollFd::new(client.connection.stream(), PollFlags::IN));
     let mut waiting: Vec<PollFd<'_>> = listening.collect();
-    if poll(&mut waiting, Some(&PATIENCE))? == 0 {
+    if poll(&mut waiting, Some(&TIMEOUT))? == 0 {
         return Err(io::ErrorKind::TimedOut.into());
     }
     let found = waiting.iter().enumerate();
@@ -81,8 +81,8 @@ impl Client {
         self.connection.send(&self.batch)
     }
 
-    /// Reads what has come. Returns how many answers it were.
-    fn go_on(&mut self, pipeline: usize, keys: u32, random: &mut Random) -> io::Result<usize> {
+    /// Reads and counts the available replies. Sends the next pipeline after the last reply.
+    fn advance(&mut self, pipeline: usize, keys: u32, random: &mut Random) -> io::Result<usize> {
         self.connection.read_some()?;
         let answered = self.connection.take_replies(self.unanswered)?;
         self.unanswered -= answered;

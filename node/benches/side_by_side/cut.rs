@@ -1,4 +1,4 @@
-//! A wire between a replica and its primary that can be cut.
+//! A TCP proxy that can interrupt the link between a replica and its primary.
 
 use std::io;
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Carries bytes from its own port to another one until it is dropped.
-pub(crate) struct Wire {
+/// A proxy that forwards connections to another port until it is dropped.
+pub(crate) struct Proxy {
     port: u16,
     state: Arc<Mutex<State>>,
 }
@@ -15,33 +15,32 @@ pub(crate) struct Wire {
 #[derive(Default)]
 struct State {
     cut: bool,
-    /// Both ends of every connection.
+    /// Both sockets of every proxied connection.
     ends: Vec<TcpStream>,
 }
 
-impl Wire {
-    /// Begins to listen on a port of its own.
-    pub(crate) fn lay(target: u16) -> io::Result<Self> {
+impl Proxy {
+    /// Starts a proxy to the port `target`, listening on a free port.
+    pub(crate) fn start(target: u16) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let port = listener.local_addr()?.port();
         let state = Arc::new(Mutex::new(State::default()));
         let shared = state.clone();
-        // It ends with the process: no node dials any more.
+        // The thread is never joined. It stays idle once no node connects.
         thread::spawn(move || {
             for caller in listener.incoming().flatten() {
-                // A client that cannot be served sees the end of the connection, and calls again.
+                // On failure the client's connection is closed, and the client reconnects.
                 let _ = join(caller, target, &shared);
             }
         });
         Ok(Self { port, state })
     }
 
-    /// Where to connect to.
     pub(crate) const fn port(&self) -> u16 {
         self.port
     }
 
-    /// Cuts the wire, does something meanwhile, and mends it when the time is over.
+    /// Interrupts all connections, runs `meanwhile`, and accepts connections again after `time`.
     pub(crate) fn cut_for<R>(&self, time: Duration, meanwhile: impl FnOnce() -> R) -> R {
         let began = Instant::now();
         self.set_cut(true);
@@ -55,19 +54,19 @@ impl Wire {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.cut = cut;
         for end in state.ends.drain(..) {
-            // It may be closed already.
+            // The socket may already be closed.
             let _ = end.shutdown(Shutdown::Both);
         }
     }
 }
 
-impl Drop for Wire {
+impl Drop for Proxy {
     fn drop(&mut self) {
         self.set_cut(true);
     }
 }
 
-/// Joins a caller with the target, unless the wire is cut.
+/// Connects `caller` to the target, or drops it if the link is interrupted.
 fn join(caller: TcpStream, target: u16, state: &Mutex<State>) -> io::Result<()> {
     let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
     if state.cut {
@@ -77,15 +76,15 @@ fn join(caller: TcpStream, target: u16, state: &Mutex<State>) -> io::Result<()> 
     state
         .ends
         .extend([caller.try_clone()?, called.try_clone()?]);
-    carry(caller.try_clone()?, called.try_clone()?);
-    carry(called, caller);
+    forward(caller.try_clone()?, called.try_clone()?);
+    forward(called, caller);
     Ok(())
 }
 
-/// Carries bytes one way until the end.
-fn carry(mut from: TcpStream, mut to: TcpStream) {
+/// Spawns a thread that copies bytes in one direction until the connection closes.
+fn forward(mut from: TcpStream, mut to: TcpStream) {
     thread::spawn(move || {
-        // A cut is no error.
+        // Errors are expected when the link is interrupted.
         let _ = io::copy(&mut from, &mut to);
         let _ = to.shutdown(Shutdown::Both);
     });

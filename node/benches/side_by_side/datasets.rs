@@ -1,16 +1,16 @@
-//! What is weighed: many small keys of one kind, or one large one.
+//! The datasets of the memory benchmark: many small keys of one type, or one large key.
 
 use crate::connection::command;
 
-/// Keys or members of one kind.
+/// A generator of keys or members of one type.
 #[derive(Clone, Copy)]
 pub(crate) struct Dataset {
     pub(crate) name: &'static str,
-    /// How many steps make it whole.
+    /// The number of commands that create the full dataset.
     pub(crate) steps: u32,
-    /// What a step adds: a key, or many members of one.
-    pub(crate) things_per_step: u32,
-    /// Appends the command of a step.
+    /// The number of keys or members that one command adds.
+    pub(crate) items_per_step: u32,
+    /// Appends the command with the given index.
     pub(crate) write: fn(u32, &mut Vec<u8>),
 }
 
@@ -72,22 +72,22 @@ pub(crate) const DATASETS: [Dataset; 8] = [
     }),
 ];
 
-/// A million keys.
+/// Defines a dataset of one million keys.
 const fn small(name: &'static str, write: fn(u32, &mut Vec<u8>)) -> Dataset {
     Dataset {
         name,
         steps: 1_000_000,
-        things_per_step: 1,
+        items_per_step: 1,
         write,
     }
 }
 
-/// One key with ten million members.
+/// Defines a dataset of one key with ten million members.
 const fn large(name: &'static str, write: fn(u32, &mut Vec<u8>)) -> Dataset {
     Dataset {
         name,
         steps: 10_000_000 / MEMBERS_PER_STEP,
-        things_per_step: MEMBERS_PER_STEP,
+        items_per_step: MEMBERS_PER_STEP,
         write,
     }
 }
@@ -97,17 +97,17 @@ fn aggregate(
     name: &str,
     prefix: &str,
     key: u32,
-    words: impl Iterator<Item = String>,
+    args: impl Iterator<Item = String>,
 ) {
-    let words: Vec<String> = [name.to_owned(), format!("{prefix}:{key:011}")]
+    let args: Vec<String> = [name.to_owned(), format!("{prefix}:{key:011}")]
         .into_iter()
-        .chain(words)
+        .chain(args)
         .collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    command(out, &words);
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    command(out, &args);
 }
 
-/// Numbers without order, the same on both sides.
+/// Returns a deterministic pseudorandom number, so that both servers get the same data.
 fn mix(a: u32, b: u32) -> u32 {
     let mixed = ((u64::from(a) << 32) | (u64::from(b) + 1)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     (mixed >> 32) as u32 ^ mixed as u32

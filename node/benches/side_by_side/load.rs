@@ -1,15 +1,14 @@
-//! The load: one batch to every connection, then every answer.
+//! A lockstep load generator: sends one pipeline on every connection, then reads all replies.
 
 use std::io;
 
 use crate::connection::Connection;
 use crate::operations::Operation;
 
-/// Connections to one server.
 pub(crate) struct Load {
     connections: Vec<Connection>,
-    /// Those who get a message for every command.
-    listeners: Vec<Connection>,
+    /// The subscribers, each of which receives one message per command.
+    subscribers: Vec<Connection>,
     keys: u32,
     random: Random,
     batch: Vec<u8>,
@@ -21,42 +20,41 @@ impl Load {
         let connections = (0..connections).map(|_| Connection::open(port));
         Ok(Self {
             connections: connections.collect::<io::Result<_>>()?,
-            listeners: Vec::new(),
+            subscribers: Vec::new(),
             keys,
             random: Random::default(),
             batch: Vec::new(),
         })
     }
 
-    /// Sends these commands on every connection.
-    pub(crate) fn introduce(&mut self, commands: &[&[&str]]) -> io::Result<()> {
+    pub(crate) fn set_up(&mut self, commands: &[&[&str]]) -> io::Result<()> {
         for connection in &mut self.connections {
-            connection.insist(commands)?;
+            connection.run_all(commands)?;
         }
         Ok(())
     }
 
-    /// Opens so many connections more, which listen to a channel.
-    pub(crate) fn add_listeners(
+    /// Opens `count` more connections that subscribe to `channel`.
+    pub(crate) fn add_subscribers(
         &mut self,
         port: u16,
         count: usize,
         channel: &str,
     ) -> io::Result<()> {
         for _ in 0..count {
-            let mut listener = Connection::open(port)?;
-            listener.insist(&[&["SUBSCRIBE", channel]])?;
-            self.listeners.push(listener);
+            let mut subscriber = Connection::open(port)?;
+            subscriber.run_all(&[&["SUBSCRIBE", channel]])?;
+            self.subscribers.push(subscriber);
         }
         Ok(())
     }
 
-    /// Makes what an operation needs.
+    /// Creates the keys that `operation` needs.
     pub(crate) fn prepare(&mut self, operation: &Operation) -> io::Result<()> {
         self.write_all(operation.keys.min(self.keys), operation.prepare)
     }
 
-    /// Runs `write`, which appends commands and says how many, for each number below `count`.
+    /// Calls [`Connection::write_all`] on the first connection.
     pub(crate) fn write_all(
         &mut self,
         count: u32,
@@ -68,7 +66,7 @@ impl Load {
         }
     }
 
-    /// Sends at least `commands` commands with random keys and returns how many it were.
+    /// Sends at least `commands` commands with random keys, and returns the actual number.
     pub(crate) fn run(
         &mut self,
         operation: &Operation,
@@ -94,15 +92,15 @@ impl Load {
             for connection in &mut self.connections {
                 connection.read_replies(replies)?;
             }
-            for listener in &mut self.listeners {
-                listener.read_replies(per_round as usize)?;
+            for subscriber in &mut self.subscribers {
+                subscriber.read_replies(per_round as usize)?;
             }
         }
         Ok(rounds * per_round)
     }
 }
 
-/// A value-stable generator (xorshift): both servers see the same keys.
+/// A deterministic xorshift generator, so that both servers get the same keys.
 pub(crate) struct Random(u64);
 
 impl Default for Random {

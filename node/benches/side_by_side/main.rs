@@ -1,14 +1,20 @@
-//! redis-server and shoal side by side, on loopback.
+//! Compares Shoal with redis-server on loopback.
 //!
-//! First come histories (`histories/`): starts, synchronisations, snapshots and logged writes; then `threads.rs`; both on all cores. For the rest,
-//! servers and load generator are pinned to the same core and take turns: the load writes one batch to
-//! every connection, then reads every answer. The server therefore always finds all connections ready,
-//! at every pipeline depth, and what is measured is its own CPU (all threads, from the kernel's accounting),
-//! not latency. Runs are interleaved, so that a machine that changes its speed changes both alike.
+//! The scenarios in `histories/` and the I/O thread benchmark in `threads.rs` run first, on all
+//! cores, followed by the memory benchmark.
 //!
-//! `cargo bench -p shoal-node --bench side_by_side` prints these tables, one of memory and one of CPU; `cargo test --benches` makes
-//! one short round. `SIDE_BY_SIDE=GET,zset` keeps to rows with such names;
-//! `SIDE_BY_SIDE_SHOAL=path` measures another build; `SIDE_BY_SIDE_PEER=valkey`, `redis8` or a path takes the place of redis-server.
+//! For the command benchmarks, the servers and the load generator share one core. The generator
+//! writes one pipeline to every connection and then reads all replies, so the server always finds
+//! all connections ready. The metric is the CPU time of all server threads as reported by the
+//! kernel, not latency. Runs are interleaved, so that changes in machine speed affect both servers
+//! equally.
+//!
+//! `cargo bench -p shoal-node --bench side_by_side` prints the tables, and `cargo test --benches`
+//! runs one short round. Environment variables:
+//!
+//! - `SIDE_BY_SIDE=GET,zset` filters rows by name.
+//! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
+//! - `SIDE_BY_SIDE_PEER=valkey`, `redis8` or a path replaces redis-server.
 
 #![allow(clippy::print_stdout)]
 
@@ -40,28 +46,28 @@ use parts::{connection, median, prober, program, server};
 use report::Row;
 use sessions::{SESSIONS, Session};
 
-/// How much work one measurement does.
+/// The parameters of a full run or a smoke test.
 #[derive(Clone, Copy)]
 struct Scale {
-    /// Distinct keys, and steps of a dataset, at most.
+    /// The maximum number of distinct keys, and of commands per dataset.
     keys: u32,
     connections: usize,
-    /// Measurements of each program per row; the median counts. Many short ones: whatever else the machine does
-    /// then falls on few of them.
+    /// The number of runs per program and row. The median is reported. With many short runs, other
+    /// load on the machine affects few of them.
     runs: usize,
-    /// Commands of one measurement, at least.
+    /// The minimum number of commands per run.
     commands: u64,
-    /// Measurements of each program per history; the median counts.
+    /// The number of runs per program and scenario. The median is reported.
     histories: usize,
-    /// How often a primary is killed for one measurement.
+    /// The number of failovers per run.
     failovers: usize,
-    /// What part of its time a measurement takes whose length is a time.
+    /// The factor applied to the duration of timed runs.
     time: f64,
-    /// How many histories and datasets are under way at once.
-    at_once: usize,
-    /// How long a server rests before it is weighed. Memory that gets free goes back to the system only some seconds
-    /// later, and what growth leaves behind is tidied up in the background.
-    rest: Duration,
+    /// The number of scenarios or datasets that run concurrently.
+    concurrency: usize,
+    /// The idle time before memory is measured. Servers need some seconds to finish background
+    /// cleanup and return freed memory to the system.
+    settle_time: Duration,
 }
 
 const FULL: Scale = Scale {
@@ -72,8 +78,8 @@ const FULL: Scale = Scale {
     histories: 3,
     failovers: 7,
     time: 1.0,
-    at_once: 1,
-    rest: Duration::from_secs(20),
+    concurrency: 1,
+    settle_time: Duration::from_secs(20),
 };
 const SMOKE: Scale = Scale {
     keys: 2_000,
@@ -83,8 +89,8 @@ const SMOKE: Scale = Scale {
     histories: 1,
     failovers: 1,
     time: 0.03,
-    at_once: 8,
-    rest: Duration::ZERO,
+    concurrency: 8,
+    settle_time: Duration::ZERO,
 };
 const PIPELINES: [usize; 3] = [1, 16, 64];
 
@@ -100,14 +106,14 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     compare_speed(scale)
 }
 
-/// Each dataset in a server of its own.
+/// Compares memory use, with a new server for each dataset.
 fn compare_memory(scale: Scale) -> Result<(), Box<dyn Error>> {
     println!("{}", report::MEMORY_HEADER);
     let mut datasets = DATASETS.to_vec();
     datasets.retain(|dataset| chosen(dataset.name));
-    parts::for_each(&datasets, scale.at_once, |dataset| {
-        let peer = weigh(Program::peer(), dataset, scale)?;
-        let shoal = weigh(Program::Shoal, dataset, scale)?;
+    parts::for_each(&datasets, scale.concurrency, |dataset| {
+        let peer = measure_memory(Program::peer(), dataset, scale)?;
+        let shoal = measure_memory(Program::Shoal, dataset, scale)?;
         println!("{}", report::memory(dataset.name, peer, shoal));
         Ok(())
     })?;
@@ -115,8 +121,12 @@ fn compare_memory(scale: Scale) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Bytes per thing of a dataset, when all is quiet again.
-fn weigh(program: Program, dataset: &Dataset, scale: Scale) -> Result<f64, Box<dyn Error>> {
+/// Returns the RSS growth per key or member of a dataset, in bytes, after an idle period.
+fn measure_memory(
+    program: Program,
+    dataset: &Dataset,
+    scale: Scale,
+) -> Result<f64, Box<dyn Error>> {
     let server = Server::start(program, &[])?;
     let mut load = Load::connect(server.port(), 1, scale.keys)?;
     let empty = server.resident_bytes()?;
@@ -125,12 +135,12 @@ fn weigh(program: Program, dataset: &Dataset, scale: Scale) -> Result<f64, Box<d
         (dataset.write)(step, out);
         1
     })?;
-    thread::sleep(scale.rest);
+    thread::sleep(scale.settle_time);
     let grown = server.resident_bytes()?.saturating_sub(empty);
-    Ok(grown as f64 / f64::from(steps * dataset.things_per_step))
+    Ok(grown as f64 / f64::from(steps * dataset.items_per_step))
 }
 
-/// All operations on the same two servers.
+/// Compares the CPU time per command, using the same two servers for all operations.
 fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
     let mut peer = Side::start(Program::peer(), scale)?;
     let mut shoal = Side::start(Program::Shoal, scale)?;
@@ -165,7 +175,7 @@ fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Interleaved runs of one operation at one depth.
+/// Measures one operation at one pipeline depth, alternating between the servers.
 fn compare_at(
     peer: &mut Side,
     shoal: &mut Side,
@@ -188,10 +198,10 @@ fn compare_at(
     })
 }
 
-/// Whether a name is asked for: `SIDE_BY_SIDE=ZADD,hash` narrows the tables to names that contain one of these words.
+/// Returns `true` if `SIDE_BY_SIDE` is unset, or `name` contains one of its comma-separated words.
 fn chosen(name: &str) -> bool {
-    std::env::var("SIDE_BY_SIDE").map_or(true, |words| {
-        words.split(',').any(|word| name.contains(word))
+    std::env::var("SIDE_BY_SIDE").map_or(true, |filters| {
+        filters.split(',').any(|word| name.contains(word))
     })
 }
 
@@ -208,25 +218,25 @@ impl Side {
         Ok(Self { server, load })
     }
 
-    /// Starts anew with connections of another kind.
+    /// Replaces the connections with new ones that are set up for `session`.
     fn begin(&mut self, session: &Session, scale: Scale) -> Result<(), Box<dyn Error>> {
         let port = self.server.port();
         self.load = Load::connect(port, scale.connections, scale.keys)?;
         self.load.prepare(&session.operation)?;
-        self.load.introduce(session.introduction)?;
+        self.load.set_up(session.setup)?;
         self.load
-            .add_listeners(port, session.listeners, Session::CHANNEL)?;
+            .add_subscribers(port, session.subscribers, Session::CHANNEL)?;
         Ok(())
     }
 
-    /// The server's CPU time per command, in microseconds.
+    /// Returns the server's CPU time per command, in microseconds.
     fn cpu_per_command(
         &mut self,
         operation: &Operation,
         pipeline: usize,
         commands: u64,
     ) -> Result<f64, Box<dyn Error>> {
-        // One unmeasured round: caches and the branch predictor belong to the other program by now.
+        // Warm up the caches and the branch predictor, which the other server has just used.
         self.load.run(operation, pipeline, commands / 20)?;
         let before = self.server.cpu_nanos()?;
         let done = self.load.run(operation, pipeline, commands)?;

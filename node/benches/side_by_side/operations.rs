@@ -1,21 +1,21 @@
-//! What is measured: one command each, on keys that are there before.
+//! The single-command workloads.
 
 use std::fmt;
 
 use crate::connection::command;
 
-/// Keys that commands on collections are spread over.
+/// The number of keys used by commands on collections.
 const COLLECTIONS: u32 = 10_000;
 
-/// One command, and what it needs.
+/// A benchmarked command and its setup.
 #[derive(Clone, Copy)]
 pub(crate) struct Operation {
     pub(crate) name: &'static str,
-    /// Over how many keys it is spread, at most.
+    /// The maximum number of distinct keys.
     pub(crate) keys: u32,
-    /// Appends the commands that prepare a key, and returns how many they are.
+    /// Appends the commands that prepare a key, and returns their number.
     pub(crate) prepare: fn(u32, &mut Vec<u8>) -> usize,
-    /// Appends the command for a key, and returns how many replies it gets; the other number is random.
+    /// Appends the command for a key index and a random number. Returns the number of replies.
     pub(crate) write: fn(u32, u32, &mut Vec<u8>) -> usize,
 }
 
@@ -25,7 +25,7 @@ impl fmt::Display for Operation {
     }
 }
 
-/// In this order: later ones use what earlier ones left behind.
+/// All operations. The order matters, because later ones use the keys that earlier ones wrote.
 pub(crate) const OPERATIONS: [Operation; 13] = [
     Operation {
         name: "SET",
@@ -141,7 +141,7 @@ pub(crate) fn nothing(_: u32, _: &mut Vec<u8>) -> usize {
     0
 }
 
-/// A string of 16 bytes under a key of 16 bytes.
+/// Appends a `SET` with a 16-byte key and a 16-byte value.
 pub(crate) fn set_string(key: u32, out: &mut Vec<u8>) -> usize {
     command(
         out,
@@ -150,18 +150,18 @@ pub(crate) fn set_string(key: u32, out: &mut Vec<u8>) -> usize {
 }
 
 fn set_ten(key: u32, random: u32, out: &mut Vec<u8>) -> usize {
-    let mut words = vec!["MSET".to_owned()];
+    let mut args = vec!["MSET".to_owned()];
     for nth in 0..10 {
-        words.push(format!("{{{key:06}}}:{:06}", nth * 7));
-        words.push(format!("value:{random:010}"));
+        args.push(format!("{{{key:06}}}:{:06}", nth * 7));
+        args.push(format!("value:{random:010}"));
     }
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    command(out, &words)
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    command(out, &args)
 }
 
 fn fill_list(key: u32, out: &mut Vec<u8>) -> usize {
-    let mut words = vec!["RPUSH".to_owned(), format!("range:{key:010}")];
-    words.extend((0..100).map(|nth| format!("element-{nth:08}")));
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    command(out, &words)
+    let mut args = vec!["RPUSH".to_owned(), format!("range:{key:010}")];
+    args.extend((0..100).map(|nth| format!("element-{nth:08}")));
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    command(out, &args)
 }

@@ -1,8 +1,7 @@
-//! What the comparison prints.
+//! Formatting of the result tables.
 
 use std::fmt;
 
-/// The head of the table whose lines are [`Row`]s.
 pub(crate) const HEADER: &str = "command         pipeline           peer µs   shoal µs   ratio";
 
 /// Server CPU per command at one pipeline depth.
@@ -11,7 +10,7 @@ pub(crate) struct Row {
     pub(crate) pipeline: usize,
     pub(crate) peer_us: f64,
     pub(crate) shoal_us: f64,
-    /// Median of the ratios run by run, which the machine's drift does not move.
+    /// The median of the per-run ratios, which is unaffected by drift in machine speed.
     pub(crate) ratio: f64,
 }
 
@@ -31,7 +30,7 @@ impl fmt::Display for Row {
     }
 }
 
-/// What a key or a member costs: growth of the resident set while it was written, in bytes.
+/// Formats a row of the memory table: the RSS growth per key or member, in bytes.
 pub(crate) fn memory(name: &str, peer: f64, shoal: f64) -> String {
     format!(
         "{name:<20} {peer:>17.1} {shoal:>10.1} {:>7.3}",
@@ -39,14 +38,12 @@ pub(crate) fn memory(name: &str, peer: f64, shoal: f64) -> String {
     )
 }
 
-/// The head of the table of `memory`.
 pub(crate) const MEMORY_HEADER: &str = "bytes per                    peer       shoal   ratio";
 
-/// The head of the table of `history`.
-pub(crate) const HISTORY_HEADER: &str =
+pub(crate) const SCENARIO_HEADER: &str =
     "history                        measure                 peer       shoal   ratio";
 
-/// One figure of something that takes a while.
-pub(crate) fn history(name: &str, measure: &str, peer: f64, shoal: f64, ratio: f64) -> String {
+/// Formats a row for one metric of a scenario.
+pub(crate) fn scenario(name: &str, measure: &str, peer: f64, shoal: f64, ratio: f64) -> String {
     format!("{name:<30} {measure:<15} {peer:>12.3} {shoal:>11.3} {ratio:>7.3}")
 }

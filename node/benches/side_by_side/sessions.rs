@@ -1,36 +1,34 @@
-//! What is measured besides single commands: transactions, scripts, messages, and clients about whom the server has to
-//! know more.
+//! Workloads that need connection state: transactions, scripts, Pub/Sub, ACLs and client tracking.
 
 use crate::connection::command;
 use crate::operations::{Operation, nothing, set_string};
 
-/// A script of one call, and its SHA-1.
+/// A script with a single call. [`SCRIPT_SHA`] is its SHA-1.
 const SCRIPT: &str = "return redis.call('GET', KEYS[1])";
 const SCRIPT_SHA: &str = "d3c21d0c2b9ca22f82737626a27bcaf5d288f99f";
-/// Who listens to a message.
-const LISTENERS: usize = 100;
+/// The number of subscribers in the `PUBLISH` workload.
+const SUBSCRIBERS: usize = 100;
 const CHANNEL: &str = "news";
 
-/// An operation of clients that say something first.
+/// An operation whose connections need setup.
 pub(crate) struct Session {
-    /// What every connection begins with.
-    pub(crate) introduction: &'static [&'static [&'static str]],
-    /// How many others listen to [`CHANNEL`], and get a message for every command.
-    pub(crate) listeners: usize,
-    /// How many things the server does for one command, roughly: so many fewer commands are enough.
+    /// The commands that every connection sends first.
+    pub(crate) setup: &'static [&'static [&'static str]],
+    /// The number of subscribers to [`CHANNEL`], each of which receives one message per command.
+    pub(crate) subscribers: usize,
+    /// The approximate relative cost of one command. The command count is divided by it.
     pub(crate) weight: u64,
     pub(crate) operation: Operation,
 }
 
 impl Session {
-    /// The channel that the listeners subscribe to.
     pub(crate) const CHANNEL: &str = CHANNEL;
 }
 
 pub(crate) const SESSIONS: [Session; 5] = [
     Session {
-        introduction: &[],
-        listeners: 0,
+        setup: &[],
+        subscribers: 0,
         weight: 10,
         operation: Operation {
             name: "MULTI (10)",
@@ -40,8 +38,8 @@ pub(crate) const SESSIONS: [Session; 5] = [
         },
     },
     Session {
-        introduction: &[&["SCRIPT", "LOAD", SCRIPT]],
-        listeners: 0,
+        setup: &[&["SCRIPT", "LOAD", SCRIPT]],
+        subscribers: 0,
         weight: 2,
         operation: Operation {
             name: "EVALSHA",
@@ -56,8 +54,8 @@ pub(crate) const SESSIONS: [Session; 5] = [
         },
     },
     Session {
-        introduction: &[],
-        listeners: LISTENERS,
+        setup: &[],
+        subscribers: SUBSCRIBERS,
         weight: 100,
         operation: Operation {
             name: "PUBLISH (100)",
@@ -67,13 +65,13 @@ pub(crate) const SESSIONS: [Session; 5] = [
         },
     },
     Session {
-        introduction: &[
+        setup: &[
             &[
                 "ACL", "SETUSER", "reader", "on", ">secret", "~key:*", "+@read",
             ],
             &["AUTH", "reader", "secret"],
         ],
-        listeners: 0,
+        subscribers: 0,
         weight: 1,
         operation: Operation {
             name: "GET, ACL",
@@ -83,8 +81,8 @@ pub(crate) const SESSIONS: [Session; 5] = [
         },
     },
     Session {
-        introduction: &[&["HELLO", "3"], &["CLIENT", "TRACKING", "ON"]],
-        listeners: 0,
+        setup: &[&["HELLO", "3"], &["CLIENT", "TRACKING", "ON"]],
+        subscribers: 0,
         weight: 1,
         operation: Operation {
             name: "GET, tracked",
@@ -99,7 +97,7 @@ fn get_string(key: u32, _: u32, out: &mut Vec<u8>) -> usize {
     command(out, &["GET", &format!("key:{key:012}")])
 }
 
-/// Ten writes that happen together.
+/// Appends a transaction of ten `SET` commands, and returns the number of replies.
 fn transaction(key: u32, random: u32, out: &mut Vec<u8>) -> usize {
     let mut replies = command(out, &["MULTI"]);
     for nth in 0..10 {

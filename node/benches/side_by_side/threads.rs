@@ -1,8 +1,8 @@
-//! `io-threads` of all servers that are installed, under redis-benchmark, on all cores.
+//! Compares the `io-threads` of all installed servers under redis-benchmark, on all cores.
 //!
-//! A machine with two cores cannot show what eight do. So this reads each thread's CPU per command from the kernel's accounting: the
-//! busiest thread is the ceiling of a node. The rate that follows from it is a projection. It leaves out contention between cores, and
-//! says little of a server whose threads spin.
+//! A machine with few cores cannot show scaling to many. This benchmark therefore measures each
+//! thread's CPU time per command and projects the maximum rate from the busiest thread. The
+//! projection ignores contention between cores, and is unreliable for threads that spin.
 
 use std::error::Error;
 use std::process::{Command, Stdio};
@@ -35,10 +35,9 @@ const SERVERS: [(Program, &[&str]); 9] = [
     ),
 ];
 
-/// How many times the usual number of connections, and the depth of their pipelines.
+/// Pairs of a multiplier for the connection count and a pipeline depth.
 const LOADS: [(usize, u64); 3] = [(1, 1), (10, 1), (1, 16)];
 
-/// What redis-benchmark is to do.
 struct Case {
     command: &'static str,
     connections: usize,
@@ -78,11 +77,11 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
             }
         }
         for ((name, _), runs) in servers.iter().zip(&runs) {
-            let [first, busiest, all, rate, usual, tail] =
+            let [first, busiest, all, rate, p50, tail] =
                 std::array::from_fn(|column| median(runs.iter().map(|run| run[column])));
             let projected = 1000.0 / busiest;
             println!(
-                "  {name:<25} {first:>8.2} {busiest:>8.2} {all:>8.2} {rate:>10.0} {projected:>10.0} {usual:>10.2} {tail:>8.2}"
+                "  {name:<25} {first:>8.2} {busiest:>8.2} {all:>8.2} {rate:>10.0} {projected:>10.0} {p50:>10.2} {tail:>8.2}"
             );
         }
     }
@@ -100,10 +99,10 @@ impl Case {
         format!("threads: {command} by {connections} at pipeline {pipeline}")
     }
 
-    /// The columns of the table, but for the projection.
+    /// Returns all table columns except the projected rate.
     fn measure(&self, server: &Server, scale: Scale) -> Result<[f64; 6], Box<dyn Error>> {
         let commands = scale.commands * self.pipeline.min(6);
-        let words = format!(
+        let args = format!(
             "-p {} -t {} -c {} -P {} -n {commands} -r {} -d 16",
             server.port(),
             self.command,
@@ -115,13 +114,13 @@ impl Case {
         let (before, began) = (process::cpu_nanos_by_thread(server.pid())?, Instant::now());
         let mut benchmark = Command::new("redis-benchmark");
         let ended = benchmark
-            .args(words.split(' '))
+            .args(args.split(' '))
             .stdout(Stdio::null())
             .status()?;
         let (after, took) = (process::cpu_nanos_by_thread(server.pid())?, began.elapsed());
         let latencies = prober.stop()?;
         if !ended.success() {
-            return Err(format!("redis-benchmark {words}: {ended}").into());
+            return Err(format!("redis-benchmark {args}: {ended}").into());
         }
         let micros = |thread: &u32| {
             let [before, after] = [&before, &after].map(|all| all.get(thread).unwrap_or(&0));

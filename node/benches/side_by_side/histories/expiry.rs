@@ -1,12 +1,12 @@
-//! Fields of hashes with times to live: what they weigh, and how a million of them go at once.
+//! Hash field expiration: memory use, and the cost of expiring a million fields at once.
 //!
-//! A server that does not know `HSETEX` has no figures.
+//! The results are NaN for a server without `HSETEX`.
 
 use std::error::Error;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
-use super::{History, Measured};
+use super::{Measured, Scenario};
 use crate::Scale;
 use crate::connection::command;
 use crate::prober::Prober;
@@ -14,10 +14,10 @@ use crate::program::Program;
 use crate::server::Server;
 
 const MEASURES: &[&str] = &["s until gone", "longest wait ms"];
-/// How long before their end the first fields are written: the last ones must be there in time.
+/// The TTL of the first fields written, which must be long enough to write all the others.
 const LEAD: Duration = Duration::from_secs(8);
 
-pub(super) const WEIGHT: History = History {
+pub(super) const MEMORY: Scenario = Scenario {
     name: "expiring fields, hash of 5",
     measures: &["bytes"],
     run: |program, scale| {
@@ -27,25 +27,25 @@ pub(super) const WEIGHT: History = History {
         let empty = server.resident_bytes()?;
         let end = SystemTime::now() + Duration::from_secs(3600);
         fill(&server, scale.keys, 5, 1, end)?;
-        thread::sleep(scale.rest);
+        thread::sleep(scale.settle_time);
         let grown = server.resident_bytes()?.saturating_sub(empty);
         Ok(vec![grown as f64 / f64::from(scale.keys)])
     },
 };
 
-pub(super) const OF_SMALL_HASHES: History = History {
+pub(super) const OF_SMALL_HASHES: Scenario = Scenario {
     name: "expiring fields, small hashes",
     measures: MEASURES,
     run: |program, scale| expire(program, scale, 5, 1),
 };
 
-pub(super) const OF_ONE_HASH: History = History {
+pub(super) const OF_ONE_HASH: Scenario = Scenario {
     name: "expiring fields, one hash",
     measures: MEASURES,
     run: |program, scale| expire(program, scale, 100, u32::MAX),
 };
 
-/// As many fields as the scale has keys end in the same millisecond.
+/// Measures the expiration of `scale.keys` fields in the same millisecond.
 fn expire(program: Program, scale: Scale, fields: u32, commands_per_hash: u32) -> Measured {
     let Some(server) = start(program)? else {
         return Ok(vec![f64::NAN; MEASURES.len()]);
@@ -68,7 +68,7 @@ fn start(program: Program) -> Result<Option<Server>, Box<dyn Error>> {
     Ok((!is_unknown).then_some(server))
 }
 
-/// Sends so many commands, each with so many fields.
+/// Sends `commands` `HSETEX` commands of `fields` fields each, all expiring at `end`.
 fn fill(
     server: &Server,
     commands: u32,
@@ -80,11 +80,11 @@ fn fill(
     server.connect()?.write_all(commands, |nth, out| {
         let (key, first) = (nth / commands_per_hash, nth % commands_per_hash * fields);
         let head = format!("HSETEX hash:{key:011} PXAT {end} FIELDS {fields}");
-        let mut words: Vec<String> = head.split(' ').map(str::to_owned).collect();
+        let mut args: Vec<String> = head.split(' ').map(str::to_owned).collect();
         for field in first..first + fields {
-            words.extend([format!("f{field}"), format!("{nth:08x}")]);
+            args.extend([format!("f{field}"), format!("{nth:08x}")]);
         }
-        command(out, &words)
+        command(out, &args)
     })?;
     Ok(())
 }

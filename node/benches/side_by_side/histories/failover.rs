@@ -1,4 +1,4 @@
-//! A primary is killed: how long no node takes writes for its slots.
+//! Measures how long a shard rejects writes after its primary is killed.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
-use super::{History, Measured};
+use super::{Measured, Scenario};
 use crate::Scale;
 use crate::parts::{cluster, median};
 use crate::program::Program;
@@ -14,17 +14,17 @@ use crate::server::Server;
 
 const SHARDS: usize = 3;
 const MEASURES: &[&str] = &["s, median", "s, longest"];
-const BETWEEN: Duration = Duration::from_millis(1);
-const PATIENCE: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_millis(1);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) const BY_TIMEOUT: History = History {
+pub(super) const BY_TIMEOUT: Scenario = Scenario {
     name: "failover, node timeout 2 s",
     measures: MEASURES,
     run: |program, scale| failovers(program, scale, "2000", &[]),
 };
 
-/// Only here it is noticed that the process is gone, and not the whole machine.
-pub(super) const BY_REFUSALS: History = History {
+/// Uses refused connections to detect a dead process on a live host. Only Shoal supports this.
+pub(super) const BY_REFUSALS: Scenario = Scenario {
     name: "failover by refusals",
     measures: MEASURES,
     run: |program, scale| {
@@ -36,17 +36,17 @@ pub(super) const BY_REFUSALS: History = History {
     },
 };
 
-pub(super) const SHORT: History = History {
+pub(super) const SHORT: Scenario = Scenario {
     name: "failover, node timeout 0.5 s",
     measures: MEASURES,
     run: |program, scale| failovers(program, scale, "500", &[]),
 };
 
-/// Three primaries with a replica each; who is what changes with every failover.
+/// A primary and its replica. The roles swap with every failover.
 struct Shard {
     primary: Server,
     replica: Server,
-    /// A key of its first slot.
+    /// A key in one of the shard's slots.
     key: String,
 }
 
@@ -54,10 +54,10 @@ fn failovers(program: Program, scale: Scale, timeout: &str, more: &[&str]) -> Me
     let mut options = vec!["--cluster-node-timeout", timeout];
     options.extend(["--repl-diskless-sync-delay", "0"]);
     options.extend(more);
-    let mut shards = found(program, &options)?;
+    let mut shards = create(program, &options)?;
     let mut times = Vec::new();
     for run in 0..scale.failovers {
-        wait_until_whole(&shards)?;
+        wait_until_healthy(&shards)?;
         if let Some(shard) = shards.get_mut(run % SHARDS) {
             times.push(shard.fail_over()?);
         }
@@ -66,9 +66,9 @@ fn failovers(program: Program, scale: Scale, timeout: &str, more: &[&str]) -> Me
     Ok(vec![median(times.into_iter()), longest])
 }
 
-/// Makes the cluster.
-fn found(program: Program, options: &[&str]) -> Result<Vec<Shard>, Box<dyn Error>> {
-    let mut primaries = cluster::found(program, options, SHARDS, SHARDS)?;
+/// Creates a cluster of [`SHARDS`] shards with one replica each.
+fn create(program: Program, options: &[&str]) -> Result<Vec<Shard>, Box<dyn Error>> {
+    let mut primaries = cluster::create(program, options, SHARDS, SHARDS)?;
     let replicas = primaries.split_off(SHARDS);
     let shards = primaries.into_iter().zip(replicas).enumerate();
     let shards = shards.map(|(number, (primary, replica))| {
@@ -88,27 +88,27 @@ fn found(program: Program, options: &[&str]) -> Result<Vec<Shard>, Box<dyn Error
     Ok(shards.collect())
 }
 
-fn wait_until_whole(shards: &[Shard]) -> Result<(), Box<dyn Error>> {
+fn wait_until_healthy(shards: &[Shard]) -> Result<(), Box<dyn Error>> {
     let pairs = shards.iter().map(|shard| [&shard.primary, &shard.replica]);
     let servers: Vec<&Server> = pairs.flatten().collect();
-    cluster::wait_until_whole(&servers, SHARDS)
+    cluster::wait_until_healthy(&servers, SHARDS)
 }
 
 impl Shard {
-    /// Kills the primary; returns for how many seconds the shard took no writes.
+    /// Kills the primary, and returns the seconds until the replica accepts a write.
     fn fail_over(&mut self) -> Result<f64, Box<dyn Error>> {
         self.primary.kill()?;
         let killed = Instant::now();
-        let mut heir = self.replica.connect()?;
-        while matches!(heir.ask(&["SET", &self.key, "x"])?, Frame::Error(_)) {
-            if killed.elapsed() > PATIENCE {
+        let mut replica = self.replica.connect()?;
+        while matches!(replica.ask(&["SET", &self.key, "x"])?, Frame::Error(_)) {
+            if killed.elapsed() > TIMEOUT {
                 return Err("no node took over".into());
             }
-            std::thread::sleep(BETWEEN);
+            std::thread::sleep(INTERVAL);
         }
         let took = killed.elapsed().as_secs_f64();
         core::mem::swap(&mut self.primary, &mut self.replica);
-        self.replica.start_again()?;
+        self.replica.restart()?;
         Ok(took)
     }
 }

@@ -1,25 +1,25 @@
-//! What an idle node costs: a host has many of them.
+//! Measures the CPU use of an idle node, which adds up on hosts that run many nodes.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::History;
+use super::Scenario;
 use crate::parts::{cluster, median};
 
-/// As many of one kind as of the other.
+/// The number of primaries, each with one replica.
 const SHARDS: usize = 10;
-/// Heartbeats follow the node timeout.
+/// The node timeout determines the heartbeat rate.
 const OPTIONS: &[&str] = &["--cluster-node-timeout", "3000"];
 const TIME: Duration = Duration::from_secs(20);
 
-pub(super) const IN_A_CLUSTER: History = History {
+pub(super) const IN_A_CLUSTER: Scenario = Scenario {
     name: "idle, 20 nodes",
     measures: &["CPU ms/s, primary", "CPU ms/s, replica"],
     run: |program, scale| {
         let shards = SHARDS.min(scale.connections / 5);
-        let servers = cluster::found(program, OPTIONS, shards, shards)?;
-        // What follows a start goes on for some seconds.
-        thread::sleep(scale.rest / 2);
+        let servers = cluster::create(program, OPTIONS, shards, shards)?;
+        // Wait for the activity after startup to subside.
+        thread::sleep(scale.settle_time / 2);
         let spent = || -> std::io::Result<Vec<u64>> {
             servers.iter().map(|server| server.cpu_nanos()).collect()
         };

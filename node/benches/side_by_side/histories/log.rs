@@ -1,8 +1,8 @@
-//! Writes that are logged, by 50 clients that know nothing of each other.
+//! Measures the write throughput of 50 independent clients with the AOF enabled.
 
 use std::time::Duration;
 
-use super::{History, Measured, filled, short_strings};
+use super::{Measured, Scenario, filled, short_strings};
 use crate::Scale;
 use crate::clients::writes_per_second;
 use crate::program::Program;
@@ -11,13 +11,13 @@ const MEASURES: &[&str] = &["SET/s at 1", "SET/s at 16"];
 const PIPELINES: [usize; 2] = [1, 16];
 const TIME: Duration = Duration::from_secs(3);
 
-pub(super) const EVERYSEC: History = History {
+pub(super) const EVERYSEC: Scenario = Scenario {
     name: "appendfsync everysec",
     measures: MEASURES,
     run: |program, scale| throughput(program, scale, "everysec"),
 };
 
-pub(super) const ALWAYS: History = History {
+pub(super) const ALWAYS: Scenario = Scenario {
     name: "appendfsync always",
     measures: MEASURES,
     run: |program, scale| throughput(program, scale, "always"),

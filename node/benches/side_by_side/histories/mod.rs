@@ -1,7 +1,8 @@
-//! Data that outlives a process or leaves it: files, replicas, snapshots.
+//! Scenario benchmarks for persistence, replication, resharding, expiration and failover.
 //!
-//! Servers, clients and probers run side by side here, on whatever cores there are, because what matters is what happens
-//! at the same time. Other work on the machine moves these figures; runs are interleaved, and the ratios are what counts.
+//! Servers, clients and latency probes run concurrently on all cores, because their interaction is
+//! the subject. Other load on the machine affects the results, so runs are interleaved and only the
+//! ratios are meaningful.
 
 mod expiry;
 mod failover;
@@ -25,18 +26,18 @@ use crate::{DATASETS, Scale, chosen};
 
 type Measured = Result<Vec<f64>, Box<dyn Error>>;
 
-/// Something that is done to a server, and what is measured of it.
+/// A benchmark scenario and its metrics.
 #[derive(Clone, Copy)]
-struct History {
+struct Scenario {
     name: &'static str,
-    /// With their units; as many as `run` returns figures.
+    /// The name and unit of each value that `run` returns.
     measures: &'static [&'static str],
     run: fn(Program, Scale) -> Measured,
 }
 
-const HISTORIES: [History; 21] = [
+const SCENARIOS: [Scenario; 21] = [
     start::FROM_RDB,
-    start::FROM_LOG,
+    start::FROM_AOF,
     sync::FULL,
     sync::PARTIAL,
     replica::WRITES,
@@ -47,9 +48,9 @@ const HISTORIES: [History; 21] = [
     log::EVERYSEC,
     log::ALWAYS,
     reshard::STEP_BY_STEP,
-    reshard::AT_ITS_BEST,
+    reshard::FASTEST_METHOD,
     reshard::OF_EMPTY_SLOTS,
-    expiry::WEIGHT,
+    expiry::MEMORY,
     expiry::OF_SMALL_HASHES,
     expiry::OF_ONE_HASH,
     idle::IN_A_CLUSTER,
@@ -58,18 +59,18 @@ const HISTORIES: [History; 21] = [
     failover::SHORT,
 ];
 
-/// All of them.
+/// Runs the selected scenarios on both servers, and prints the results.
 pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
-    println!("{}", report::HISTORY_HEADER);
-    let mut histories = HISTORIES.to_vec();
-    histories.retain(|history| chosen(history.name));
-    parts::for_each(&histories, scale.at_once, |history| {
+    println!("{}", report::SCENARIO_HEADER);
+    let mut histories = SCENARIOS.to_vec();
+    histories.retain(|scenario| chosen(scenario.name));
+    parts::for_each(&histories, scale.concurrency, |scenario| {
         let mut pairs = Vec::new();
         for _ in 0..scale.histories {
-            let peer = (history.run)(Program::peer(), scale)?;
-            pairs.push((peer, (history.run)(Program::Shoal, scale)?));
+            let peer = (scenario.run)(Program::peer(), scale)?;
+            pairs.push((peer, (scenario.run)(Program::Shoal, scale)?));
         }
-        for (nth, measure) in history.measures.iter().enumerate() {
+        for (nth, measure) in scenario.measures.iter().enumerate() {
             let column: Vec<(f64, f64)> = pairs
                 .iter()
                 .filter_map(|(peer, shoal)| Some((*peer.get(nth)?, *shoal.get(nth)?)))
@@ -77,7 +78,7 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
             let peer = median(column.iter().map(|pair| pair.0));
             let shoal = median(column.iter().map(|pair| pair.1));
             let ratio = median(column.iter().map(|pair| pair.1 / pair.0));
-            let line = report::history(history.name, measure, peer, shoal, ratio);
+            let line = report::scenario(scenario.name, measure, peer, shoal, ratio);
             println!("{line}");
         }
         Ok(())
@@ -86,7 +87,7 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// A server with these options that holds all keys of a dataset.
+/// Starts a server and loads `dataset` into it.
 fn filled(
     program: Program,
     options: &[&str],
@@ -99,7 +100,6 @@ fn filled(
     Ok(server)
 }
 
-/// Writes every key once.
 fn overwrite(server: &Server, dataset: &Dataset, scale: Scale) -> Result<(), Box<dyn Error>> {
     let mut load = Load::connect(server.port(), 1, scale.keys)?;
     load.write_all(scale.keys, |key, out| {
@@ -109,12 +109,12 @@ fn overwrite(server: &Server, dataset: &Dataset, scale: Scale) -> Result<(), Box
     Ok(())
 }
 
-/// Strings of 16 bytes.
+/// Returns the dataset with 16-byte values.
 const fn short_strings() -> &'static Dataset {
     &DATASETS[0]
 }
 
-/// Strings of 100 bytes.
+/// Returns the dataset with 100-byte values.
 const fn long_strings() -> &'static Dataset {
     &DATASETS[1]
 }

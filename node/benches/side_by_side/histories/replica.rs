@@ -1,23 +1,21 @@
-//! What a replica costs its primary while writes go on. Measured as commands are: on one core, by turns.
+//! Measures a primary's CPU time per write with a replica attached, with all pinned to one core.
 
 use super::sync::{attach, pair};
-use super::{History, Measured};
+use super::{Measured, Scenario};
 use crate::Scale;
 use crate::affinity::OneCore;
 use crate::load::Load;
 use crate::operations::{OPERATIONS, Operation};
 use crate::program::Program;
 
-/// How many commands a connection sends at once.
 const PIPELINES: [usize; 3] = [1, 16, 64];
 
-pub(super) const WRITES: History = History {
+pub(super) const WRITES: Scenario = Scenario {
     name: "SET with a replica",
     measures: &["CPU µs at 1", "CPU µs at 16", "CPU µs at 64"],
     run: writes,
 };
 
-/// The first of the operations is SET.
 const fn set() -> &'static Operation {
     &OPERATIONS[0]
 }

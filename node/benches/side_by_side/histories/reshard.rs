@@ -1,5 +1,5 @@
-//! Slots go to another server with all their keys: as `redis-cli --cluster reshard` moves them, and as each server does it
-//! best. Meanwhile both are asked for something a thousand times a second.
+//! Measures slot migration, with `redis-cli --cluster reshard` and with each server's fastest
+//! method, while probing the latency of the source and the target.
 
 use std::error::Error;
 use std::process::{Command, Stdio};
@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use shoal_slots::Slot;
 
-use super::{History, Measured};
+use super::{Measured, Scenario};
 use crate::Scale;
 use crate::connection::command;
 use crate::load::Load;
@@ -17,20 +17,19 @@ use crate::program::Program;
 use crate::server::Server;
 
 const MEASURES: &[&str] = &["s", "p99.9 ms, source", "p99.9 ms, target"];
-/// Each has this many keys.
 const KEYS_PER_SLOT: u32 = 200;
 const SLOTS_MAX: u32 = 1000;
-/// Of these is told what it takes to move slots without keys, where replicas listen.
+/// The number of empty slots moved to measure the per-slot overhead, with and without replicas.
 const EMPTY_SLOTS: u32 = 300;
 const SHARDS: usize = 5;
 
-pub(super) const STEP_BY_STEP: History = History {
+pub(super) const STEP_BY_STEP: Scenario = Scenario {
     name: "reshard with redis-cli",
     measures: MEASURES,
     run: |program, scale| moved(program, scale, reshard),
 };
 
-pub(super) const AT_ITS_BEST: History = History {
+pub(super) const FASTEST_METHOD: Scenario = Scenario {
     name: "reshard at its best",
     measures: MEASURES,
     run: |program, scale| match program {
@@ -39,14 +38,14 @@ pub(super) const AT_ITS_BEST: History = History {
     },
 };
 
-pub(super) const OF_EMPTY_SLOTS: History = History {
+pub(super) const OF_EMPTY_SLOTS: Scenario = Scenario {
     name: "reshard of 300 empty slots",
     measures: &["s, 5 primaries", "s, 5 replicas"],
     run: |program, scale| {
         let slots = EMPTY_SLOTS.min(scale.keys / 100);
         let mut times = Vec::new();
         for replicas in [0, SHARDS] {
-            let servers = cluster::found(program, &[], SHARDS, replicas)?;
+            let servers = cluster::create(program, &[], SHARDS, replicas)?;
             if let [source, target, ..] = &servers[..] {
                 let began = Instant::now();
                 reshard(source, target, slots)?;
@@ -57,12 +56,12 @@ pub(super) const OF_EMPTY_SLOTS: History = History {
     },
 };
 
-/// Moves the first slots.
-type Way = fn(&Server, &Server, u32) -> Result<(), Box<dyn Error>>;
+/// A function that migrates the given number of slots, starting at slot 0.
+type Migrate = fn(&Server, &Server, u32) -> Result<(), Box<dyn Error>>;
 
-fn moved(program: Program, scale: Scale, way: Way) -> Measured {
+fn moved(program: Program, scale: Scale, migrate: Migrate) -> Measured {
     let slots = SLOTS_MAX.min(scale.keys / KEYS_PER_SLOT);
-    let servers = cluster::found(program, &[], 2, 0)?;
+    let servers = cluster::create(program, &[], 2, 0)?;
     let [source, target] = &servers[..] else {
         return Err("two were wanted".into());
     };
@@ -74,7 +73,7 @@ fn moved(program: Program, scale: Scale, way: Way) -> Measured {
     })?;
     let probers = (Prober::start(source.port())?, Prober::start(target.port())?);
     let began = Instant::now();
-    way(source, target, slots)?;
+    migrate(source, target, slots)?;
     let took = began.elapsed().as_secs_f64();
     let latencies = (probers.0.stop()?, probers.1.stop()?);
     target.wait_for_keys(slots * KEYS_PER_SLOT)?;
@@ -82,7 +81,7 @@ fn moved(program: Program, scale: Scale, way: Way) -> Measured {
     Ok(vec![took, p999.0, p999.1])
 }
 
-/// One hash tag for each of the first slots.
+/// Returns a hash tag for each slot below `slots`.
 fn tags(slots: u32) -> Vec<String> {
     let mut tags = vec![String::new(); slots as usize];
     let mut missing = tags.len();
@@ -92,8 +91,8 @@ fn tags(slots: u32) -> Vec<String> {
         }
         let tag = format!("{number}");
         let slot = usize::from(Slot::of_key(tag.as_bytes()).get());
-        if let Some(place) = tags.get_mut(slot).filter(|place| place.is_empty()) {
-            *place = tag;
+        if let Some(entry) = tags.get_mut(slot).filter(|entry| entry.is_empty()) {
+            *entry = tag;
             missing -= 1;
         }
     }
@@ -109,16 +108,17 @@ fn reshard(source: &Server, target: &Server, slots: u32) -> Result<(), Box<dyn E
         .args(["--cluster-slots", &slots.to_string(), "--cluster-yes"])
         .stdout(Stdio::null())
         .status()?;
-    match ended.success() {
-        true => Ok(()),
-        false => Err(format!("redis-cli --cluster reshard: {ended}").into()),
+    if ended.success() {
+        Ok(())
+    } else {
+        Err(format!("redis-cli --cluster reshard: {ended}").into())
     }
 }
 
 fn migrate_slots(source: &Server, target: &Server, slots: u32) -> Result<(), Box<dyn Error>> {
     let (last, target) = ((slots - 1).to_string(), target.node_id()?);
     let mut admin = source.connect()?;
-    admin.insist(&[&[
+    admin.run_all(&[&[
         "CLUSTER",
         "MIGRATESLOTS",
         "SLOTSRANGE",

@@ -1,50 +1,49 @@
-//! `BGSAVE` and `BGREWRITEAOF`: how long they take, who is late meanwhile, and what memory they take while everything is
-//! overwritten.
+//! Measures the duration, client latency and extra memory of `BGSAVE` and `BGREWRITEAOF`.
 
 use std::error::Error;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{History, Measured, filled, long_strings, overwrite};
+use super::{Measured, Scenario, filled, long_strings, overwrite};
 use crate::Scale;
 use crate::connection::Connection;
 use crate::prober::Prober;
 use crate::program::Program;
 use crate::server::Server;
 
-/// Writes of one tick, beside the prober: 20,000 per second.
+/// The background load during the latency measurement: 20,000 writes per second.
 const WRITES_PER_TICK: u32 = 20;
 const TICK: Duration = Duration::from_millis(1);
-/// Writes at once, when as much as possible is overwritten.
+/// The pipeline depth for overwriting keys at full speed.
 const OVERWRITES_AT_ONCE: u32 = 500;
-/// A number without common factors with a round one: every key in turn, each far from the one before.
+/// A prime that does not divide the key count, so that writes visit every key in scattered order.
 const STRIDE: u64 = 7919;
 
 const QUIET: &[&str] = &["s", "p99 ms", "p99.9 ms"];
 const UNDER_LOAD: &[&str] = &["s", "extra MiB"];
 
-pub(super) const SAVE: History = History {
+pub(super) const SAVE: Scenario = Scenario {
     name: "BGSAVE",
     measures: QUIET,
     run: |program, scale| latencies(program, scale, &SAVING),
 };
-pub(super) const SAVE_UNDER_OVERWRITE: History = History {
+pub(super) const SAVE_UNDER_OVERWRITE: Scenario = Scenario {
     name: "BGSAVE, all overwritten",
     measures: UNDER_LOAD,
     run: |program, scale| memory(program, scale, &SAVING),
 };
-pub(super) const REWRITE: History = History {
+pub(super) const REWRITE: Scenario = Scenario {
     name: "BGREWRITEAOF",
     measures: QUIET,
     run: |program, scale| latencies(program, scale, &REWRITING),
 };
-pub(super) const REWRITE_UNDER_OVERWRITE: History = History {
+pub(super) const REWRITE_UNDER_OVERWRITE: Scenario = Scenario {
     name: "BGREWRITEAOF, all overwritten",
     measures: UNDER_LOAD,
     run: |program, scale| memory(program, scale, &REWRITING),
 };
 
-/// One of the two.
+/// The settings for either `BGSAVE` or `BGREWRITEAOF`.
 struct Kind {
     command: &'static str,
     options: &'static [&'static str],
@@ -69,15 +68,15 @@ const REWRITING: Kind = Kind {
     in_progress: "aof_rewrite_in_progress",
 };
 
-/// A server whose memory has settled: every key was overwritten once.
-fn settled(program: Program, scale: Scale, kind: &Kind) -> Result<Server, Box<dyn Error>> {
+/// Starts a server and writes every key twice, so that its memory use is stable.
+fn warmed_up(program: Program, scale: Scale, kind: &Kind) -> Result<Server, Box<dyn Error>> {
     let server = filled(program, kind.options, long_strings(), scale)?;
     overwrite(&server, long_strings(), scale)?;
     Ok(server)
 }
 
 fn latencies(program: Program, scale: Scale, kind: &Kind) -> Measured {
-    let server = settled(program, scale, kind)?;
+    let server = warmed_up(program, scale, kind)?;
     let (mut admin, mut writer) = (server.connect()?, Writer::connect(&server, scale)?);
     let prober = Prober::start(server.port())?;
     let began = Instant::now();
@@ -96,7 +95,7 @@ fn latencies(program: Program, scale: Scale, kind: &Kind) -> Measured {
 }
 
 fn memory(program: Program, scale: Scale, kind: &Kind) -> Measured {
-    let server = settled(program, scale, kind)?;
+    let server = warmed_up(program, scale, kind)?;
     let (mut admin, mut writer) = (server.connect()?, Writer::connect(&server, scale)?);
     let before = server.family_bytes()?;
     let began = Instant::now();
@@ -117,7 +116,7 @@ fn is_running(admin: &mut Connection, kind: &Kind) -> Result<bool, Box<dyn Error
     Ok(admin.info("persistence", kind.in_progress)? == "1")
 }
 
-/// Overwrites every key in turn.
+/// A client that overwrites all keys cyclically.
 struct Writer {
     connection: Connection,
     keys: u32,

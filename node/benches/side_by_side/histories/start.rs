@@ -1,20 +1,20 @@
-//! A process starts over data: until it answers with all keys.
+//! Measures the time from process start until all keys are loaded from an RDB file or the AOF.
 
 use std::time::Instant;
 
-use super::{History, Measured, filled, short_strings};
+use super::{Measured, Scenario, filled, short_strings};
 use crate::Scale;
 use crate::program::Program;
 
 const MEASURES: &[&str] = &["seconds", "CPU seconds"];
 
-pub(super) const FROM_RDB: History = History {
+pub(super) const FROM_RDB: Scenario = Scenario {
     name: "start from RDB",
     measures: MEASURES,
     run: |program, scale| start(program, scale, &["--save", ""], &["SAVE"]),
 };
 
-pub(super) const FROM_LOG: History = History {
+pub(super) const FROM_AOF: Scenario = Scenario {
     name: "start from AOF",
     measures: MEASURES,
     run: |program, scale| {
@@ -29,7 +29,7 @@ fn start(program: Program, scale: Scale, options: &[&str], how_to_end: &[&str]) 
     let mut server = filled(program, options, short_strings(), scale)?;
     server.shut_down(how_to_end)?;
     let began = Instant::now();
-    server.start_again()?;
+    server.restart()?;
     server.wait_for_keys(scale.keys)?;
     let took = began.elapsed().as_secs_f64();
     Ok(vec![took, server.cpu_seconds()?])

@@ -1,19 +1,19 @@
-//! A replica gets all data, or what it missed.
+//! Measures full and partial resyncs.
 
 use std::error::Error;
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::{History, Measured, filled, short_strings};
+use super::{Measured, Scenario, filled, short_strings};
 use crate::Scale;
-use crate::cut::Wire;
+use crate::cut::Proxy;
 use crate::load::Load;
 use crate::operations::set_string;
 use crate::prober::Prober;
 use crate::program::Program;
 use crate::server::Server;
 
-/// No files, no waiting for further replicas, and room for what is written while the wire is cut.
+/// Disables snapshots and the sync delay, and sizes the backlog for the writes during [`CUT`].
 const OPTIONS: &[&str] = &[
     "--save",
     "",
@@ -24,19 +24,19 @@ const OPTIONS: &[&str] = &[
 ];
 const CUT: Duration = Duration::from_secs(2);
 
-pub(super) const FULL: History = History {
+pub(super) const FULL: Scenario = Scenario {
     name: "full sync",
     measures: &["s", "CPU s of both", "p99 ms", "p99.9 ms"],
     run: full,
 };
 
-pub(super) const PARTIAL: History = History {
+pub(super) const PARTIAL: Scenario = Scenario {
     name: "partial sync",
     measures: &["s after a cut"],
     run: partial,
 };
 
-/// A primary with all keys, and an empty server.
+/// Starts a primary that has all keys, and an empty server.
 pub(super) fn pair(program: Program, scale: Scale) -> Result<(Server, Server), Box<dyn Error>> {
     let primary = filled(program, OPTIONS, short_strings(), scale)?;
     let replica = Server::start_alone(program, OPTIONS)?;
@@ -70,9 +70,9 @@ fn full(program: Program, scale: Scale) -> Measured {
 
 fn partial(program: Program, scale: Scale) -> Measured {
     let (primary, replica) = pair(program, scale)?;
-    let wire = Wire::lay(primary.port())?;
-    attach(&replica, wire.port(), scale.keys)?;
-    wire.cut_for(CUT, || {
+    let proxy = Proxy::start(primary.port())?;
+    attach(&replica, proxy.port(), scale.keys)?;
+    proxy.cut_for(CUT, || {
         let mut load = Load::connect(primary.port(), 1, scale.keys)?;
         load.write_all(scale.keys / 4, set_string)
     })?;
