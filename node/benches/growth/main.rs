@@ -1,6 +1,6 @@
 //! Compares how Shoal and redis-server scale when a workload grows tenfold.
 //!
-//! Each workload in `subjects.rs` runs at its base size and at ten times that, each time on a new
+//! Each workload in `workloads.rs` runs at its base size and at ten times that, each time on a new
 //! server. The results that matter are two CPU ratios: Shoal to redis-server, and tenfold size to
 //! base size. The table also shows peak memory, and the maximum latency of a client that sends 1000
 //! small requests per second.
@@ -13,7 +13,7 @@
 
 #[path = "../parts/mod.rs"]
 mod parts;
-mod subjects;
+mod workloads;
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -23,7 +23,7 @@ use parts::prober::Prober;
 use parts::program::Program;
 use parts::server::Server;
 use parts::{cluster, median};
-use subjects::{WORKLOADS, Workload};
+use workloads::{WORKLOADS, Workload};
 
 /// The parameters of a full run or a smoke test.
 #[derive(Clone, Copy)]
@@ -68,8 +68,8 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
                 .any(|name| workload.name.contains(name.as_str()))
     };
     println!("{HEADER}");
-    let subjects: Vec<&Workload> = WORKLOADS.iter().filter(chosen).collect();
-    parts::for_each(&subjects, scale.concurrency, |workload| {
+    let workloads: Vec<&Workload> = WORKLOADS.iter().filter(chosen).collect();
+    parts::for_each(&workloads, scale.concurrency, |workload| {
         let base_size = (workload.size / scale.divisor).max(1);
         let once = measure(workload, base_size, scale)?;
         println!("{}", line(workload.name, base_size, &once, None));

@@ -1,6 +1,6 @@
 //! Compares Shoal with redis-server on loopback.
 //!
-//! The scenarios in `histories/` and the I/O thread benchmark in `threads.rs` run first, on all
+//! The scenarios in `scenarios/` and the I/O thread benchmark in `threads.rs` run first, on all
 //! cores, followed by the memory benchmark.
 //!
 //! For the command benchmarks, the servers and the load generator share one core. The generator
@@ -20,14 +20,14 @@
 
 mod affinity;
 mod clients;
-mod cut;
 mod datasets;
-mod histories;
 mod load;
 mod operations;
 #[path = "../parts/mod.rs"]
 mod parts;
+mod proxy;
 mod report;
+mod scenarios;
 mod sessions;
 mod threads;
 
@@ -58,7 +58,7 @@ struct Scale {
     /// The minimum number of commands per run.
     commands: u64,
     /// The number of runs per program and scenario. The median is reported.
-    histories: usize,
+    scenarios: usize,
     /// The number of failovers per run.
     failovers: usize,
     /// The factor applied to the duration of timed runs.
@@ -75,7 +75,7 @@ const FULL: Scale = Scale {
     connections: 50,
     runs: 21,
     commands: 60_000,
-    histories: 3,
+    scenarios: 3,
     failovers: 7,
     time: 1.0,
     concurrency: 1,
@@ -86,7 +86,7 @@ const SMOKE: Scale = Scale {
     connections: 10,
     runs: 1,
     commands: 2_000,
-    histories: 1,
+    scenarios: 1,
     failovers: 1,
     time: 0.03,
     concurrency: 8,
@@ -99,7 +99,7 @@ fn main() -> ExitCode {
 }
 
 fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
-    histories::compare(scale)?;
+    scenarios::compare(scale)?;
     threads::compare(scale)?;
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;

@@ -71,7 +71,7 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     for case in cases {
         println!("{}", case.name());
         let mut runs = vec![Vec::new(); servers.len()];
-        for _ in 0..scale.histories {
+        for _ in 0..scale.scenarios {
             for ((_, server), runs) in servers.iter().zip(&mut runs) {
                 runs.push(case.measure(server, scale)?);
             }

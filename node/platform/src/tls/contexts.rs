@@ -15,7 +15,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::sessions::Sessions;
 use super::verify::{AnyNameVerifier, Authorities, ClientVerifier};
-use super::{ciphers, files, keys, reasons};
+use super::{ciphers, errors, files, keys};
 
 /// The acceptors and the connector of a node.
 #[derive(Clone)]
@@ -49,7 +49,7 @@ impl Identity {
 
     /// Formats the error message for a private key that rustls rejects.
     fn key_error(path: &str, error: &tokio_rustls::rustls::Error) -> String {
-        let reason = reasons::describe_key_error(error);
+        let reason = errors::describe_key_error(error);
         format!("Failed to load private key: {path}: {reason}")
     }
 }

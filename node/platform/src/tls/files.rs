@@ -7,7 +7,7 @@ use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 
-use super::reasons;
+use super::errors;
 use super::verify::Authorities;
 use crate::system_text;
 
@@ -18,7 +18,7 @@ pub(super) fn chain(path: &str) -> Result<Vec<CertificateDer<'static>>, String> 
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
     match chain {
         Ok(chain) if chain.is_empty() => Err(failed("no certificate in it".into())),
-        Ok(chain) if chain.iter().any(is_version_1) => Err(failed(reasons::VERSION_1.into())),
+        Ok(chain) if chain.iter().any(is_version_1) => Err(failed(errors::VERSION_1.into())),
         Ok(chain) => Ok(chain),
         Err(error) => Err(failed(error.to_string())),
     }

@@ -2,10 +2,10 @@
 
 mod ciphers;
 mod contexts;
+mod errors;
 mod files;
 mod keys;
 mod p521;
-mod reasons;
 mod sessions;
 mod stream;
 mod verify;
@@ -19,7 +19,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 pub use contexts::Contexts;
-pub use reasons::is_hang_up;
+pub use errors::is_hang_up;
 pub use stream::Stream;
 
 /// The handshake timeout, which limits how long an unauthenticated peer holds a file descriptor.
@@ -38,7 +38,7 @@ pub async fn begin(connector: &TlsConnector, host: &str, stream: TcpStream) -> i
     let handshake = connector.connect(name, stream);
     let stream = tokio::time::timeout(HANDSHAKE_MAX, handshake).await?;
     let stream = stream
-        .map_err(|error| io::Error::new(error.kind(), reasons::describe_connect_error(&error)))?;
+        .map_err(|error| io::Error::new(error.kind(), errors::describe_connect_error(&error)))?;
     Ok(Stream::Client(Box::new(stream)))
 }
 
@@ -56,5 +56,5 @@ pub async fn accept(acceptor: &TlsAcceptor, stream: TcpStream) -> io::Result<Tls
     };
     let result = tokio::time::timeout(HANDSHAKE_MAX, handshake).await;
     let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    result.map_err(|error| io::Error::new(error.kind(), reasons::describe_io_error(&error)))
+    result.map_err(|error| io::Error::new(error.kind(), errors::describe_io_error(&error)))
 }

@@ -17,7 +17,7 @@ use tokio_rustls::rustls::{
     SignatureScheme,
 };
 
-use super::reasons::webpki_error;
+use super::errors::webpki_error;
 
 #[derive(Clone, Debug)]
 pub(super) struct Authorities {

@@ -12,9 +12,9 @@ use shoal_observer::Info;
 use shoal_slots::{NodeId, SlotSet};
 use tokio::time::Instant;
 
+use super::diagnose::explain;
 use super::member::{Member, POLL};
 use super::plan::{Plan, assign_replicas, plan};
-use super::reach::explain;
 use super::{check_addresses, expect_empty};
 use crate::remote::may_retry;
 use crate::terminal::print;

@@ -1,10 +1,10 @@
 //! `shoal create`: forms a cluster from running nodes, or adds nodes to one. The command is
 //! idempotent, so scripts can run it at every start.
 
+mod diagnose;
 mod form;
 mod member;
 mod plan;
-mod reach;
 
 use std::process::ExitCode;
 use std::time::Duration;

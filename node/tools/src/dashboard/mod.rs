@@ -5,8 +5,8 @@ mod feed;
 mod guard;
 mod history;
 pub(crate) mod page;
-mod rehearsal;
 mod server;
+mod simulation;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::ExitCode;

@@ -23,7 +23,7 @@ use tokio::net::TcpListener;
 use super::act::{Act, Operator};
 use super::feed::Feed;
 use super::guard::{Guard, has_type};
-use super::{page, rehearsal};
+use super::{page, simulation};
 use crate::remote::{Access, Address, Watcher};
 
 struct Site {
@@ -168,7 +168,7 @@ async fn act(State(site): Shared, headers: HeaderMap, body: Bytes) -> Response {
 
 /// Responds with the built-in scenarios, sized to match this cluster.
 async fn list_scenarios(State(site): Shared) -> Response {
-    json(&rehearsal::scenarios(&site.feed.nodes().await))
+    json(&simulation::scenarios(&site.feed.nodes().await))
 }
 
 /// Simulates a scenario, and responds with the HTML replay.
@@ -176,7 +176,7 @@ async fn simulate(headers: HeaderMap, scenario: String) -> Response {
     if !has_type(&headers, "text/plain") {
         return StatusCode::UNSUPPORTED_MEDIA_TYPE.into_response();
     }
-    match rehearsal::run(&scenario).await {
+    match simulation::run(&scenario).await {
         Ok(page) => Html(page).into_response(),
         Err(why) => (StatusCode::BAD_REQUEST, why).into_response(),
     }

@@ -5,10 +5,10 @@
 
 mod conf;
 mod form;
+mod input;
 mod nodes;
 mod ports;
 mod table;
-mod typed;
 mod watch;
 
 use std::path::PathBuf;

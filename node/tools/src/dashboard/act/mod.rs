@@ -1,6 +1,6 @@
 //! Operator actions on the dashboard, implemented with the commands that the manual documents.
 
-mod moving;
+mod migration;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,10 +75,10 @@ impl Operator {
                 let operator = self.clone();
                 let nodes = self.nodes().await?;
                 let (from, to) = (pick(&nodes, &from)?.clone(), pick(&nodes, &to)?.clone());
-                let (slots, text) = moving::choose(&from, &to, slots)?;
+                let (slots, text) = migration::choose(&from, &to, slots)?;
                 tokio::spawn(async move {
                     let nodes = vec![from.id.clone(), to.id.clone()];
-                    let moved = moving::migrate(&operator.access, &from, &to, &slots).await;
+                    let moved = migration::migrate(&operator.access, &from, &to, &slots).await;
                     operator.publish(nodes, &moved).await;
                     drop(busy);
                 });

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use super::{Measured, Scenario, filled, short_strings};
 use crate::Scale;
-use crate::cut::Proxy;
 use crate::load::Load;
 use crate::operations::set_string;
 use crate::prober::Prober;
 use crate::program::Program;
+use crate::proxy::Proxy;
 use crate::server::Server;
 
 /// Disables snapshots and the sync delay, and sizes the backlog for the writes during [`CUT`].

@@ -4,10 +4,10 @@
 //! the subject. Other load on the machine affects the results, so runs are interleaved and only the
 //! ratios are meaningful.
 
+mod aof;
 mod expiry;
 mod failover;
 mod idle;
-mod log;
 mod replica;
 mod reshard;
 mod snapshot;
@@ -45,8 +45,8 @@ const SCENARIOS: [Scenario; 21] = [
     snapshot::SAVE_UNDER_OVERWRITE,
     snapshot::REWRITE,
     snapshot::REWRITE_UNDER_OVERWRITE,
-    log::EVERYSEC,
-    log::ALWAYS,
+    aof::EVERYSEC,
+    aof::ALWAYS,
     reshard::STEP_BY_STEP,
     reshard::FASTEST_METHOD,
     reshard::OF_EMPTY_SLOTS,
@@ -62,11 +62,11 @@ const SCENARIOS: [Scenario; 21] = [
 /// Runs the selected scenarios on both servers, and prints the results.
 pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     println!("{}", report::SCENARIO_HEADER);
-    let mut histories = SCENARIOS.to_vec();
-    histories.retain(|scenario| chosen(scenario.name));
-    parts::for_each(&histories, scale.concurrency, |scenario| {
+    let mut scenarios = SCENARIOS.to_vec();
+    scenarios.retain(|scenario| chosen(scenario.name));
+    parts::for_each(&scenarios, scale.concurrency, |scenario| {
         let mut pairs = Vec::new();
-        for _ in 0..scale.histories {
+        for _ in 0..scale.scenarios {
             let peer = (scenario.run)(Program::peer(), scale)?;
             pairs.push((peer, (scenario.run)(Program::Shoal, scale)?));
         }
