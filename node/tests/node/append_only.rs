@@ -1,10 +1,10 @@
-//! The append-only log of a real process: exchanged with redis-server, cut in the middle, kept by a replica.
+//! The AOF of a real process: compatibility with Redis, truncation, and the AOF of a replica.
 
 use std::path::Path;
 
 use crate::harness::{Client, Server, shoal, tool};
 
-const LOGGED: &[&str] = &[
+const AOF_OPTIONS: &[&str] = &[
     "--appendonly",
     "yes",
     "--save",
@@ -13,7 +13,7 @@ const LOGGED: &[&str] = &[
     "yes",
 ];
 
-/// A bit of everything.
+/// Writes keys of every type, in two databases.
 fn fill(client: &mut Client) {
     let long = "x".repeat(300);
     for n in 0..200 {
@@ -27,7 +27,7 @@ fn fill(client: &mut Client) {
         client.text(&["XADD", "stream", &format!("1-{n}1"), "field", &n]);
         client.text(&["PFADD", "hll", &n]);
     }
-    for words in [
+    for args in [
         &["SET", "late", "x", "PX", "100000000"][..],
         &["XGROUP", "CREATE", "stream", "group", "0"],
         &[
@@ -51,15 +51,15 @@ fn fill(client: &mut Client) {
         &["EXEC"],
         &["SELECT", "0"],
     ] {
-        client.text(words);
+        client.text(args);
     }
 }
 
-/// Moves a log from one program to the other, before and after a rewrite.
-fn exchange(from: &Path, to: &Path, preamble: &str) {
-    let words = [LOGGED, &["--aof-use-rdb-preamble", preamble]].concat();
+/// Checks that `to` loads an AOF written by `from`, both with and without a rewrite.
+fn assert_aof_loads(from: &Path, to: &Path, preamble: &str) {
+    let args = [AOF_OPTIONS, &["--aof-use-rdb-preamble", preamble]].concat();
     for rewritten in [false, true] {
-        let mut first = Server::start_program(from, &words);
+        let mut first = Server::start_program(from, &args);
         let mut client = first.client();
         fill(&mut client);
         if rewritten {
@@ -72,15 +72,15 @@ fn exchange(from: &Path, to: &Path, preamble: &str) {
         }
         let digest = client.text(&["DEBUG", "DIGEST"]);
         first.signal("TERM");
-        first.wait_for_end();
-        let second = Server::start_on(to, &words, first.home.path());
+        first.wait_for_exit();
+        let second = Server::start_on(to, &args, first.home.path());
         let mut client = second.client();
         assert_eq!(
             client.text(&["DEBUG", "DIGEST"]),
             digest,
             "{from:?} {preamble} {rewritten}"
         );
-        // And it goes on.
+        // The loaded AOF must also accept new writes.
         client.text(&["SET", "from", "the other"]);
         client.text(&["DEBUG", "LOADAOF"]);
         assert_eq!(client.text(&["GET", "from"]), "the other");
@@ -88,19 +88,19 @@ fn exchange(from: &Path, to: &Path, preamble: &str) {
 }
 
 #[test]
-fn redis_server_reads_our_logs_and_we_read_its() {
+fn aof_is_compatible_with_redis_in_both_directions() {
     let Some(real) = tool("redis-server") else {
         return;
     };
     for preamble in ["yes", "no"] {
-        exchange(&real, &shoal(), preamble);
-        exchange(&shoal(), &real, preamble);
+        assert_aof_loads(&real, &shoal(), preamble);
+        assert_aof_loads(&shoal(), &real, preamble);
     }
 }
 
 #[test]
-fn a_log_that_was_cut_is_repaired_or_refused() {
-    let mut server = Server::start(LOGGED);
+fn truncated_aof_loads_and_corrupt_aof_fails_startup() {
+    let mut server = Server::start(AOF_OPTIONS);
     let mut client = server.client();
     for n in 0..50 {
         client.text(&["SET", &format!("key:{n}"), "value"]);
@@ -120,26 +120,26 @@ fn a_log_that_was_cut_is_repaired_or_refused() {
         server.kill();
     }
     std::fs::write(&file, [&whole[..], b"!!!\r\n"].concat()).unwrap();
-    let mut refused = Server::start_silently_on(&shoal(), LOGGED, server.home.path());
-    assert!(!refused.wait_for_end().success());
+    let mut refused = Server::start_on_without_waiting(&shoal(), AOF_OPTIONS, server.home.path());
+    assert!(!refused.wait_for_exit().success());
     let log = refused.log();
     assert_contains!(log, "Bad file format reading the append only file");
     assert_contains!(log, &format!("at offset {}", whole.len()));
 }
 
 #[test]
-fn a_replica_keeps_a_log_of_what_it_copies() {
+fn replica_aof_contains_replicated_writes_but_not_publish() {
     let primary = Server::start(&["--save", "", "--enable-debug-command", "yes"]);
     let mut client = primary.client();
     fill(&mut client);
     let port = primary.port.to_string();
-    let words = [LOGGED, &["--replicaof", "127.0.0.1", &port]].concat();
-    let mut replica = Server::start(&words);
+    let args = [AOF_OPTIONS, &["--replicaof", "127.0.0.1", &port]].concat();
+    let mut replica = Server::start(&args);
     replica.wait_for_log("Background AOF rewrite finished successfully");
     client.text(&["SET", "during", "the stream"]);
     client.text(&["PUBLISH", "channel", "message"]);
-    for words in [&["MULTI"][..], &["INCR", "a"], &["INCR", "b"], &["EXEC"]] {
-        client.text(words);
+    for args in [&["MULTI"][..], &["INCR", "a"], &["INCR", "b"], &["EXEC"]] {
+        client.text(args);
     }
     let digest = client.text(&["DEBUG", "DIGEST"]);
     let mut copy = replica.client();
@@ -148,6 +148,6 @@ fn a_replica_keeps_a_log_of_what_it_copies() {
     let log = std::fs::read(replica.file("appendonlydir/appendonly.aof.2.incr.aof"));
     let log = String::from_utf8_lossy(&log.unwrap()).into_owned();
     assert!(log.contains("MULTI") && !log.contains("PUBLISH"), "{log}");
-    let alone = Server::start_on(&shoal(), LOGGED, replica.home.path());
+    let alone = Server::start_on(&shoal(), AOF_OPTIONS, replica.home.path());
     assert_eq!(alone.client().text(&["DEBUG", "DIGEST"]), digest);
 }

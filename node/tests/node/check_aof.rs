@@ -1,4 +1,4 @@
-//! `shoal check-aof` on directories that real servers wrote, and beside `redis-check-aof` on the same bytes.
+//! `shoal check-aof`, run on AOFs captured from Redis and compared with `redis-check-aof`.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ fn capture(name: &str) -> PathBuf {
         .join(name)
 }
 
-/// A copy of a captured directory.
+/// Copies a captured AOF directory to a temporary one.
 fn copy(name: &str) -> TempDir {
     let home = tempfile::tempdir().unwrap();
     for entry in std::fs::read_dir(capture(name)).unwrap() {
@@ -27,36 +27,36 @@ fn manifest(home: &Path) -> PathBuf {
     home.join("appendonly.aof.manifest")
 }
 
-/// Runs the tool, with an answer to its question.
-fn check(words: &[&str], path: &Path, answer: &str) -> (bool, String) {
-    let output = ask(Command::new(shoal()).arg("check-aof"), words, path, answer);
+/// Runs `shoal check-aof` with `answer` as its input. Returns whether it succeeded, and its output.
+fn check(args: &[&str], path: &Path, answer: &str) -> (bool, String) {
+    let output = run_with_input(Command::new(shoal()).arg("check-aof"), args, path, answer);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     (output.status.success(), text)
 }
 
-fn ask(command: &mut Command, words: &[&str], path: &Path, answer: &str) -> Output {
+fn run_with_input(command: &mut Command, args: &[&str], path: &Path, answer: &str) -> Output {
     let mut child = command
-        .args(words)
+        .args(args)
         .arg(path)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    // A tool that asks nothing reads nothing.
+    // The write may fail if the tool exits without prompting.
     let _ = child.stdin.take().unwrap().write_all(answer.as_bytes());
     child.wait_with_output().unwrap()
 }
 
 #[test]
-fn sound_logs_are_valid() {
+fn aofs_written_by_redis_are_valid() {
     for name in [
         "02-writes",
         "05-no-rdb-preamble",
         "08-history",
         "09-rewrite-in-progress",
     ] {
-        let (sound, text) = check(&[], &manifest(&capture(name)), "");
-        assert!(sound, "{text}");
+        let (valid, text) = check(&[], &manifest(&capture(name)), "");
+        assert!(valid, "{text}");
         for part in [
             "Start checking Multi Part AOF",
             "All AOF files and manifest are valid",
@@ -67,23 +67,23 @@ fn sound_logs_are_valid() {
 }
 
 #[test]
-fn a_torn_log_is_cut_when_asked_for() {
+fn fix_truncates_incomplete_aof_only_after_confirmation() {
     for (before, after) in [
         ("10-truncated-before", "11-truncated-after"),
         ("12-incomplete-multi-before", "13-incomplete-multi-after"),
     ] {
         let home = copy(before);
         let path = manifest(home.path());
-        let (sound, text) = check(&[], &path, "");
+        let (valid, text) = check(&[], &path, "");
         assert!(
-            !sound && text.contains("is not valid. Use the --fix option"),
+            !valid && text.contains("is not valid. Use the --fix option"),
             "{text}"
         );
-        let (sound, text) = check(&["--fix"], &path, "n\n");
-        assert!(!sound && text.contains("Aborting..."), "{text}");
-        let (sound, text) = check(&["--fix"], &path, "y\n");
+        let (valid, text) = check(&["--fix"], &path, "n\n");
+        assert!(!valid && text.contains("Aborting..."), "{text}");
+        let (valid, text) = check(&["--fix"], &path, "y\n");
         assert!(
-            sound && text.contains("Successfully truncated AOF"),
+            valid && text.contains("Successfully truncated AOF"),
             "{text}"
         );
         let file = "appendonly.aof.1.incr.aof";
@@ -94,60 +94,59 @@ fn a_torn_log_is_cut_when_asked_for() {
 }
 
 #[test]
-fn what_came_after_a_second_is_cut_off() {
+fn truncate_to_timestamp_removes_later_commands() {
     let home = copy("06-timestamps");
     let path = manifest(home.path());
-    let (sound, text) = check(&["--truncate-to-timestamp", "1795158589"], &path, "");
-    assert!(sound && text.contains("to timestamp 1795158589"), "{text}");
+    let (valid, text) = check(&["--truncate-to-timestamp", "1795158589"], &path, "");
+    assert!(valid && text.contains("to timestamp 1795158589"), "{text}");
     let file = std::fs::read(home.path().join("appendonly.aof.1.incr.aof")).unwrap();
     let text = String::from_utf8(file).unwrap();
     assert!(text.contains("#TS:1795158589") && !text.contains("#TS:1795158590"));
-    let (sound, text) = check(&["--truncate-to-timestamp", "1"], &path, "");
+    let (valid, text) = check(&["--truncate-to-timestamp", "1"], &path, "");
     assert!(
-        !sound && text.contains("nothing before timestamp 1"),
+        !valid && text.contains("nothing before timestamp 1"),
         "{text}"
     );
 }
 
 #[test]
-fn only_the_last_file_may_be_cut() {
+fn fix_refuses_to_truncate_any_file_but_the_last() {
     let home = copy("09-rewrite-in-progress");
     let path = manifest(home.path());
     let file = home.path().join("appendonly.aof.1.incr.aof");
     let mut bytes = std::fs::read(&file).unwrap();
     bytes.extend_from_slice(b"*1\r\n$4\r\nPI");
     std::fs::write(&file, bytes).unwrap();
-    let (sound, text) = check(&["--fix"], &path, "y\n");
+    let (valid, text) = check(&["--fix"], &path, "y\n");
     assert!(
-        !sound && text.contains("because it is not the last file"),
+        !valid && text.contains("because it is not the last file"),
         "{text}"
     );
 }
 
 #[test]
-fn a_bad_manifest_is_named() {
+fn invalid_manifest_is_reported_with_line_number() {
     let home = copy("02-writes");
     let path = manifest(home.path());
     std::fs::write(&path, "file appendonly.aof.1.base.rdb seq 1 type x\n").unwrap();
-    let (sound, text) = check(&[], &path, "");
-    assert!(!sound, "{text}");
+    let (valid, text) = check(&[], &path, "");
+    assert!(!valid, "{text}");
     assert!(
         text.contains("Unknown AOF file type") && text.contains("at line 1"),
         "{text}"
     );
 }
 
-/// The real tool and ours agree about where sound bytes end, whatever stands there.
 #[test]
-fn both_tools_find_the_same_place() {
+fn valid_length_of_damaged_aof_matches_redis_check_aof() {
     let Some(theirs) = tool("redis-check-aof") else {
         return;
     };
-    let sound = std::fs::read(capture("02-writes").join("appendonly.aof.1.incr.aof")).unwrap();
+    let valid = std::fs::read(capture("02-writes").join("appendonly.aof.1.incr.aof")).unwrap();
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("appendonly.aof");
     // The tools count lines differently, so `ok_up_to_line` is not compared.
-    let place = |text: &str| {
+    let valid_length = |text: &str| {
         let line = text
             .lines()
             .find(|line| line.starts_with("AOF analyzed:"))?;
@@ -161,21 +160,25 @@ fn both_tools_find_the_same_place() {
         b"",
     ] {
         for cut in [0, 1, 9, 60] {
-            let mut bytes = sound[..sound.len() - cut].to_vec();
+            let mut bytes = valid[..valid.len() - cut].to_vec();
             bytes.extend_from_slice(tail);
             std::fs::write(&path, &bytes).unwrap();
-            let real = ask(&mut Command::new(&theirs), &[], &path, "");
+            let real = run_with_input(&mut Command::new(&theirs), &[], &path, "");
             let real_text = String::from_utf8_lossy(&real.stdout).into_owned();
             let (ours, text) = check(&[], &path, "");
             assert_eq!(ours, real.status.success(), "{text}\n{real_text}");
-            assert_eq!(place(&text), place(&real_text), "{text}\n{real_text}");
+            assert_eq!(
+                valid_length(&text),
+                valid_length(&real_text),
+                "{text}\n{real_text}"
+            );
         }
     }
 }
 
-/// Snapshots of other servers, packed files, a file that was named by mistake: none is a damaged log.
+/// Newer snapshots, compressed files and unrelated files must not be mistaken for a corrupt AOF.
 #[test]
-fn what_is_no_log_is_never_cut() {
+fn fix_never_truncates_file_that_is_not_an_aof() {
     let home = tempfile::tempdir().unwrap();
     let (file, path) = (home.path().join("a.base.rdb"), manifest(home.path()));
     std::fs::write(&path, "file a.base.rdb seq 1 type b\n").unwrap();
@@ -189,8 +192,8 @@ fn what_is_no_log_is_never_cut() {
     ] {
         std::fs::write(&file, bytes).unwrap();
         for path in [&path, &file] {
-            let (sound, text) = check(&["--fix"], path, "y\n");
-            assert!(!sound, "{text}");
+            let (valid, text) = check(&["--fix"], path, "y\n");
+            assert!(!valid, "{text}");
             assert!(!text.contains("valid\n"), "{text}");
             assert_eq!(std::fs::read(&file).unwrap(), bytes, "{text}");
         }

@@ -1,10 +1,10 @@
-//! Whole clusters of real processes.
+//! Basic cluster behavior with real processes.
 
 use crate::harness::{Client, NODE_OPTIONS, Server, free_ports, redis_cli, shoal, tool};
 
 const NO_SYNC_DELAY: [&str; 2] = ["--repl-diskless-sync-delay", "0"];
 
-/// Three primaries with all slots between them, met and serving.
+/// Starts three primaries that cover all slots, and waits for `cluster_state:ok`.
 fn three_primaries() -> Vec<Server> {
     let nodes: Vec<Server> = (0..3).map(|_| Server::start_node(&[])).collect();
     let ranges = [("0", "5460"), ("5461", "10922"), ("10923", "16383")];
@@ -24,8 +24,8 @@ fn three_primaries() -> Vec<Server> {
 fn wait_until_ok(nodes: &[Server], known: usize) {
     let known = format!("cluster_known_nodes:{known}\r\n");
     for node in nodes {
-        let fits = |info: &str| info.contains("cluster_state:ok") && info.contains(&known);
-        node.client().wait_until(&["CLUSTER", "INFO"], fits);
+        let is_ok = |info: &str| info.contains("cluster_state:ok") && info.contains(&known);
+        node.client().wait_until(&["CLUSTER", "INFO"], is_ok);
     }
 }
 
@@ -42,7 +42,7 @@ fn add_replica(of: &Server, known: usize) -> Server {
 }
 
 #[test]
-fn clients_are_sent_to_the_owner() {
+fn key_of_another_node_gets_moved_redirection() {
     let nodes = three_primaries();
     // user:1 hashes to slot 10778, which the second node owns.
     let moved = format!("-MOVED 10778 127.0.0.1:{}", nodes[1].port);
@@ -65,9 +65,9 @@ fn clients_are_sent_to_the_owner() {
 }
 
 #[test]
-fn a_replica_has_the_data_and_takes_over_when_its_primary_dies() {
+fn killed_primary_fails_over_and_rejoins_as_replica() {
     let mut nodes = three_primaries();
-    // key2 is in slot 4998, the first node's.
+    // key2 hashes to slot 4998, which the first node owns.
     nodes[0].client().ok(&["SET", "key2", "kept"]);
     let replica = add_replica(&nodes[0], 4);
     let mut client = replica.client();
@@ -90,7 +90,7 @@ fn a_replica_has_the_data_and_takes_over_when_its_primary_dies() {
 }
 
 #[test]
-fn a_planned_failover_loses_nothing() {
+fn manual_failover_swaps_roles_and_keeps_keys() {
     let nodes = three_primaries();
     let replica = add_replica(&nodes[0], 4);
     let mut primary = nodes[0].client();
@@ -107,23 +107,23 @@ fn a_planned_failover_loses_nothing() {
 }
 
 #[test]
-fn a_local_cluster_serves_stops_and_comes_back() {
+fn local_cluster_keeps_node_id_across_restart() {
     let directory = tempfile::tempdir().unwrap();
     let base = free_ports(6);
     let start = || {
         let (local, lines) = crate::local::start(base, directory.path());
-        let mut said = String::new();
+        let mut printed = String::new();
         for line in lines {
-            said += &(line.unwrap() + "\n");
-            if said.contains("Ctrl-C stops") {
-                return (local, said);
+            printed += &(line.unwrap() + "\n");
+            if printed.contains("Ctrl-C stops") {
+                return (local, printed);
             }
         }
-        panic!("the cluster did not start: {said}");
+        panic!("the cluster did not start: {printed}");
     };
-    let (local, said) = start();
-    assert_eq!(said.matches("  replica  ").count(), 3, "{said}");
-    assert_eq!(said.matches("  primary  ").count(), 3, "{said}");
+    let (local, printed) = start();
+    assert_eq!(printed.matches("  replica  ").count(), 3, "{printed}");
+    assert_eq!(printed.matches("  primary  ").count(), 3, "{printed}");
     for offset in 0..6 {
         let mut client = Client::try_connect(base + offset).unwrap();
         let info = client.text(&["CLUSTER", "INFO"]);
@@ -136,30 +136,30 @@ fn a_local_cluster_serves_stops_and_comes_back() {
     let id = first_id();
     local.interrupt();
     assert!(Client::try_connect(base).is_none(), "a node stayed behind");
-    let (local, said) = start();
-    assert_contains!(said, "was here before");
+    let (local, printed) = start();
+    assert_contains!(printed, "was here before");
     assert_eq!(first_id(), id);
     local.interrupt();
 }
 
 #[test]
-fn a_local_cluster_does_not_take_a_foreign_port() {
+fn local_cluster_fails_if_port_is_in_use() {
     let directory = tempfile::tempdir().unwrap();
-    // It tries six ports, of which somebody has the first.
+    // Occupy the first of the six ports that the cluster needs.
     let port = free_ports(6);
     let _foreign = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
     let port = port.to_string();
-    let words = [
+    let args = [
         "local",
         "--base-port",
         &port,
         "--dir",
         directory.path().to_str().unwrap(),
     ];
-    let output = crate::harness::run(&shoal(), &words);
+    let output = crate::harness::run(&shoal(), &args);
     assert!(!output.status.success());
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_contains!(said, "Address already in use");
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_contains!(printed, "Address already in use");
 }
 
 #[test]
@@ -170,17 +170,17 @@ fn redis_cli_creates_a_cluster() {
         .iter()
         .map(|node| format!("127.0.0.1:{}", node.port))
         .collect();
-    let mut words = vec!["--cluster", "create"];
-    words.extend(addresses.iter().map(String::as_str));
-    words.extend(["--cluster-replicas", "1", "--cluster-yes"]);
-    let output = crate::harness::run(&cli, &words);
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert_contains!(said, "[OK] All 16384 slots covered.");
+    let mut args = vec!["--cluster", "create"];
+    args.extend(addresses.iter().map(String::as_str));
+    args.extend(["--cluster-replicas", "1", "--cluster-yes"]);
+    let output = crate::harness::run(&cli, &args);
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_contains!(printed, "[OK] All 16384 slots covered.");
     wait_until_ok(&nodes, 6);
 }
 
 #[test]
-fn a_mixed_cluster_with_redis_server_serves() {
+fn shoal_and_redis_nodes_redirect_to_each_other() {
     let Some(real) = tool("redis-server") else {
         return;
     };
@@ -203,16 +203,16 @@ fn a_mixed_cluster_with_redis_server_serves() {
     );
 }
 
-/// How often a thread has gone to sleep, and how often it has read something.
+/// The number of voluntary context switches and read system calls of a thread.
 #[derive(Clone, Copy)]
 #[cfg(target_os = "linux")]
-struct Habits {
+struct ThreadCounters {
     sleeps: u64,
     reads: u64,
 }
 
 #[cfg(target_os = "linux")]
-impl Habits {
+impl ThreadCounters {
     fn of(pid: u32, thread: u32) -> Option<Self> {
         let number = |file: &str, name: &str| {
             let text = std::fs::read_to_string(format!("/proc/{pid}/task/{thread}/{file}")).ok()?;
@@ -226,16 +226,16 @@ impl Habits {
     }
 }
 
-/// Hosts run many nodes. What is done again and again though nothing happens is counted here: threads sleep until their crons turn,
-/// ten times a second, and the memory is not looked at with every turn. A slow machine makes all of it rarer.
+/// A host may run many nodes, so an idle one must be cheap: threads wake only for cron ticks (ten
+/// per second), and memory usage is not read on every tick. A slow machine only lowers these rates.
 #[test]
 #[cfg(target_os = "linux")]
-fn an_idle_node_does_little() {
+fn idle_node_rarely_wakes_or_reads() {
     use std::time::Instant;
 
     use crate::harness::wait_for;
 
-    const TURNS: u64 = 60;
+    const TICKS: u64 = 60;
     let node = Server::start_node(&[]);
     let mut client = node.client();
     client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
@@ -248,21 +248,21 @@ fn an_idle_node_does_little() {
         name.is_ok_and(|name| name.trim_end() == "shoal-control")
     });
     let control = control.unwrap().file_name().to_str().unwrap().parse();
-    let habits = |thread: u32| Habits::of(pid, thread).expect("it runs");
+    let counters = |thread: u32| ThreadCounters::of(pid, thread).expect("it runs");
     let (data, control) = (pid, control.unwrap());
-    let (before, began) = ((habits(data), habits(control)), Instant::now());
+    let (before, began) = ((counters(data), counters(control)), Instant::now());
     wait_for("turns of the cron", || {
-        let sleeps = habits(data).sleeps - before.0.sleeps;
-        sleeps >= TURNS
+        let sleeps = counters(data).sleeps - before.0.sleeps;
+        sleeps >= TICKS
     });
-    let after = (habits(data), habits(control));
+    let after = (counters(data), counters(control));
     let seconds = began.elapsed().as_secs_f64();
-    let a_second = |before: u64, after: u64| (after - before) as f64 / seconds;
+    let per_second = |before: u64, after: u64| (after - before) as f64 / seconds;
     let sleeps = [
-        a_second(before.0.sleeps, after.0.sleeps),
-        a_second(before.1.sleeps, after.1.sleeps),
+        per_second(before.0.sleeps, after.0.sleeps),
+        per_second(before.1.sleeps, after.1.sleeps),
     ];
-    let reads = a_second(before.0.reads, after.0.reads);
+    let reads = per_second(before.0.reads, after.0.reads);
     assert!(reads < 20.0, "{reads} reads a second");
     assert!(sleeps[0] < 20.0 && sleeps[1] < 6.0, "{sleeps:?} a second");
 }

@@ -1,4 +1,4 @@
-//! What happens to clusters besides clean deaths: stuck nodes, stopped nodes, and everybody gone at once.
+//! Cluster faults other than a single crash: blocked or suspended nodes, and a crash of all nodes.
 
 use std::time::{Duration, Instant};
 
@@ -6,16 +6,17 @@ use crate::harness::cluster::{Cluster, Node, wait_for_agreement, wait_long};
 use crate::harness::load::{Kept, Load, keys_in};
 use crate::harness::text_of;
 
-const LINES: [&str; 3] = [
+const CONFIG: [&str; 3] = [
     "cluster-node-timeout 2000",
     "appendonly no",
     "enable-debug-command yes",
 ];
 
-/// The command takes longer than the node timeout, yet the node is alive and says so: the bus has a thread of its own.
+/// The command outlasts the node timeout, but the cluster bus runs on its own thread and keeps
+/// answering pings.
 #[test]
-fn a_slow_command_does_not_cost_a_primary_its_role() {
-    let cluster = Cluster::start(&LINES);
+fn command_slightly_longer_than_node_timeout_causes_no_failover() {
+    let cluster = Cluster::start(&CONFIG);
     let before = cluster.wait_until_healthy();
     let (primary, others) = cluster.nodes.split_first().unwrap();
     let mut client = primary.client();
@@ -36,10 +37,11 @@ fn a_slow_command_does_not_cost_a_primary_its_role() {
     assert_eq!(cluster.wait_until_healthy(), before);
 }
 
-/// A node timeout without a sign of the command thread, and the bus falls silent: then it is like any other stuck server.
+/// Once the data thread has made no progress for a node timeout, the node stops answering on the
+/// cluster bus, so its peers detect the failure.
 #[test]
-fn a_primary_that_serves_nobody_for_long_is_replaced() {
-    let cluster = Cluster::start(&LINES);
+fn command_much_longer_than_node_timeout_causes_failover() {
+    let cluster = Cluster::start(&CONFIG);
     cluster.wait_until_healthy();
     let (primary, replica) = cluster.shard_of(0);
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
@@ -55,8 +57,8 @@ fn a_primary_that_serves_nobody_for_long_is_replaced() {
 }
 
 #[test]
-fn a_stopped_primary_is_replaced_and_returns_as_a_replica() {
-    let cluster = Cluster::start(&LINES);
+fn suspended_primary_fails_over_and_rejoins_as_replica() {
+    let cluster = Cluster::start(&CONFIG);
     let (primary, replica) = cluster.shard_of(0);
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
     let seeds = cluster.addresses();
@@ -70,22 +72,22 @@ fn a_stopped_primary_is_replaced_and_returns_as_a_replica() {
     });
     primary.signal("-CONT");
     primary.wait_until_synced();
-    let seen = load.stop();
-    assert_eq!(seen.wrong, Vec::<String>::new());
-    assert_eq!(seen.strange, Vec::<String>::new());
+    let report = load.stop();
+    assert_eq!(report.wrong, Vec::<String>::new());
+    assert_eq!(report.unexpected_errors, Vec::<String>::new());
     cluster.wait_until_healthy();
     let values = |node: &Node| {
         let mut client = node.client();
         client.text(&["READONLY"]);
         let value = |key: &String| text_of(&client.ask(&["GET", key]));
-        seen.keys.keys().map(value).collect::<Vec<_>>()
+        report.keys.keys().map(value).collect::<Vec<_>>()
     };
     wait_long("equal contents", || values(primary) == values(replica));
 }
 
 #[test]
-fn a_cluster_whose_nodes_all_died_comes_back() {
-    let mut cluster = Cluster::start(&LINES);
+fn cluster_recovers_after_all_nodes_are_killed() {
+    let mut cluster = Cluster::start(&CONFIG);
     let before = cluster.wait_until_healthy();
     for node in &mut cluster.nodes {
         node.kill();
@@ -96,7 +98,7 @@ fn a_cluster_whose_nodes_all_died_comes_back() {
     let after = cluster.wait_until_healthy();
     assert_eq!(after.0.len(), before.0.len());
     for (id, line) in &before.0 {
-        // A replica that starts first may have taken over meanwhile; the slots are all somebody's in any case.
+        // Roles are not compared, because a replica that started first may have been promoted.
         assert_eq!(after.0[id].address, line.address);
     }
     let slots = |view: &crate::harness::cluster::View| {
@@ -109,5 +111,5 @@ fn a_cluster_whose_nodes_all_died_comes_back() {
         slots
     };
     assert_eq!(slots(&after), slots(&before));
-    wait_for_agreement(&cluster.all(), crate::harness::cluster::AGREEMENT);
+    wait_for_agreement(&cluster.all(), crate::harness::cluster::AGREEMENT_TIMEOUT);
 }

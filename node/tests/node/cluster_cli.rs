@@ -1,5 +1,5 @@
-//! Everything that redis-cli --cluster can do, to a cluster of our nodes and to one that redis-server nodes are part of,
-//! started from plain redis.conf files. After each step all data is still where clients find it.
+//! Runs every `redis-cli --cluster` subcommand against a Shoal cluster and a mixed Shoal and Redis
+//! cluster, and checks after each step that all keys are still readable.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -9,22 +9,21 @@ use crate::harness::cli::{cluster_command, create, reshard, try_cluster_command}
 use crate::harness::cluster::{Cluster, Node, View, alternating, run_to_end, wait_long};
 use crate::harness::{Server, run, shoal, tool};
 
-const LINES: [&str; 3] = [
-    // Nobody dies here; a machine that stands still for a while must not look like it.
+const CONFIG: [&str; 3] = [
+    // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
     "cluster-node-timeout 30000",
     "appendonly no",
     "repl-diskless-sync-delay 0",
 ];
 const KEYS: usize = 300;
 
-/// A cluster, and what is in it.
-struct Operation {
+struct Fixture {
     cli: PathBuf,
     cluster: Cluster,
     keys: Vec<String>,
 }
 
-/// Repairs, and says yes to the question that `--cluster-yes` does not answer.
+/// Runs `--cluster fix` and confirms the prompt that `--cluster-yes` does not cover.
 fn fix(cli: &Path, address: &str) -> (bool, String) {
     let mut command = Command::new(cli);
     command.args(["--cluster", "fix", address]);
@@ -32,38 +31,38 @@ fn fix(cli: &Path, address: &str) -> (bool, String) {
     let mut child = piped.spawn().unwrap();
     child.stdin.take().unwrap().write_all(b"yes\n").unwrap();
     let output = child.wait_with_output().unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    (output.status.success(), said)
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    (output.status.success(), stdout)
 }
 
-impl Operation {
-    /// Six nodes, formed by redis-cli.
+impl Fixture {
+    /// Creates a six-node cluster with redis-cli and writes the keys.
     fn create(cli: PathBuf, programs: [PathBuf; 2]) -> Self {
-        let cluster = create(&cli, alternating(programs, &LINES));
+        let cluster = create(&cli, alternating(programs, &CONFIG));
         let view = cluster.wait_until_healthy();
         assert_eq!(view.0.values().filter(|line| line.is_primary()).count(), 3);
-        let operation = Self {
+        let fixture = Self {
             cli,
             cluster,
             keys: (0..KEYS).map(|n| format!("key:{n}")).collect(),
         };
-        let mut client = operation.cluster.client();
-        for key in &operation.keys {
+        let mut client = fixture.cluster.client();
+        for key in &fixture.keys {
             client.text(&["SET", key, key]);
         }
-        operation
+        fixture
     }
 
     fn first(&self) -> String {
         self.cluster.nodes[0].address()
     }
 
-    fn command(&self, words: &[&str]) -> String {
-        cluster_command(&self.cli, words)
+    fn command(&self, args: &[&str]) -> String {
+        cluster_command(&self.cli, args)
     }
 
-    /// All nodes agree about a whole cluster, and every key is found and has its value.
-    fn judge(&self) -> View {
+    /// Waits until the cluster is healthy, and checks that every key has its value.
+    fn verify(&self) -> View {
         let view = self.cluster.wait_until_healthy();
         let mut client = self.cluster.client();
         for key in &self.keys {
@@ -73,7 +72,7 @@ impl Operation {
     }
 
     fn slots_of(&self, node: usize) -> usize {
-        let view = self.judge();
+        let view = self.verify();
         let line = view.of(&self.cluster.nodes[node]).unwrap();
         let count = |range: &String| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
@@ -82,7 +81,7 @@ impl Operation {
         line.slots.iter().map(count).sum()
     }
 
-    fn looks(&self) {
+    fn check_info_call_and_set_timeout(&self) {
         let first = self.first();
         let checked = self.command(&["check", &self.cluster.nodes[4].address()]);
         for line in [
@@ -101,21 +100,21 @@ impl Operation {
         assert_eq!(called.matches(": PONG").count(), 3, "{called}");
         let timeouts = self.command(&["set-timeout", &first, "25000"]);
         assert_contains!(timeouts, "6 OK, 0 ERR");
-        // It ends as if something had failed.
+        // `help` exits with a nonzero status.
         let (_, help) = try_cluster_command(&self.cli, &["help"]);
         assert_contains!(help, "set-timeout");
     }
 
-    fn moves_slots(&self) {
+    fn reshard_and_rebalance(&self) {
         let first = self.first();
         let nodes = &self.cluster.nodes;
         reshard(&self.cli, &nodes[0], &nodes[1], 100);
         assert_eq!((self.slots_of(0), self.slots_of(1)), (5361, 5562));
-        let level = ["rebalance", &first, "--cluster-threshold", "1"];
-        let simulated = self.command(&[&level[..], &["--cluster-simulate"]].concat());
+        let rebalance = ["rebalance", &first, "--cluster-threshold", "1"];
+        let simulated = self.command(&[&rebalance[..], &["--cluster-simulate"]].concat());
         assert_contains!(simulated, "Moving ");
         assert_eq!(self.slots_of(0), 5361, "it was a simulation");
-        self.command(&level);
+        self.command(&rebalance);
         let counts: Vec<usize> = (0..3).map(|node| self.slots_of(node)).collect();
         assert!(
             counts.iter().all(|count| (5461..=5462).contains(count)),
@@ -123,11 +122,10 @@ impl Operation {
         );
     }
 
-    /// A primary and a replica come and go.
-    fn moves_nodes(&mut self, program: &Path) {
+    fn add_and_delete_nodes(&mut self, program: &Path) {
         let first = self.first();
         for _ in 0..2 {
-            let node = Node::start(program.to_owned(), &LINES);
+            let node = Node::start(program.to_owned(), &CONFIG);
             self.cluster.nodes.push(node);
         }
         let (primary, replica) = (self.cluster.nodes[6].id(), self.cluster.nodes[7].id());
@@ -143,16 +141,16 @@ impl Operation {
         self.command(&[&["add-node", &addresses[1], &first][..], &slave].concat());
         assert_eq!(self.slots_of(6), 0);
         let (weight, none) = (format!("{primary}=0.05"), format!("{primary}=0"));
-        let level = ["rebalance", &first, "--cluster-threshold", "1"];
+        let rebalance = ["rebalance", &first, "--cluster-threshold", "1"];
         let empty = ["--cluster-use-empty-masters", "--cluster-weight"];
-        self.command(&[&level[..], &empty, &[&weight]].concat());
+        self.command(&[&rebalance[..], &empty, &[&weight]].concat());
         let share = self.slots_of(6);
         assert!((260..=275).contains(&share), "{share}");
         let follows = |node: &Node| node.is_synced_replica();
         assert!(follows(&self.cluster.nodes[7]));
-        self.command(&[&level[..], &["--cluster-weight", &none]].concat());
-        self.judge();
-        // A primary that has lost its last slot follows whoever got it, and its replicas do the same.
+        self.command(&[&rebalance[..], &["--cluster-weight", &none]].concat());
+        self.verify();
+        // A primary without slots becomes a replica of their new owner, as do its replicas.
         for id in [&replica, &primary] {
             self.command(&["del-node", &first, id]);
             self.cluster.nodes.pop();
@@ -164,30 +162,31 @@ impl Operation {
                 view.0.len() == 6
             });
         }
-        self.judge();
+        self.verify();
     }
 
-    fn repairs(&self) {
+    fn fix_uncovered_slot(&self) {
         let first = self.first();
         let slot = shoal_slots::Slot::of_key(self.keys[0].as_bytes()).to_string();
         for node in &self.cluster.nodes {
             node.text(&["CLUSTER", "DELSLOTS", &slot]);
         }
         wait_long("the slot to be nobody's", || {
-            let assigned = |node: &Node| node.fact(&["CLUSTER", "INFO"], "cluster_slots_assigned");
+            let assigned =
+                |node: &Node| node.info_field(&["CLUSTER", "INFO"], "cluster_slots_assigned");
             let all = self.cluster.nodes.iter();
             let mut all = all.map(|node| assigned(node).as_deref() == Some("16383"));
             all.all(|without| without)
         });
-        // It complains of the uncovered slot before it covers it.
-        let (succeeded, said) = fix(&self.cli, &first);
-        assert!(succeeded, "{said}");
-        self.judge();
+        // `fix` prints an error before repairing the slot, so check only its exit status.
+        let (succeeded, stdout) = fix(&self.cli, &first);
+        assert!(succeeded, "{stdout}");
+        self.verify();
         let checked = self.command(&["check", &first]);
         assert_contains!(checked, "[OK] All 16384 slots covered.");
     }
 
-    fn imports(&mut self, program: &Path) {
+    fn import_keys(&mut self, program: &Path) {
         let source =
             Server::start_program(program, &["--save", "", "--enable-debug-command", "yes"]);
         let mut client = source.client();
@@ -202,14 +201,14 @@ impl Operation {
         self.command(&[&import[..], &["--cluster-replace"]].concat());
         assert_eq!(client.text(&["DBSIZE"]), "0");
         self.keys.extend(foreign);
-        self.judge();
+        self.verify();
     }
 
-    fn saves(&self) {
+    fn back_up(&self) {
         let folder = tempfile::tempdir().unwrap();
-        let place = folder.path().to_str().unwrap();
-        self.command(&["backup", &self.first(), place]);
-        let files = std::fs::read_dir(place).unwrap();
+        let path = folder.path().to_str().unwrap();
+        self.command(&["backup", &self.first(), path]);
+        let files = std::fs::read_dir(path).unwrap();
         let files: Vec<String> = files
             .map(|file| file.unwrap().path().to_str().unwrap().to_owned())
             .collect();
@@ -233,34 +232,34 @@ impl Operation {
     }
 
     fn all(mut self, joiner: &Path, source: &Path) {
-        self.looks();
-        self.moves_slots();
-        self.moves_nodes(joiner);
-        self.repairs();
-        self.imports(source);
-        self.saves();
+        self.check_info_call_and_set_timeout();
+        self.reshard_and_rebalance();
+        self.add_and_delete_nodes(joiner);
+        self.fix_uncovered_slot();
+        self.import_keys(source);
+        self.back_up();
     }
 }
 
 #[test]
-fn redis_cli_does_everything_to_our_nodes() {
+fn all_cluster_subcommands_work_on_shoal_cluster() {
     let Some(cli) = tool("redis-cli") else { return };
     let source = tool("redis-server").unwrap_or_else(shoal);
-    let operation = Operation::create(cli.clone(), [shoal(), shoal()]);
-    the_client_follows_redirections(&cli, &operation.cluster);
-    operation.all(&shoal(), &source);
+    let fixture = Fixture::create(cli.clone(), [shoal(), shoal()]);
+    assert_cli_follows_redirections(&cli, &fixture.cluster);
+    fixture.all(&shoal(), &source);
 }
 
 #[test]
-fn redis_cli_does_everything_to_a_mixed_cluster() {
+fn all_cluster_subcommands_work_on_mixed_cluster() {
     let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
         return;
     };
-    let operation = Operation::create(cli, [server.clone(), shoal()]);
-    operation.all(&server, &shoal());
+    let fixture = Fixture::create(cli, [server.clone(), shoal()]);
+    fixture.all(&server, &shoal());
 }
 
-fn the_client_follows_redirections(cli: &Path, cluster: &Cluster) {
+fn assert_cli_follows_redirections(cli: &Path, cluster: &Cluster) {
     for node in &cluster.nodes {
         let port = node.port.to_string();
         let mut command = Command::new(cli);

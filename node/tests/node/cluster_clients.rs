@@ -1,4 +1,4 @@
-//! Client libraries use a cluster of our nodes, and are told about slots in redis-server's own words.
+//! Client libraries against a Shoal cluster, and cluster error replies compared with Redis.
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
@@ -10,7 +10,7 @@ use crate::harness::javascript::javascript;
 use crate::harness::load::keys_in;
 use crate::harness::{python, shoal, tool};
 
-const LINES: [&str; 2] = ["cluster-node-timeout 5000", "appendonly no"];
+const CONFIG: [&str; 2] = ["cluster-node-timeout 5000", "appendonly no"];
 
 fn succeed(command: Command) {
     let (succeeded, text) = run_to_end(command);
@@ -29,57 +29,58 @@ pub(crate) fn run_in_both_protocols(python: &Path, script: &str, port: u16) {
 }
 
 #[test]
-fn redis_py_uses_the_cluster_in_both_protocols() {
+fn redis_py_works_with_cluster_over_resp2_and_resp3() {
     let Some(python) = python("redis") else {
         return;
     };
-    let cluster = Cluster::start(&LINES);
+    let cluster = Cluster::start(&CONFIG);
     run_in_both_protocols(&python, "redis_py.py", cluster.nodes[0].port);
 }
 
 #[test]
-fn ioredis_uses_the_cluster() {
+fn ioredis_works_with_cluster() {
     let Some(mut command) = javascript("ioredis.cjs", "ioredis") else {
         return;
     };
-    let cluster = Cluster::start(&LINES);
+    let cluster = Cluster::start(&CONFIG);
     command.arg(cluster.nodes[0].port.to_string());
     succeed(command);
 }
 
-/// Asks what cannot be answered plainly, and returns what was said, with names for ports and ids.
-struct Scene {
+/// Records the replies to commands that cause redirections and errors, with ports and node IDs
+/// replaced by placeholders.
+struct Recorder {
     cluster: Cluster,
     ids: Vec<String>,
-    said: Vec<String>,
+    transcript: Vec<String>,
 }
 
-impl Scene {
+impl Recorder {
     fn new(program: &Path) -> Self {
-        let cluster = Cluster::start_program(program, &LINES);
+        let cluster = Cluster::start_program(program, &CONFIG);
         let ids = cluster.nodes.iter().map(Node::id).collect();
         Self {
             cluster,
             ids,
-            said: Vec::new(),
+            transcript: Vec::new(),
         }
     }
 
-    fn ask(&mut self, node: usize, words: &[&str]) {
-        self.ask_all(node, &[words]);
+    fn ask(&mut self, node: usize, args: &[&str]) {
+        self.ask_all(node, &[args]);
     }
 
-    /// Several commands over one connection.
+    /// Sends several commands over one connection.
     fn ask_all(&mut self, node: usize, commands: &[&[&str]]) {
         let mut client = self.cluster.nodes[node].client();
-        for words in commands {
-            let answer = client.text(words);
-            let line = format!("{node}> {}: {answer}", words.join(" "));
-            self.said.push(self.anonymous(&line));
+        for args in commands {
+            let answer = client.text(args);
+            let line = format!("{node}> {}: {answer}", args.join(" "));
+            self.transcript.push(self.normalize(&line));
         }
     }
 
-    fn anonymous(&self, line: &str) -> String {
+    fn normalize(&self, line: &str) -> String {
         let mut line = line.to_owned();
         for (index, node) in self.cluster.nodes.iter().enumerate() {
             line = line.replace(&self.ids[index], &format!("<id {index}>"));
@@ -88,33 +89,33 @@ impl Scene {
         line
     }
 
-    /// Moves a slot from the first primary to the second, asking at each step.
+    /// Migrates a slot from the first primary to the second, recording replies at each step.
     fn migrate(&mut self) {
         let tag = keys_in("m", 0..=5460, 1).remove(0);
-        let (there, gone) = (format!("{{{tag}}}there"), format!("{{{tag}}}gone"));
+        let (present, missing) = (format!("{{{tag}}}there"), format!("{{{tag}}}gone"));
         let slot = self.cluster.nodes[0].text(&["CLUSTER", "KEYSLOT", &tag]);
         let (source, target) = (self.ids[0].clone(), self.ids[1].clone());
-        self.ask(0, &["SET", &there, "v"]);
+        self.ask(0, &["SET", &present, "v"]);
         self.ask(1, &["CLUSTER", "SETSLOT", &slot, "IMPORTING", &source]);
         self.ask(0, &["CLUSTER", "SETSLOT", &slot, "MIGRATING", &target]);
-        self.ask(0, &["GET", &there]);
-        self.ask(0, &["GET", &gone]);
-        self.ask(0, &["MGET", &there, &gone]);
-        self.ask(0, &["MGET", &gone, &gone]);
-        self.ask(1, &["GET", &there]);
-        self.ask_all(1, &[&["ASKING"], &["GET", &there], &["GET", &there]]);
-        self.ask_all(1, &[&["ASKING"], &["MGET", &there, &gone]]);
-        self.ask_all(1, &[&["ASKING"], &["SET", &gone, "w"]]);
-        self.ask_all(1, &[&["ASKING"], &["MGET", &there, &gone]]);
+        self.ask(0, &["GET", &present]);
+        self.ask(0, &["GET", &missing]);
+        self.ask(0, &["MGET", &present, &missing]);
+        self.ask(0, &["MGET", &missing, &missing]);
+        self.ask(1, &["GET", &present]);
+        self.ask_all(1, &[&["ASKING"], &["GET", &present], &["GET", &present]]);
+        self.ask_all(1, &[&["ASKING"], &["MGET", &present, &missing]]);
+        self.ask_all(1, &[&["ASKING"], &["SET", &missing, "w"]]);
+        self.ask_all(1, &[&["ASKING"], &["MGET", &present, &missing]]);
         self.ask(0, &["CLUSTER", "SETSLOT", &slot, "NODE", &target]);
-        self.ask(0, &["DEL", &there]);
+        self.ask(0, &["DEL", &present]);
         self.ask(1, &["CLUSTER", "SETSLOT", &slot, "NODE", &target]);
         self.ask(0, &["CLUSTER", "SETSLOT", &slot, "NODE", &target]);
-        self.ask(0, &["GET", &gone]);
-        self.ask(1, &["GET", &gone]);
+        self.ask(0, &["GET", &missing]);
+        self.ask(1, &["GET", &missing]);
     }
 
-    fn play(mut self) -> Vec<String> {
+    fn record(mut self) -> Vec<String> {
         self.ask(0, &["MGET", "a", "b"]);
         self.ask(0, &["MSET", "a", "1", "b", "2", "c"]);
         self.ask(0, &["DEL", "a", "b", "c"]);
@@ -127,13 +128,13 @@ impl Scene {
             );
         }
         self.migrate();
-        self.replicas_speak();
-        self.go_down();
-        self.said
+        self.send_invalid_cluster_commands();
+        self.unassign_slot();
+        self.transcript
     }
 
-    fn replicas_speak(&mut self) {
-        for words in [
+    fn send_invalid_cluster_commands(&mut self) {
+        for args in [
             &["CLUSTER", "FAILOVER", "NOW"][..],
             &["CLUSTER", "ADDSLOTS", "1"],
             &[
@@ -146,14 +147,14 @@ impl Scene {
             &["CLUSTER", "MEET", "127.0.0.1:7000"],
             &["CLUSTER", "COUNTKEYSINSLOT", "16384"],
         ] {
-            self.ask(0, words);
-            self.ask(3, words);
+            self.ask(0, args);
+            self.ask(3, args);
         }
         self.ask(0, &["CLUSTER", "FAILOVER"]);
     }
 
-    /// A slot that nobody serves stops the cluster, which says so in two different ways.
-    fn go_down(&mut self) {
+    /// Unassigns a slot. Its keys then get a different CLUSTERDOWN error than all other keys.
+    fn unassign_slot(&mut self) {
         let slot = self.cluster.nodes[0].text(&["CLUSTER", "KEYSLOT", "user:1"]);
         for node in 0..3 {
             self.cluster.nodes[node].text(&["CLUSTER", "DELSLOTS", &slot]);
@@ -169,12 +170,12 @@ impl Scene {
 }
 
 #[test]
-fn refusals_and_redirections_are_redis_servers_own() {
+fn cluster_errors_and_redirections_match_redis() {
     let Some(server) = tool("redis-server") else {
         return;
     };
-    let theirs = Scene::new(&server).play();
-    let ours = Scene::new(&shoal()).play();
+    let theirs = Recorder::new(&server).record();
+    let ours = Recorder::new(&shoal()).record();
     let differences: Vec<_> = ours.iter().zip(&theirs).filter(|(a, b)| a != b).collect();
     assert!(differences.is_empty(), "ours, theirs: {differences:#?}");
     assert_eq!(ours.len(), theirs.len());

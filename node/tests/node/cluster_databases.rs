@@ -1,4 +1,4 @@
-//! A cluster with several databases: they move, fail over and are copied together.
+//! Slot migration, replication and failover in a cluster with several databases.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,44 +8,44 @@ use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::keys_in;
 use crate::harness::{Client, free_port, shoal, tool};
 
-const LINES: [&str; 4] = [
+const CONFIG: [&str; 4] = [
     "cluster-databases 3",
     "cluster-node-timeout 5000",
     "save \"\"",
     "repl-diskless-sync-delay 0",
 ];
 const DATABASES: usize = 3;
-/// The last of the slots that move.
+/// The last of the migrated slots, which start at 0.
 const LAST: u16 = 39;
 
-/// A client of a server on this machine that has selected a database.
 fn client(port: u16, db: usize) -> Client {
     let mut client = Client::try_connect(port).unwrap();
     client.ok(&["SELECT", &db.to_string()]);
     client
 }
 
-/// Raises a counter in one database until told to stop, wherever it lives; returns how often.
+/// Increments a counter in database `db` until `stop` is set, following MOVED redirections. Returns
+/// the number of increments.
 fn count(mut port: u16, db: usize, key: &str, stop: &AtomicBool) -> u64 {
-    let (mut client_there, mut counted) = (client(port, db), 0);
+    let (mut connection, mut counted) = (client(port, db), 0);
     while !stop.load(Ordering::Relaxed) {
-        let answer = client_there.text(&["INCR", key]);
+        let answer = connection.text(&["INCR", key]);
         match answer.strip_prefix("-MOVED ") {
             None => {
                 counted += 1;
                 assert_eq!(answer, counted.to_string(), "database {db}");
             }
-            Some(place) => {
-                let (_, there) = place.rsplit_once(':').unwrap();
+            Some(target) => {
+                let (_, there) = target.rsplit_once(':').unwrap();
                 port = there.parse().unwrap();
-                client_there = client(port, db);
+                connection = client(port, db);
             }
         }
     }
     counted
 }
 
-/// The keys of each database, and how many are in the slots that move.
+/// Returns, for each database, its `DBSIZE` and the number of keys in the migrated slots.
 fn contents(node: &Node) -> Vec<(String, u64)> {
     let in_slots = |client: &mut Client| {
         (0..=LAST)
@@ -61,8 +61,8 @@ fn contents(node: &Node) -> Vec<(String, u64)> {
 }
 
 #[test]
-fn databases_move_and_fail_over_together() {
-    let mut cluster = Cluster::start(&LINES);
+fn all_databases_survive_slot_migration_and_failover() {
+    let mut cluster = Cluster::start(&CONFIG);
     let keys = keys_in("key", 0..=LAST, 3000);
     let value = "x".repeat(500);
     for db in 0..DATABASES {
@@ -100,7 +100,7 @@ fn databases_move_and_fail_over_together() {
             .collect()
     });
 
-    // What the source lost is gone from its replica, too.
+    // The migrated keys must be deleted from both the source and its replica.
     for index in [0, 3] {
         wait_long("the keys to be gone", || {
             let left = contents(&cluster.nodes[index]);
@@ -127,11 +127,12 @@ fn databases_move_and_fail_over_together() {
     assert_eq!(contents(&cluster.nodes[1]), there);
 }
 
-/// It knows of one database. Where there are keys in others it is stopped before anything is lost.
+/// redis-cli migrates only database 0. If the slot has keys in other databases, resharding must
+/// fail before any key is lost.
 #[test]
-fn redis_cli_moves_what_it_knows_of_and_loses_nothing() {
+fn redis_cli_reshard_with_keys_in_other_databases_fails_without_loss() {
     let Some(cli) = tool("redis-cli") else { return };
-    let cluster = Cluster::start(&LINES);
+    let cluster = Cluster::start(&CONFIG);
     let keys = keys_in("key", 0..=LAST, 100);
     for key in &keys {
         client(cluster.nodes[0].port, 0).ok(&["SET", key, "x"]);
@@ -141,9 +142,9 @@ fn redis_cli_moves_what_it_knows_of_and_loses_nothing() {
         [0, 1].map(|index| cluster.nodes[index].id()),
     );
     let reshard = |from: &str, to: &str| {
-        let mut words = vec!["reshard", &first, "--cluster-yes", "--cluster-slots", "40"];
-        words.extend(["--cluster-from", from, "--cluster-to", to]);
-        try_cluster_command(&cli, &words)
+        let mut args = vec!["reshard", &first, "--cluster-yes", "--cluster-slots", "40"];
+        args.extend(["--cluster-from", from, "--cluster-to", to]);
+        try_cluster_command(&cli, &args)
     };
     let (succeeded, text) = reshard(&ids[0], &ids[1]);
     assert!(succeeded && !text.contains("ERR"), "{text}");
@@ -170,7 +171,7 @@ fn redis_cli_moves_what_it_knows_of_and_loses_nothing() {
 }
 
 #[test]
-fn a_log_with_more_databases_is_loaded_whole_or_not_at_all() {
+fn aof_with_more_databases_than_configured_fails_startup() {
     let lines = [
         "cluster-databases 3",
         "appendonly yes",

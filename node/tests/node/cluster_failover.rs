@@ -1,6 +1,6 @@
-//! A primary dies, or is asked to step down, while clients write.
+//! Automatic and manual failover while clients write.
 //!
-//! `SHOAL_FAILOVER_RUNS=10` measures with more runs than an ordinary test needs.
+//! `SHOAL_FAILOVER_RUNS=10` increases the number of runs, for measurements.
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
@@ -9,31 +9,31 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::harness::cluster::{Cluster, Node, View, wait_for_agreement, wait_long};
-use crate::harness::load::{Kept, Load, Seen, keys_in};
-use crate::harness::netns::Place;
+use crate::harness::load::{Kept, Load, LoadReport, keys_in};
+use crate::harness::netns::Host;
 use crate::harness::peers::peers;
 use crate::harness::shoal;
 
-const LINES: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
-/// The aim is a median of 3.5 seconds on a quiet machine; a test among others must not fail for a busy one.
+const CONFIG: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
+/// Limit on the median failover time: the goal of 3.5 seconds, plus a margin for a busy machine.
 const MEDIAN_MAX: Duration = Duration::from_secs(8);
 const KEYS: usize = 200;
-/// A manual failover takes at most five seconds.
+/// Time before a manual failover is retried. An attempt times out after five seconds.
 const ATTEMPT_MAX: Duration = Duration::from_secs(6);
 
-/// The slots that the n-th of three primaries starts with.
+/// Returns the initial slots of one of the three shards.
 fn slots_of(shard: usize) -> RangeInclusive<u16> {
     let edge = |n: usize| u16::try_from(16_384 * n / 3).unwrap();
     edge(shard)..=edge(shard + 1) - 1
 }
 
-fn assert_only_expected_errors(seen: &Seen) {
-    assert_eq!(seen.wrong, Vec::<String>::new());
-    assert_eq!(seen.strange, Vec::<String>::new());
+fn assert_only_expected_errors(report: &LoadReport) {
+    assert_eq!(report.wrong, Vec::<String>::new());
+    assert_eq!(report.unexpected_errors, Vec::<String>::new());
 }
 
-/// Starts a load on one shard and waits until it flows.
-fn flowing_load(cluster: &Cluster, shard: usize, prefix: &str, kept: Kept) -> Load {
+/// Starts a load on one shard and waits until its writes are acknowledged.
+fn start_load(cluster: &Cluster, shard: usize, prefix: &str, kept: Kept) -> Load {
     let keys = keys_in(prefix, slots_of(shard), KEYS);
     let load = Load::start(cluster.addresses(), keys, kept);
     let primary = cluster.nodes[cluster.shard_of(shard).0].address();
@@ -49,28 +49,29 @@ fn time_until_acknowledged(load: &Load, node: &Node, since: Instant) -> Duration
     })
 }
 
-/// Every key that the load wrote, as this node holds it.
-fn contents(node: &Node, seen: &Seen) -> Vec<String> {
+/// Returns this node's value of every key that the load wrote.
+fn contents(node: &Node, report: &LoadReport) -> Vec<String> {
     let mut client = node.client();
     client.ok(&["READONLY"]);
-    seen.keys
+    report
+        .keys
         .keys()
         .map(|key| client.text(&["GET", key]))
         .collect()
 }
 
-fn wait_for_equal_contents(primary: &Node, replica: &Node, seen: &Seen) {
+fn wait_for_equal_contents(primary: &Node, replica: &Node, report: &LoadReport) {
     wait_long("the replica to hold what its primary holds", || {
-        contents(primary, seen) == contents(replica, seen)
+        contents(primary, report) == contents(replica, report)
     });
 }
 
-/// Kills a shard's primary under load; returns how long its slots could not be written.
+/// Kills a shard's primary under load, and returns how long writes to its slots failed.
 fn kill_and_measure(cluster: &mut Cluster, shard: usize, run: usize) -> Duration {
     let (primary, replica) = cluster.shard_of(shard);
     let slots = cluster.nodes[primary].view().unwrap();
     let slots = slots.of(&cluster.nodes[primary]).unwrap().slots.clone();
-    let load = flowing_load(cluster, shard, &format!("run {run}"), Kept::Most);
+    let load = start_load(cluster, shard, &format!("run {run}"), Kept::Most);
 
     cluster.nodes[primary].kill();
     let killed = Instant::now();
@@ -89,28 +90,28 @@ fn kill_and_measure(cluster: &mut Cluster, shard: usize, run: usize) -> Duration
     cluster.nodes[primary].restart();
     let returned = &cluster.nodes[primary];
     returned.wait_until_synced();
-    let seen = load.stop();
-    assert_only_expected_errors(&seen);
-    wait_for_equal_contents(&cluster.nodes[replica], returned, &seen);
+    let report = load.stop();
+    assert_only_expected_errors(&report);
+    wait_for_equal_contents(&cluster.nodes[replica], returned, &report);
     cluster.wait_until_healthy();
     took
 }
 
-/// Waits until the survivors agree that this node has taken over.
+/// Waits until the surviving nodes agree that `promoted` is a primary.
 fn agreement_after_failover(survivors: &[&Node], promoted: &Node) -> View {
     for node in survivors {
         wait_long("the survivors to see the new primary", || {
             node.view()?.of(promoted)?.is_primary().then_some(())
         });
     }
-    wait_for_agreement(survivors, crate::harness::cluster::AGREEMENT)
+    wait_for_agreement(survivors, crate::harness::cluster::AGREEMENT_TIMEOUT)
 }
 
 #[test]
-fn a_replica_takes_over_from_a_killed_primary() {
+fn killed_primary_under_load_fails_over_within_time_limit() {
     let runs = std::env::var("SHOAL_FAILOVER_RUNS");
     let runs: usize = runs.map_or(3, |runs| runs.parse().unwrap());
-    let mut cluster = Cluster::start(&LINES);
+    let mut cluster = Cluster::start(&CONFIG);
     let mut times: Vec<Duration> = (0..runs)
         .map(|run| {
             let took = kill_and_measure(&mut cluster, run % 3, run);
@@ -127,14 +128,14 @@ fn a_replica_takes_over_from_a_killed_primary() {
     assert!(median < MEDIAN_MAX, "{times:?}");
 }
 
-/// Asks the replica of the first shard to take over, and waits until the shard is whole again.
+/// Runs a manual failover in the first shard, and waits until the old primary is a synced replica.
 fn swap_roles(cluster: &Cluster, load: &Load) {
     let (primary, replica) = cluster.shard_of(0);
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
     let before = load.acknowledged_by(&replica.address());
     let (started, mut asked) = (Instant::now(), None);
     wait_long("writes at the new primary", || {
-        // An attempt that fails for whatever reason ends by itself, and the operator tries again.
+        // A failed attempt times out. Retry it, as an operator would.
         if asked.is_none_or(|asked: Instant| asked.elapsed() > ATTEMPT_MAX) {
             replica.ok(&["CLUSTER", "FAILOVER"]);
             asked = Some(Instant::now());
@@ -145,67 +146,67 @@ fn swap_roles(cluster: &Cluster, load: &Load) {
     primary.wait_until_synced();
 }
 
-fn assert_acknowledged_writes_are_kept(cluster: &Cluster, seen: &Seen) {
+fn assert_acknowledged_writes_are_kept(cluster: &Cluster, report: &LoadReport) {
     let mut client = cluster.client();
-    for (key, written) in &seen.keys {
+    for (key, written) in &report.keys {
         let read: u64 = client.text(&["GET", key]).parse().unwrap_or(0);
         assert!(read >= written.acknowledged, "{key}: {read} {written:?}");
     }
 }
 
 #[test]
-fn a_manual_failover_loses_no_acknowledged_write() {
-    let cluster = Cluster::start(&LINES);
-    let load = flowing_load(&cluster, 0, "key", Kept::All);
+fn manual_failover_loses_no_acknowledged_write() {
+    let cluster = Cluster::start(&CONFIG);
+    let load = start_load(&cluster, 0, "key", Kept::All);
     for _ in 0..5 {
         swap_roles(&cluster, &load);
-        wait_for_agreement(&cluster.all(), crate::harness::cluster::AGREEMENT);
+        wait_for_agreement(&cluster.all(), crate::harness::cluster::AGREEMENT_TIMEOUT);
     }
-    let seen = load.stop();
-    assert_only_expected_errors(&seen);
-    assert_eq!(seen.lost, 0);
+    let report = load.stop();
+    assert_only_expected_errors(&report);
+    assert_eq!(report.lost, 0);
 
-    assert_acknowledged_writes_are_kept(&cluster, &seen);
+    assert_acknowledged_writes_are_kept(&cluster, &report);
     let (primary, replica) = cluster.shard_of(0);
-    wait_for_equal_contents(&cluster.nodes[primary], &cluster.nodes[replica], &seen);
+    wait_for_equal_contents(&cluster.nodes[primary], &cluster.nodes[replica], &report);
     cluster.wait_until_healthy();
 }
 
-/// SIGTERM to the primary of the first shard under load; returns how long its slots could not be written.
-fn end_and_measure(cluster: &mut Cluster, load: &Load) -> Duration {
+/// Sends SIGTERM to the first shard's primary, and returns how long writes to its slots failed.
+fn terminate_and_measure(cluster: &mut Cluster, load: &Load) -> Duration {
     let (primary, replica) = cluster.shard_of(0);
     cluster.nodes[primary].signal("-TERM");
     let asked = Instant::now();
     let took = time_until_acknowledged(load, &cluster.nodes[replica], asked);
     let log = cluster.nodes[replica].log();
     assert_contains!(log, "Forced failover primary request accepted");
-    cluster.nodes[primary].wait_for_end();
+    cluster.nodes[primary].wait_for_exit();
     cluster.nodes[primary].restart();
     cluster.nodes[primary].wait_until_synced();
     took
 }
 
 #[test]
-fn a_primary_that_is_asked_to_end_hands_over_first_and_loses_nothing() {
-    let lines = [LINES[0], LINES[1], "shutdown-on-sigterm failover"];
+fn failover_on_sigterm_loses_no_acknowledged_write() {
+    let lines = [CONFIG[0], CONFIG[1], "shutdown-on-sigterm failover"];
     let mut cluster = Cluster::start(&lines);
-    let load = flowing_load(&cluster, 0, "key", Kept::All);
+    let load = start_load(&cluster, 0, "key", Kept::All);
     for run in 0..4 {
-        let took = end_and_measure(&mut cluster, &load);
+        let took = terminate_and_measure(&mut cluster, &load);
         println!("run {run}: writes at the new primary {took:?} after SIGTERM");
         cluster.wait_until_healthy();
     }
-    let seen = load.stop();
-    assert_only_expected_errors(&seen);
-    assert_acknowledged_writes_are_kept(&cluster, &seen);
+    let report = load.stop();
+    assert_only_expected_errors(&report);
+    assert_acknowledged_writes_are_kept(&cluster, &report);
 }
 
-/// A failover that does not ask the primary.
-fn take_over_with(word: &str) {
-    let cluster = Cluster::start(&LINES);
+/// Checks `CLUSTER FAILOVER` with `FORCE` or `TAKEOVER`, which do not coordinate with the primary.
+fn take_over_with(option: &str) {
+    let cluster = Cluster::start(&CONFIG);
     let (primary, replica) = cluster.shard_of(1);
     let node = &cluster.nodes[replica];
-    node.ok(&["CLUSTER", "FAILOVER", word]);
+    node.ok(&["CLUSTER", "FAILOVER", option]);
     node.wait_until_promoted();
     cluster.nodes[primary].wait_until_synced();
     let view = cluster.wait_until_healthy();
@@ -216,18 +217,18 @@ fn take_over_with(word: &str) {
 }
 
 #[test]
-fn a_forced_failover_needs_no_primary() {
+fn failover_force_promotes_replica_with_highest_epoch() {
     take_over_with("FORCE");
 }
 
 #[test]
-fn a_takeover_needs_nobody() {
+fn failover_takeover_promotes_replica_with_highest_epoch() {
     take_over_with("TAKEOVER");
 }
 
 #[test]
-fn a_takeover_works_when_most_primaries_are_gone() {
-    let mut cluster = Cluster::start(&LINES);
+fn failover_takeover_works_without_majority_of_primaries() {
+    let mut cluster = Cluster::start(&CONFIG);
     let replicas: Vec<usize> = (0..2).map(|shard| cluster.shard_of(shard).1).collect();
     for shard in 0..2 {
         let primary = cluster.shard_of(shard).0;
@@ -249,7 +250,7 @@ fn a_takeover_works_when_most_primaries_are_gone() {
 /// Replaces the first primary by a server without files, started with `extra_line`, and checks
 /// that its replica takes over with the data. The primaries run `program`; the replicas run Shoal.
 fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line: &str) {
-    let lines = [&LINES, lines, &["repl-diskless-sync-delay 0"]].concat();
+    let lines = [&CONFIG, lines, &["repl-diskless-sync-delay 0"]].concat();
     let programs = [program.to_owned(), shoal()];
     let nodes = (0..6).map(|n| Node::start(programs[n / 3].clone(), &lines));
     let mut nodes = Cluster::form(nodes.collect()).nodes;
@@ -261,7 +262,7 @@ fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line
 
     nodes[0].kill();
     let lines = [&lines[..], &[extra_line]].concat();
-    let _replacement = Node::start_at(program.to_owned(), Place::here(), nodes[0].port, &lines);
+    let _replacement = Node::start_at(program.to_owned(), Host::local(), nodes[0].port, &lines);
     let redirection = format!("MOVED 0 {}", nodes[3].address());
     wait_long("the replica to take over", || {
         // Ask a Shoal node, because Redis does redirect to `:0`.

@@ -1,6 +1,6 @@
-//! Our nodes and redis-server's as members of one cluster.
+//! Shoal and Redis nodes in the same cluster.
 //!
-//! `SHOAL_SOAK=1` watches the gossip for a minute instead of ten seconds.
+//! `SHOAL_SOAK=1` checks that the cluster is stable for a minute instead of ten seconds.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -11,18 +11,18 @@ use crate::harness::cluster::{
 };
 use crate::harness::{shoal, text_of, tool};
 
-const LINES: [&str; 3] = ["cluster-node-timeout 5000", "appendonly no", "save \"\""];
+const CONFIG: [&str; 3] = ["cluster-node-timeout 5000", "appendonly no", "save \"\""];
 const KEYS: usize = 600;
 
 /// Starts three primaries (Shoal, Redis, Shoal) with keys, each with a synced replica of the other
 /// kind. Returns `None` if Redis is not installed.
 fn mixed_cluster() -> Option<Cluster> {
     let (cli, server) = (tool("redis-cli")?, tool("redis-server")?);
-    let cluster = create(&cli, alternating([shoal(), server], &LINES));
+    let cluster = create(&cli, alternating([shoal(), server], &CONFIG));
     cluster.wait_until_healthy();
     write_all(&cluster);
     pair_crosswise(&cluster);
-    assert_copies_are_equal(&cluster);
+    assert_replicas_match(&cluster);
     Some(cluster)
 }
 
@@ -36,7 +36,7 @@ fn write_all(cluster: &Cluster) {
     }
 }
 
-/// All string keys and hashes of a node, in order.
+/// Returns the strings and hashes of a node with their expiration times, sorted by key.
 fn contents(node: &Node) -> Vec<String> {
     let mut client = node.client();
     client.ok(&["READONLY"]);
@@ -45,18 +45,19 @@ fn contents(node: &Node) -> Vec<String> {
     keys.sort();
     let mut found = Vec::new();
     for key in keys {
-        let words: &[&str] = match key.starts_with('s') {
-            true => &["GET", &key],
-            false => &["HMGET", &key, "field", "other"],
+        let args: &[&str] = if key.starts_with('s') {
+            &["GET", &key]
+        } else {
+            &["HMGET", &key, "field", "other"]
         };
-        let value = client.text(words);
+        let value = client.text(args);
         let expires = client.text(&["PEXPIRETIME", &key]);
         found.push(format!("{key} {value} {expires}"));
     }
     found
 }
 
-/// Gives every primary a replica of the other kind, whatever redis-cli dealt out.
+/// Gives every primary a replica of the other implementation, whichever one redis-cli assigned.
 fn pair_crosswise(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let id = cluster.nodes[primary].id();
@@ -70,7 +71,7 @@ fn pair_crosswise(cluster: &Cluster) {
     cluster.wait_until_healthy();
 }
 
-fn assert_copies_are_equal(cluster: &Cluster) {
+fn assert_replicas_match(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
         wait_long("the copy to be equal", || {
@@ -80,22 +81,22 @@ fn assert_copies_are_equal(cluster: &Cluster) {
     }
 }
 
-/// Watches for a while that nobody changes its mind.
-fn watch(cluster: &Cluster, expected: &View) {
+/// Checks that all nodes keep the `expected` view of the cluster for a while.
+fn assert_view_is_stable(cluster: &Cluster, expected: &View) {
     let soak = std::env::var("SHOAL_SOAK").as_deref() == Ok("1");
     let end = Instant::now() + Duration::from_secs(if soak { 60 } else { 10 });
     while Instant::now() < end {
-        // One look may fall into a doubt that passes; agreement must come back, and be the same.
+        // A transient PFAIL is allowed, but the nodes must then agree on the same view again.
         let view = wait_for_agreement(&cluster.all(), Duration::from_secs(10));
         assert_eq!(&view, expected);
     }
 }
 
-/// Neither kind complains about what the other kind says.
-fn assert_nobody_complains(cluster: &Cluster) {
+/// Checks that no node logged an error, such as one about an unsupported packet.
+fn assert_no_errors_logged(cluster: &Cluster) {
     for node in &cluster.nodes {
         let log = node.log();
-        let complaints: Vec<&str> = log
+        let errors: Vec<&str> = log
             .lines()
             .filter(|line| {
                 ["unsupported", "unknown extension", "Bad", "rror"]
@@ -103,12 +104,12 @@ fn assert_nobody_complains(cluster: &Cluster) {
                     .any(|word| line.contains(word))
             })
             .collect();
-        assert_eq!(complaints, Vec::<&str>::new());
+        assert_eq!(errors, Vec::<&str>::new());
     }
 }
 
 #[test]
-fn ours_and_theirs_form_one_cluster() {
+fn mixed_cluster_is_stable_and_replicates_without_errors() {
     let Some(cluster) = mixed_cluster() else {
         return;
     };
@@ -120,25 +121,25 @@ fn ours_and_theirs_form_one_cluster() {
             .count(),
         3
     );
-    watch(&cluster, &view);
-    // The stream, after the copies.
+    assert_view_is_stable(&cluster, &view);
+    // These writes reach the replicas through the replication stream, not the full resync.
     let mut client = cluster.client();
     for n in 0..KEYS {
         client.text(&["APPEND", &format!("s:{n}"), " and more"]);
     }
-    assert_copies_are_equal(&cluster);
-    assert_nobody_complains(&cluster);
+    assert_replicas_match(&cluster);
+    assert_no_errors_logged(&cluster);
 }
 
-/// Kills a primary of one kind and waits until the replica of the other kind has taken over.
+/// Kills a primary, waits for its replica to be promoted, and restarts it as a replica.
 fn fail_over(cluster: &mut Cluster, primary: usize, replica: usize) {
     cluster.nodes[primary].kill();
-    let heir = &cluster.nodes[replica];
-    heir.wait_until_promoted();
+    let promoted = &cluster.nodes[replica];
+    promoted.wait_until_promoted();
     for survivor in cluster.all_except(primary) {
         survivor.wait_for_state("ok");
     }
-    let before = contents(heir);
+    let before = contents(promoted);
     cluster.nodes[primary].restart();
     let returned = &cluster.nodes[primary];
     returned.wait_until_synced();
@@ -149,14 +150,14 @@ fn fail_over(cluster: &mut Cluster, primary: usize, replica: usize) {
 }
 
 #[test]
-fn each_kind_takes_over_from_the_other() {
+fn failover_works_between_shoal_and_redis_in_both_directions() {
     let Some(mut cluster) = mixed_cluster() else {
         return;
     };
-    // Theirs takes over from ours, and ours from theirs; the others vote, whatever they are.
+    // Redis replaces Shoal, then Shoal replaces Redis. Both implementations vote.
     fail_over(&mut cluster, 0, 3);
     fail_over(&mut cluster, 1, 4);
-    // Back again, by request.
+    // Restore the original roles with manual failovers.
     for (primary, replica) in [(3, 0), (4, 1)] {
         let node = &cluster.nodes[replica];
         node.ok(&["CLUSTER", "FAILOVER"]);
@@ -164,52 +165,58 @@ fn each_kind_takes_over_from_the_other() {
         cluster.nodes[primary].wait_until_synced();
     }
     cluster.wait_until_healthy();
-    assert_copies_are_equal(&cluster);
+    assert_replicas_match(&cluster);
 }
 
-/// Ours is back at once, but without its keys. Its replica, a redis-server, would copy that.
+/// The Shoal primary restarts immediately, but empty. Without a failover, its Redis replica would
+/// resync and lose the data too.
 #[test]
-fn a_primary_that_lost_its_data_gives_way() {
+fn primary_restarted_without_data_fails_over_to_redis_replica() {
     let Some(mut cluster) = mixed_cluster() else {
         return;
     };
     let before = contents(&cluster.nodes[3]);
     cluster.nodes[0].kill();
     cluster.nodes[0].restart();
-    let [returned, heir] = [0, 3].map(|index| &cluster.nodes[index]);
-    heir.wait_until_promoted();
+    let [returned, promoted] = [0, 3].map(|index| &cluster.nodes[index]);
+    promoted.wait_until_promoted();
     returned.wait_until_synced();
-    assert_eq!(contents(heir), before);
+    assert_eq!(contents(promoted), before);
     assert_eq!(contents(returned), before);
     cluster.wait_until_healthy();
 }
 
-/// A replica of a primary that never had one is told to take over while it waits for its first copy. Both streams are at
-/// their beginning, so the offsets say nothing.
-fn ask_too_early(primary: PathBuf, replica: PathBuf) {
-    const WORDS: [&str; 7] = ["MSET", "{t}1", "1", "{t}2", "2", "{t}3", "3"];
-    let lines = [LINES[0], LINES[1], LINES[2], "repl-diskless-sync-delay 1"];
-    let (old, new) = (Node::start(primary, &lines), Node::start(replica, &LINES));
+/// Sends `CLUSTER FAILOVER` to a primary's first replica before its initial sync. Both replication
+/// offsets are still zero, so they do not show that the replica lacks the data.
+fn fail_over_before_first_sync(primary: PathBuf, replica: PathBuf) {
+    const MSET: [&str; 7] = ["MSET", "{t}1", "1", "{t}2", "2", "{t}3", "3"];
+    let lines = [
+        CONFIG[0],
+        CONFIG[1],
+        CONFIG[2],
+        "repl-diskless-sync-delay 1",
+    ];
+    let (old, new) = (Node::start(primary, &lines), Node::start(replica, &CONFIG));
     old.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    wait_long("the slots to be served", || old.text(&WORDS) == "OK");
+    wait_long("the slots to be served", || old.text(&MSET) == "OK");
     let port = old.port.to_string();
     new.ok(&["CLUSTER", "MEET", "127.0.0.1", &port]);
     let id = old.id();
-    for words in [&["CLUSTER", "REPLICATE", &id][..], &["CLUSTER", "FAILOVER"]] {
-        wait_long("the command to be accepted", || new.text(words) == "OK");
+    for args in [&["CLUSTER", "REPLICATE", &id][..], &["CLUSTER", "FAILOVER"]] {
+        wait_long("the command to be accepted", || new.text(args) == "OK");
     }
     wait_long("both to have the keys", || {
-        let synchronised = new.is_synced_replica() || old.is_synced_replica();
+        let synced = new.is_synced_replica() || old.is_synced_replica();
         let sizes = [&old, &new].map(|node| node.text(&["DBSIZE"]));
         assert!(sizes[0] != "0" || sizes[1] != "0", "nobody has them");
-        synchronised && sizes == ["3", "3"]
+        synced && sizes == ["3", "3"]
     });
 }
 
 #[test]
-fn nobody_takes_over_without_the_data() {
+fn manual_failover_before_first_sync_loses_no_keys() {
     if let Some(server) = tool("redis-server") {
-        ask_too_early(shoal(), server.clone());
-        ask_too_early(server, shoal());
+        fail_over_before_first_sync(shoal(), server.clone());
+        fail_over_before_first_sync(server, shoal());
     }
 }

@@ -1,30 +1,30 @@
-//! Slots on the move while clients write: redis-cli moves them, between our nodes and between ours and redis-server's,
-//! and nothing is lost, wrong, or seen by a client that it does not expect.
+//! Slot migration while clients write, between Shoal nodes and between Shoal and Redis. No write
+//! may be lost, and no client may get a wrong value or an unexpected error.
 
 use std::path::Path;
 
 use crate::harness::cli::{cluster_command, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, alternating, wait_long};
-use crate::harness::load::{Kept, Load, Seen, keys_in};
+use crate::harness::load::{Kept, Load, LoadReport, keys_in};
 use crate::harness::{shoal, text_of, tool};
 use shoal_slots::Slot;
 
-const LINES: [&str; 4] = [
-    // Nobody dies here; a machine that stands still for a while must not look like it.
+const CONFIG: [&str; 4] = [
+    // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
     "cluster-node-timeout 30000",
     "appendonly no",
     "save \"\"",
     "repl-diskless-sync-delay 0",
 ];
-/// How many slots move.
+/// Number of slots to migrate.
 const SLOTS: u16 = 40;
-/// How many keys of each type there are in them, apart from those that are written to.
+/// Number of static keys of each type in the migrated slots.
 const KEYS: usize = 60;
-/// A time to live that is still there at the end.
-const FAR: i64 = 10_000_000;
+/// A TTL in milliseconds that outlasts the test.
+const LONG_TTL: i64 = 10_000_000;
 
-/// Keys that nobody writes to, how they are made, and how they are read.
-fn still_life() -> Vec<(String, Vec<String>, Vec<String>)> {
+/// Returns the keys that the load does not modify, each with commands to create and to read it.
+fn static_keys() -> Vec<(String, Vec<String>, Vec<String>)> {
     let long = "x".repeat(100_000);
     let forms: [(&str, &[&str], &[&str]); 6] = [
         ("s", &["SET", "value"], &["GET"]),
@@ -42,10 +42,10 @@ fn still_life() -> Vec<(String, Vec<String>, Vec<String>)> {
         ),
         ("long", &["SET", &long], &["STRLEN"]),
     ];
-    let with_key = |words: &[&str], key: &String| {
-        let mut words: Vec<String> = words.iter().map(ToString::to_string).collect();
-        words.insert(1, key.clone());
-        words
+    let with_key = |args: &[&str], key: &String| {
+        let mut args: Vec<String> = args.iter().map(ToString::to_string).collect();
+        args.insert(1, key.clone());
+        args
     };
     let mut all = Vec::new();
     for (prefix, make, read) in forms {
@@ -57,37 +57,36 @@ fn still_life() -> Vec<(String, Vec<String>, Vec<String>)> {
     all
 }
 
-/// Makes the keys and returns what is read of them.
-fn paint(cluster: &Cluster) -> Vec<String> {
+/// Creates the static keys and returns their values.
+fn write_static_keys(cluster: &Cluster) -> Vec<String> {
     let mut client = cluster.client();
-    for (key, make, _) in still_life() {
+    for (key, make, _) in static_keys() {
         client.text(&make);
-        assert_eq!(client.text(&["PEXPIRE", &key, &FAR.to_string()]), "1");
+        assert_eq!(client.text(&["PEXPIRE", &key, &LONG_TTL.to_string()]), "1");
     }
-    look(cluster)
+    read_static_keys(cluster)
 }
 
-/// What is read of all keys; none of them has lost its time to live.
-fn look(cluster: &Cluster) -> Vec<String> {
+/// Returns the values of the static keys, and checks that each still has its TTL.
+fn read_static_keys(cluster: &Cluster) -> Vec<String> {
     let mut client = cluster.client();
-    let mut seen = Vec::new();
-    for (key, _, read) in still_life() {
+    let mut report = Vec::new();
+    for (key, _, read) in static_keys() {
         let left: i64 = client.text(&["PTTL", &key]).parse().unwrap();
-        assert!((FAR / 2..=FAR).contains(&left), "{key}: {left}");
-        seen.push(client.text(&read));
+        assert!((LONG_TTL / 2..=LONG_TTL).contains(&left), "{key}: {left}");
+        report.push(client.text(&read));
     }
-    seen
+    report
 }
 
-fn assert_nothing_was_lost(seen: &Seen) {
-    assert_eq!(seen.wrong, [""; 0]);
-    assert_eq!(seen.strange, [""; 0]);
-    assert_eq!((seen.refused, seen.lost), (0, 0));
-    assert!(seen.keys.values().all(|key| key.acknowledged == key.sent));
+fn assert_nothing_was_lost(report: &LoadReport) {
+    assert_eq!(report.wrong, [""; 0]);
+    assert_eq!(report.unexpected_errors, [""; 0]);
+    assert_eq!((report.refused, report.lost), (0, 0));
+    assert!(report.keys.values().all(|key| key.acknowledged == key.sent));
 }
 
-/// Replicas hold what their primaries hold, and nothing that moved away.
-fn assert_copies_are_equal(cluster: &Cluster) {
+fn assert_replica_sizes_match(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let size = |index: usize| cluster.nodes[index].text(&["DBSIZE"]);
         wait_long("the replica to have as many keys", || {
@@ -96,20 +95,20 @@ fn assert_copies_are_equal(cluster: &Cluster) {
     }
 }
 
-/// Moves the slots from the first node to the second and on to the third, and back by balancing, while a client writes.
+/// Migrates slots from node 0 to node 1 to node 2 and then rebalances, all under write load.
 fn move_under_load(cli: &Path, cluster: &Cluster) {
-    let painted = paint(cluster);
+    let expected = write_static_keys(cluster);
     let first = cluster.nodes[0].address();
     let keys = keys_in("load", 0..=SLOTS - 1, 200);
     let load = Load::start(cluster.addresses(), keys, Kept::All);
     let slots = SLOTS.to_string();
     for (from, to) in [(0, 1), (1, 2)] {
         let (from, to) = (cluster.nodes[from].id(), cluster.nodes[to].id());
-        let mut words = vec!["reshard", first.as_str(), "--cluster-from", &from];
-        words.extend(["--cluster-to", &to, "--cluster-slots", &slots]);
-        words.extend(["--cluster-yes", "--cluster-pipeline", "7"]);
-        cluster_command(cli, &words);
-        // Before the next move, redis-cli wants all nodes to agree about this one.
+        let mut args = vec!["reshard", first.as_str(), "--cluster-from", &from];
+        args.extend(["--cluster-to", &to, "--cluster-slots", &slots]);
+        args.extend(["--cluster-yes", "--cluster-pipeline", "7"]);
+        cluster_command(cli, &args);
+        // redis-cli refuses to reshard until all nodes agree on the previous migration.
         cluster.wait_until_healthy();
     }
     let view = cluster.wait_until_healthy();
@@ -118,24 +117,23 @@ fn move_under_load(cli: &Path, cluster: &Cluster) {
     cluster_command(cli, &["rebalance", &first, "--cluster-threshold", "0"]);
     cluster.wait_until_healthy();
     assert_nothing_was_lost(&load.stop());
-    assert_eq!(look(cluster), painted);
-    assert_copies_are_equal(cluster);
+    assert_eq!(read_static_keys(cluster), expected);
+    assert_replica_sizes_match(cluster);
 }
 
 #[test]
-fn slots_move_between_our_nodes_while_clients_write() {
+fn reshard_under_load_loses_no_writes() {
     let Some(cli) = tool("redis-cli") else { return };
-    let cluster = Cluster::start(&LINES);
+    let cluster = Cluster::start(&CONFIG);
     move_under_load(&cli, &cluster);
-    what_is_left_half_done_is_fixed(&cli, &cluster);
-    who_waits_in_a_slot_is_told_that_it_left(&cli, &cluster);
+    assert_fix_closes_open_slot(&cli, &cluster);
+    assert_waiting_clients_are_notified(&cli, &cluster);
 }
 
-/// Without redis-cli, and without a client being sent anywhere before everything is there.
 #[test]
-fn slots_move_as_one_while_clients_write() {
-    let cluster = Cluster::start(&LINES);
-    let painted = paint(&cluster);
+fn atomic_migration_under_load_loses_no_writes() {
+    let cluster = Cluster::start(&CONFIG);
+    let expected = write_static_keys(&cluster);
     let keys = keys_in("load", 0..=SLOTS - 1, 200);
     let load = Load::start(cluster.addresses(), keys, Kept::All);
     let last = (SLOTS - 1).to_string();
@@ -151,22 +149,22 @@ fn slots_move_as_one_while_clients_write() {
         cluster.wait_until_healthy();
     }
     assert_nothing_was_lost(&load.stop());
-    assert_eq!(look(&cluster), painted);
-    assert_copies_are_equal(&cluster);
+    assert_eq!(read_static_keys(&cluster), expected);
+    assert_replica_sizes_match(&cluster);
 }
 
 #[test]
-fn slots_move_between_both_kinds_while_clients_write() {
+fn reshard_between_shoal_and_redis_under_load_loses_no_writes() {
     let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
         return;
     };
-    let cluster = Cluster::form(alternating([shoal(), server], &LINES));
+    let cluster = Cluster::form(alternating([shoal(), server], &CONFIG));
     move_under_load(&cli, &cluster);
-    what_only_ours_can_take_stays(&cluster);
+    assert_atomic_migration_to_redis_fails(&cluster);
 }
 
-/// A redis-server cannot take slots as one: the operator reads what to do instead.
-fn what_only_ours_can_take_stays(cluster: &Cluster) {
+/// Redis does not support atomic slot migration, so the error must name the alternative.
+fn assert_atomic_migration_to_redis_fails(cluster: &Cluster) {
     let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
     let view = cluster.wait_until_healthy();
     let slots = &view.of(source).unwrap().slots;
@@ -180,8 +178,8 @@ fn what_only_ours_can_take_stays(cluster: &Cluster) {
     assert_eq!(&view.of(source).unwrap().slots, slots);
 }
 
-/// Somebody began to move a slot and went away.
-fn what_is_left_half_done_is_fixed(cli: &Path, cluster: &Cluster) {
+/// Checks that `redis-cli --cluster fix` completes an abandoned key-by-key migration.
+fn assert_fix_closes_open_slot(cli: &Path, cluster: &Cluster) {
     let first = cluster.nodes[0].address();
     let key = "half:1";
     let slot = Slot::of_key(key.as_bytes()).get();
@@ -201,16 +199,16 @@ fn what_is_left_half_done_is_fixed(cli: &Path, cluster: &Cluster) {
     let slot = slot.to_string();
     target.text(&["CLUSTER", "SETSLOT", &slot, "IMPORTING", &source.id()]);
     source.text(&["CLUSTER", "SETSLOT", &slot, "MIGRATING", &target.id()]);
-    let (ip, port) = (target.place.ip(), target.port.to_string());
-    let mut words = vec!["MIGRATE", &ip, &port, "", "0", "5000", "KEYS"];
-    words.extend(names.iter().take(8).map(String::as_str));
-    source.ok(&words);
+    let (ip, port) = (target.host.ip(), target.port.to_string());
+    let mut args = vec!["MIGRATE", &ip, &port, "", "0", "5000", "KEYS"];
+    args.extend(names.iter().take(8).map(String::as_str));
+    source.ok(&args);
     let moved = format!("-ASK {slot} {}", target.address());
     assert_eq!(source.text(&["GET", &names[0]]), moved);
     let several = source.text(&["MGET", &names[0], &names[19]]);
     assert!(several.starts_with("-TRYAGAIN "), "{several}");
     assert_eq!(source.text(&["CLUSTER", "COUNTKEYSINSLOT", &slot]), "12");
-    // It complains of the open slot before it closes it.
+    // `fix` prints an error before closing the open slot, so check only its exit status.
     let (succeeded, text) = try_cluster_command(cli, &["fix", &first]);
     assert!(succeeded, "{text}");
     cluster.wait_until_healthy();
@@ -221,8 +219,8 @@ fn what_is_left_half_done_is_fixed(cli: &Path, cluster: &Cluster) {
     }
 }
 
-/// Blocked clients are sent on, and subscribers of shard channels are told.
-fn who_waits_in_a_slot_is_told_that_it_left(cli: &Path, cluster: &Cluster) {
+/// Checks that a migration redirects the slot's blocked clients and ends its shard subscriptions.
+fn assert_waiting_clients_are_notified(cli: &Path, cluster: &Cluster) {
     let view = cluster.wait_until_healthy();
     let first_slots = &view.of(&cluster.nodes[0]).unwrap().slots;
     let slot = first_slots[0].split('-').next().unwrap();
@@ -234,12 +232,12 @@ fn who_waits_in_a_slot_is_told_that_it_left(cli: &Path, cluster: &Cluster) {
     let subscribed = subscriber.text(&["SSUBSCRIBE", &name]);
     assert_eq!(subscribed, format!("ssubscribe {name} 1"));
     wait_long("the client to be blocked", || {
-        let count = source.fact(&["INFO", "clients"], "blocked_clients")?;
+        let count = source.info_field(&["INFO", "clients"], "blocked_clients")?;
         (count == "1").then_some(())
     });
     reshard(cli, source, target, 1);
     let moved = format!("-MOVED {slot} {}", target.address());
     assert_eq!(text_of(&blocked.receive()), moved);
-    let told = text_of(&subscriber.receive());
-    assert_eq!(told, format!("sunsubscribe {name} 0"));
+    let notification = text_of(&subscriber.receive());
+    assert_eq!(notification, format!("sunsubscribe {name} 0"));
 }

@@ -1,32 +1,32 @@
-//! A cluster whose nodes share a secret: a node without it stays outside, and it can be changed while all go on.
+//! Cluster bus authentication with a shared secret, and limits on inbound links.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 use crate::harness::cluster::{Cluster, Node, wait_long};
-use crate::harness::{PATIENCE, Server, shoal, wait_for};
+use crate::harness::{Server, WAIT_TIMEOUT, shoal, wait_for};
 
 const TIMEOUT: &str = "cluster-node-timeout 2000";
 
-/// The same CONFIG SET on every node, one after the other.
-fn set_everywhere(cluster: &Cluster, words: &[&str]) {
+/// Runs the same `CONFIG SET` on each node in turn, and waits until the cluster is healthy.
+fn set_everywhere(cluster: &Cluster, args: &[&str]) {
     for node in &cluster.nodes {
-        let command: Vec<&str> = ["CONFIG", "SET"].iter().chain(words).copied().collect();
-        assert_eq!(node.text(&command), "OK", "{words:?}");
+        let command: Vec<&str> = ["CONFIG", "SET"].iter().chain(args).copied().collect();
+        assert_eq!(node.text(&command), "OK", "{args:?}");
     }
     cluster.wait_until_healthy();
 }
 
 #[test]
-fn nobody_joins_without_the_secret() {
+fn node_without_secret_cannot_join_and_rotation_keeps_cluster_healthy() {
     let lines = [TIMEOUT, "cluster-auth require", "cluster-auth-secret first"];
     let cluster = Cluster::start(&lines);
-    let stranger = Node::start(shoal(), &[TIMEOUT]);
+    let outsider = Node::start(shoal(), &[TIMEOUT]);
     let (ip, port) = (
-        cluster.nodes[0].place.ip(),
+        cluster.nodes[0].host.ip(),
         cluster.nodes[0].port.to_string(),
     );
-    stranger.ok(&["CLUSTER", "MEET", &ip, &port]);
+    outsider.ok(&["CLUSTER", "MEET", &ip, &port]);
     wait_long("the log to tell of it", || {
         let log = cluster.nodes[0].log();
         log.contains("is not sealed with the cluster's secret")
@@ -42,46 +42,46 @@ fn nobody_joins_without_the_secret() {
     set_everywhere(&cluster, &["cluster-auth-other-secret", ""]);
     let view = cluster.wait_until_healthy();
     assert_eq!(view.0.len(), 6);
-    assert!(view.of(&stranger).is_none());
+    assert!(view.of(&outsider).is_none());
 }
 
-/// A length is announced before its sender is known, and what comes has to be kept until all of it is there.
+/// A packet must be buffered completely before its sender can be authenticated.
 #[test]
-fn strangers_cannot_fill_the_memory() {
+fn unauthenticated_links_over_buffer_limit_are_closed() {
     let secret = ["--cluster-auth", "require", "--cluster-auth-secret"];
     let server = Server::start_node(&[&secret[..], &["sixteen letters."]].concat());
     let connect = || TcpStream::connect(("127.0.0.1", server.port + 10_000)).unwrap();
-    let mut greedy = connect();
-    greedy.set_read_timeout(Some(PATIENCE)).unwrap();
-    greedy.write_all(b"RCmb\x3f\xff\xff\xff").unwrap();
+    let mut oversized = connect();
+    oversized.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    oversized.write_all(b"RCmb\x3f\xff\xff\xff").unwrap();
     assert_eq!(
-        greedy.read(&mut [0]).unwrap(),
+        oversized.read(&mut [0]).unwrap(),
         0,
         "one that announces a gigabyte"
     );
-    // Each of these keeps to its limit.
+    // Each of these packets is within the limit for one link, but their total is too large.
     let mut packet = b"RCmb\x00\x0f\xff\xff".to_vec();
     packet.resize(1_000_000, 0);
     let mut many: Vec<TcpStream> = (0..60).map(|_| connect()).collect();
-    for stranger in &mut many {
-        // It may have been sent away already.
-        let _ = stranger.write_all(&packet);
-        stranger.set_nonblocking(true).unwrap();
+    for outsider in &mut many {
+        // The server may have closed the connection already.
+        let _ = outsider.write_all(&packet);
+        outsider.set_nonblocking(true).unwrap();
     }
     wait_for("half of them to be sent away", || {
-        let stays = |stranger: &mut TcpStream| {
-            let read = stranger.read(&mut [0]);
+        let is_open = |outsider: &mut TcpStream| {
+            let read = outsider.read(&mut [0]);
             read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
         };
-        many.retain_mut(stays);
+        many.retain_mut(is_open);
         many.len() <= 34
     });
 }
 
-/// Without probes a link would stay for ever whose other side has lost its power.
+/// Without TCP keepalive, a link to a peer that lost power would stay open forever.
 #[cfg(target_os = "linux")]
 #[test]
-fn inbound_links_are_probed() {
+fn inbound_bus_links_use_tcp_keepalive() {
     let server = Server::start_node(&[]);
     let bus = server.port + 10_000;
     let _peer = TcpStream::connect(("127.0.0.1", bus)).unwrap();
@@ -91,7 +91,7 @@ fn inbound_links_are_probed() {
         let mut links = table
             .lines()
             .map(|line| line.split_whitespace().collect::<Vec<_>>());
-        // The kind of timer stands in the sixth column; 2 is that of probes.
+        // The sixth column is the timer type, and 2 means keepalive.
         links.any(|link| link[1] == end && link[3] == "01" && link[5].starts_with("02:"))
     });
 }

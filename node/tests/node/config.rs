@@ -1,4 +1,4 @@
-//! redis.conf and CONFIG beside the real redis-server: the same words for the same mistakes.
+//! redis.conf and `CONFIG`, compared with Redis, including their error messages.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -9,8 +9,8 @@ use crate::harness::peers::peers;
 use crate::harness::{Server, run, shoal, tool};
 use shoal_resp::Frame;
 
-/// Command lines that both must refuse.
-const WRONG: &[&str] = &[
+/// Command lines that both Shoal and Redis must reject.
+const INVALID_COMMAND_LINES: &[&str] = &[
     "--port",
     "--port 6379 6380",
     "--port x",
@@ -53,10 +53,10 @@ const WRONG: &[&str] = &[
     "--include",
 ];
 
-/// What a server says on standard error, without its version.
-fn complaint(program: &Path, words: &[&str]) -> String {
-    let output = run(program, words);
-    assert!(!output.status.success(), "{words:?} was accepted");
+/// Runs a server that must fail, and returns its standard error without the version number.
+fn startup_error(program: &Path, args: &[&str]) -> String {
+    let output = run(program, args);
+    assert!(!output.status.success(), "{args:?} was accepted");
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     let (before, after) = text.split_once("(Redis ").unwrap_or((&text, ""));
     let after = after.split_once(')').map_or("", |(_, after)| after);
@@ -64,29 +64,29 @@ fn complaint(program: &Path, words: &[&str]) -> String {
 }
 
 #[test]
-fn wrong_command_lines_are_refused_in_the_same_words() {
+fn invalid_command_line_errors_match_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
-    for line in WRONG {
-        let words: Vec<&str> = line.split(' ').collect();
+    for line in INVALID_COMMAND_LINES {
+        let args: Vec<&str> = line.split(' ').collect();
         assert_eq!(
-            complaint(&shoal(), &words),
-            complaint(&real, &words),
+            startup_error(&shoal(), &args),
+            startup_error(&real, &args),
             "{line}"
         );
     }
 }
 
 #[test]
-fn a_module_is_refused_by_its_name() {
-    let said = complaint(&shoal(), &["--loadmodule", "/usr/lib/redisbloom.so"]);
+fn loadmodule_fails_with_error_naming_the_module() {
+    let message = startup_error(&shoal(), &["--loadmodule", "/usr/lib/redisbloom.so"]);
     let reason = "Shoal has no modules: remove this line, and do without /usr/lib/redisbloom.so.";
-    assert_contains!(said, reason);
+    assert_contains!(message, reason);
 }
 
 #[test]
-fn wrong_files_are_refused_in_the_same_words() {
+fn invalid_config_file_errors_match_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
@@ -104,17 +104,17 @@ fn wrong_files_are_refused_in_the_same_words() {
     ] {
         std::fs::write(path, text).unwrap();
         assert_eq!(
-            complaint(&shoal(), &[path]),
-            complaint(&real, &[path]),
+            startup_error(&shoal(), &[path]),
+            startup_error(&real, &[path]),
             "{text}"
         );
     }
     std::fs::write(path, "include /nonexistent.conf").unwrap();
-    let said = |program: &Path| {
+    let message = |program: &Path| {
         let output = String::from_utf8_lossy(&run(program, &[path]).stdout).into_owned();
         output.split_once(" # ").map(|(_, text)| text.to_owned())
     };
-    assert_eq!(said(&shoal()), said(&real));
+    assert_eq!(message(&shoal()), message(&real));
 }
 
 fn all_options(server: &Server) -> BTreeMap<String, String> {
@@ -132,11 +132,11 @@ fn pairs(frame: &Frame) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn options_have_the_same_defaults() {
+fn option_defaults_match_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
-    // Differ by nature, between 7.0 and 7.2, or by decision (node/docs/differences).
+    // These differ per process, between Redis 7.0 and 7.2, or on purpose (node/docs/differences).
     let own = [
         "port",
         "dir",
@@ -157,7 +157,7 @@ fn options_have_the_same_defaults() {
 }
 
 #[test]
-fn config_set_answers_in_the_same_words() {
+fn config_set_and_get_replies_match_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
@@ -187,11 +187,11 @@ fn config_set_answers_in_the_same_words() {
         "repl-timeout 0",
         "appendfsync sometimes",
     ] {
-        let words: Vec<&str> = ["CONFIG", "SET"]
+        let args: Vec<&str> = ["CONFIG", "SET"]
             .into_iter()
             .chain(line.split(' '))
             .collect();
-        let (real, ours) = (real.text(&words), ours.text(&words));
+        let (real, ours) = (real.text(&args), ours.text(&args));
         // The list of log levels grew in 7.2.
         if !line.contains("loglevel") {
             assert_eq!(ours, real, "{line}");
@@ -205,9 +205,9 @@ fn config_set_answers_in_the_same_words() {
         "MAXMEMORY",
         "key-load-delay",
     ] {
-        let words = ["CONFIG", "GET", pattern];
-        let (real, mut ours) = (pairs(&real.ask(&words)), pairs(&ours.ask(&words)));
-        // Options that came later.
+        let args = ["CONFIG", "GET", pattern];
+        let (real, mut ours) = (pairs(&real.ask(&args)), pairs(&ours.ask(&args)));
+        // Ignore options that are newer than the installed Redis.
         let newer = ["set-max-listpack", "commandlog-"];
         ours.retain(|name, _| {
             real.contains_key(name) || !newer.iter().any(|prefix| name.starts_with(prefix))
@@ -220,7 +220,7 @@ fn config_set_answers_in_the_same_words() {
 }
 
 #[test]
-fn config_rewrite_writes_the_same_file() {
+fn config_rewrite_output_matches_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
@@ -239,11 +239,11 @@ fn config_rewrite_writes_the_same_file() {
             "slowlog-max-len 5",
             "repl-backlog-size 1500",
         ] {
-            let words: Vec<&str> = ["CONFIG", "SET"]
+            let args: Vec<&str> = ["CONFIG", "SET"]
                 .into_iter()
                 .chain(line.splitn(2, ' '))
                 .collect();
-            client.ok(&words);
+            client.ok(&args);
         }
         client.ok(&["CONFIG", "REWRITE"]);
         let new = std::fs::read_to_string(&path).unwrap();
@@ -267,7 +267,7 @@ fn config_rewrite_writes_the_same_file() {
 }
 
 #[test]
-fn files_are_open_to_no_more_users_than_they_were() {
+fn rewritten_files_keep_mode_and_new_files_are_not_world_writable() {
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name);
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
@@ -284,8 +284,8 @@ fn files_are_open_to_no_more_users_than_they_were() {
     write("open.sh", &open, 0o700);
     let server = Server::start_program(&at("open.sh"), &[at("redis.conf").to_str().unwrap()]);
     let mut client = server.client();
-    for words in [&["CONFIG", "REWRITE"][..], &["ACL", "SAVE"], &["SAVE"]] {
-        assert_eq!(client.text(words), "OK", "{words:?}");
+    for args in [&["CONFIG", "REWRITE"][..], &["ACL", "SAVE"], &["SAVE"]] {
+        assert_eq!(client.text(args), "OK", "{args:?}");
     }
     assert_eq!((mode(&at("redis.conf")), mode(&users)), (0o600, 0o640));
     let home = server.home.path();
@@ -307,7 +307,7 @@ fn files_are_open_to_no_more_users_than_they_were() {
 }
 
 #[test]
-fn a_client_writes_no_lines_of_its_own_into_the_log() {
+fn newline_in_script_log_message_is_escaped() {
     let server = Server::start(&[]);
     let forged = "x\n1:M 21 Dec 2026 09:00:00.000 # Forged";
     let script = "redis.log(redis.LOG_WARNING, ARGV[1]) return 1";

@@ -1,19 +1,19 @@
-//! Many connections that are ready in the same turn, with every way of reading and writing them.
+//! Many connections that are ready at once, with io_uring, without it, and with I/O threads.
 
 use std::net::{Shutdown, TcpStream};
 
 use crate::harness::{Client, Server, request, wait_for};
 
 fn servers() -> impl Iterator<Item = Server> {
-    let ways = [["yes", "1"], ["no", "1"], ["yes", "3"]].into_iter();
-    ways.map(|[ring, threads]| {
+    let configurations = [["yes", "1"], ["no", "1"], ["yes", "3"]].into_iter();
+    configurations.map(|[io_uring, threads]| {
         let threads = ["--io-threads", threads, "--io-threads-always-active", "yes"];
-        Server::start(&[&["--save", "", "--io-uring", ring][..], &threads].concat())
+        Server::start(&[&["--save", "", "--io-uring", io_uring][..], &threads].concat())
     })
 }
 
 #[test]
-fn requests_of_any_length_and_ends_of_connections_share_a_turn() {
+fn simultaneous_requests_and_half_closes_all_get_replies() {
     for server in servers() {
         let connect = |_| {
             let socket = TcpStream::connect(("127.0.0.1", server.port)).unwrap();
@@ -22,7 +22,7 @@ fn requests_of_any_length_and_ends_of_connections_share_a_turn() {
             (client, socket)
         };
         let mut clients: Vec<_> = (0..150).map(connect).collect();
-        // Every length around the room of a short read, and some that take several turns.
+        // Cover every length near the short-read buffer size, and some that need several reads.
         let text = |number: usize| match number % 25 {
             0 => number.to_string().repeat(10_000),
             _ => format!("{number:0width$}", width = 1000 + number),
@@ -46,7 +46,7 @@ fn requests_of_any_length_and_ends_of_connections_share_a_turn() {
 }
 
 #[test]
-fn clients_that_quit_get_all_replies_first() {
+fn quit_closes_connection_after_pending_replies() {
     for server in servers() {
         let value = "x".repeat(9 << 20);
         server.client().ask(&["SET", "large", &value]);
@@ -65,7 +65,7 @@ fn clients_that_quit_get_all_replies_first() {
 }
 
 #[test]
-fn a_subscriber_over_its_limit_is_closed_though_it_never_reads() {
+fn stalled_subscriber_over_output_limit_is_disconnected() {
     for server in servers() {
         let (mut stuck, mut publisher) = (server.client(), server.client());
         publisher.ask(&[
@@ -84,7 +84,7 @@ fn a_subscriber_over_its_limit_is_closed_though_it_never_reads() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn io_uring_is_switched_while_clients_stay() {
+fn toggling_io_uring_keeps_connections_open() {
     let rings = |server: &Server| {
         let open = std::fs::read_dir(format!("/proc/{}/fd", server.pid())).unwrap();
         let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
@@ -92,7 +92,7 @@ fn io_uring_is_switched_while_clients_stay() {
             .filter(|target| target.to_string_lossy().contains("io_uring"))
             .count()
     };
-    // Where the system refuses io_uring no thread has a ring.
+    // This is 0 if the system does not allow io_uring.
     let alone = Server::start(&["--io-threads", "1"]);
     let allowed = rings(&alone);
     let server = Server::start(&["--io-uring", "no", "--io-threads", "3"]);

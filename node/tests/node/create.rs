@@ -1,14 +1,14 @@
-//! `shoal create` and `shoal ping`: what scripts need of a client.
+//! The `shoal create` and `shoal ping` subcommands.
 
 use std::process::{Command, Stdio};
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::{Server, free_port, shoal};
 
-/// Runs a subcommand: whether it succeeded, and all it wrote.
-fn run(words: &[&str]) -> (bool, String) {
+/// Runs a subcommand. Returns whether it succeeded, and its output.
+fn run(args: &[&str]) -> (bool, String) {
     let mut command = Command::new(shoal());
-    command.args(words).env_remove("REDISCLI_AUTH");
+    command.args(args).env_remove("REDISCLI_AUTH");
     run_to_end(command)
 }
 
@@ -17,10 +17,10 @@ fn addresses(nodes: &[Node]) -> Vec<String> {
 }
 
 fn create(nodes: &[String], more: &[&str]) -> (bool, String) {
-    let mut words = vec!["create"];
-    words.extend(nodes.iter().map(String::as_str));
-    words.extend(more);
-    run(&words)
+    let mut args = vec!["create"];
+    args.extend(nodes.iter().map(String::as_str));
+    args.extend(more);
+    run(&args)
 }
 
 fn start(count: usize, lines: &[&str]) -> Vec<Node> {
@@ -28,40 +28,43 @@ fn start(count: usize, lines: &[&str]) -> Vec<Node> {
 }
 
 #[test]
-fn six_nodes_become_a_cluster_and_take_a_seventh() {
+fn create_forms_cluster_and_rerun_adds_new_node() {
     let mut nodes = start(6, &["cluster-node-timeout 2000"]);
     let six = addresses(&nodes);
-    let (done, said) = create(&six, &[]);
-    assert!(done, "{said}");
-    assert_contains!(said, "6 nodes, 3 of them primaries");
+    let (succeeded, output) = create(&six, &[]);
+    assert!(succeeded, "{output}");
+    assert_contains!(output, "6 nodes, 3 of them primaries");
     let cluster = Cluster { nodes };
     let view = cluster.wait_until_healthy();
     let replicas = view.0.values().filter(|line| !line.is_primary()).count();
     assert_eq!((view.0.len(), replicas), (6, 3), "{view:#?}");
     assert!(run(&["ping", "--cluster", &six[0], &six[5]]).0);
 
-    // Scripts call it whenever they start.
-    let (done, said) = create(&six, &[]);
-    assert!(done && said.contains("one cluster already"), "{said}");
+    // The command is idempotent, because scripts run it on every start.
+    let (succeeded, output) = create(&six, &[]);
+    assert!(
+        succeeded && output.contains("one cluster already"),
+        "{output}"
+    );
     nodes = cluster.nodes;
     nodes.push(Node::start(shoal(), &["cluster-node-timeout 2000"]));
-    // In any order.
+    // The order of the addresses does not matter.
     let mut seven = addresses(&nodes);
     seven.reverse();
-    let (done, said) = create(&seven, &[]);
-    assert!(done && said.contains("Adding 1 nodes"), "{said}");
+    let (succeeded, output) = create(&seven, &[]);
+    assert!(succeeded && output.contains("Adding 1 nodes"), "{output}");
     let view = Cluster { nodes }.wait_until_healthy();
     let replicas = view.0.values().filter(|line| !line.is_primary()).count();
     assert_eq!((view.0.len(), replicas), (7, 4), "{view:#?}");
 }
 
 #[test]
-fn who_was_interrupted_can_begin_again() {
+fn create_resumes_after_interruption() {
     let nodes = start(3, &[]);
     let [first, second, third] = &nodes[..] else {
         unreachable!()
     };
-    // Two have met, and one has got its slots.
+    // Simulate an interrupted run: two nodes have met, and only one has slots.
     let port = second.port.to_string();
     let meet = first.text(&["CLUSTER", "MEET", "127.0.0.1", &port]);
     assert_eq!(meet, "OK");
@@ -70,33 +73,36 @@ fn who_was_interrupted_can_begin_again() {
     });
     let slots = |node: &Node, first, last| node.text(&["CLUSTER", "ADDSLOTSRANGE", first, last]);
     assert_eq!(slots(first, "0", "5460"), "OK");
-    let (done, said) = create(&addresses(&nodes[..2]), &[]);
-    assert!(done, "{said}");
+    let (succeeded, output) = create(&addresses(&nodes[..2]), &[]);
+    assert!(succeeded, "{output}");
     let owned = |node: &Node| node.view().unwrap().of(node).unwrap().slots.clone();
     assert_eq!(owned(first), ["0-5460"]);
     assert_eq!(owned(second), ["5461-16383"]);
 
     assert_eq!(slots(third, "0", "99"), "OK");
-    let (done, said) = create(&addresses(&nodes), &[]);
-    assert!(!done && said.contains("different clusters"), "{said}");
+    let (succeeded, output) = create(&addresses(&nodes), &[]);
+    assert!(
+        !succeeded && output.contains("different clusters"),
+        "{output}"
+    );
 }
 
 #[test]
-fn a_closed_bus_is_named_at_once() {
+fn create_reports_unreachable_bus_port() {
     let wrong = free_port().to_string();
     let mut nodes = start(2, &[]);
     let line = format!("cluster-announce-bus-port {wrong}");
     nodes.push(Node::start(shoal(), &[&line]));
-    let mut words = vec!["create".to_owned()];
-    words.extend(addresses(&nodes));
+    let mut args = vec!["create".to_owned()];
+    args.extend(addresses(&nodes));
     let mut creating = Command::new(shoal())
-        .args(&words)
+        .args(&args)
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
     let stdout = std::io::BufReader::new(creating.stdout.take().unwrap());
-    let mut said = std::io::BufRead::lines(stdout).map(Result::unwrap);
-    let cause = said.find(|line| line.contains("cannot speak to"));
+    let mut output = std::io::BufRead::lines(stdout).map(Result::unwrap);
+    let cause = output.find(|line| line.contains("cannot speak to"));
     let _ = creating.kill();
     let _ = creating.wait();
     let cause = cause.expect("a cause");
@@ -106,7 +112,7 @@ fn a_closed_bus_is_named_at_once() {
 }
 
 #[test]
-fn nodes_that_can_be_no_members_are_named_with_the_cause() {
+fn create_rejects_unsuitable_nodes_with_reason() {
     let nodes = start(2, &[]);
     let [first, second] = &addresses(&nodes)[..] else {
         unreachable!()
@@ -115,20 +121,20 @@ fn nodes_that_can_be_no_members_are_named_with_the_cause() {
     let alone = format!("127.0.0.1:{}", standalone.port);
     let protected = Node::start(shoal(), &["requirepass secret"]);
     let locked = protected.address();
-    let nobody = format!("127.0.0.1:{}", free_port());
-    let refused = |words: &[&str], cause: &str| {
-        let (done, said) = run(words);
-        assert!(!done && said.contains(cause), "{words:?}: {said}");
+    let unbound = format!("127.0.0.1:{}", free_port());
+    let refused = |args: &[&str], cause: &str| {
+        let (succeeded, output) = run(args);
+        assert!(!succeeded && output.contains(cause), "{args:?}: {output}");
     };
     refused(&["create", first, &alone], "cluster-enabled yes");
     refused(&["create", first, first], "are one node");
     refused(&["create", first, &locked], "wants a password");
-    refused(&["create", first, &nobody], "Connection refused");
+    refused(&["create", first, &unbound], "Connection refused");
     refused(&["create", first, "x:y"], "'y' is no port");
     refused(&["create", first, second, "--replicas", "2"], "too few");
     refused(&["create"], "HOST:PORT");
 
-    // A cluster of one node takes another one, as long as that has no keys.
+    // A node can join a one-node cluster only if it has no keys.
     for node in &nodes {
         node.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
         wait_long("a write", || node.text(&["SET", "k", "v"]) == "OK");
@@ -136,49 +142,49 @@ fn nodes_that_can_be_no_members_are_named_with_the_cause() {
     refused(&["create", first, second], "different clusters");
     nodes[1].ok(&["FLUSHALL"]);
     nodes[1].ok(&["CLUSTER", "RESET"]);
-    let (done, said) = run(&["create", first, second]);
-    assert!(done && said.contains("Adding 1 nodes"), "{said}");
+    let (succeeded, output) = run(&["create", first, second]);
+    assert!(succeeded && output.contains("Adding 1 nodes"), "{output}");
 }
 
 #[test]
-fn ping_tells_scripts_whether_a_node_serves() {
+fn ping_exit_status_reflects_node_availability() {
     let server = Server::start(&[]);
     let address = format!("127.0.0.1:{}", server.port);
     assert_eq!(
         run(&["ping", &address]),
         (true, format!("{address} PONG\n"))
     );
-    let (serves, said) = run(&["ping", "--cluster", &address]);
-    assert!(!serves && said.contains("cluster"), "{said}");
+    let (serves, output) = run(&["ping", "--cluster", &address]);
+    assert!(!serves && output.contains("cluster"), "{output}");
 
-    let nobody = format!("127.0.0.1:{}", free_port());
-    let (serves, said) = run(&["ping", &address, &nobody]);
+    let unbound = format!("127.0.0.1:{}", free_port());
+    let (serves, output) = run(&["ping", &address, &unbound]);
     assert!(
-        !serves && said.contains(&format!("{nobody} Connection refused")),
-        "{said}"
+        !serves && output.contains(&format!("{unbound} Connection refused")),
+        "{output}"
     );
 
     let protected = Server::start(&["--requirepass", "secret"]);
     let locked = format!("127.0.0.1:{}", protected.port);
-    let (serves, said) = run(&["ping", &locked]);
-    assert!(!serves && said.contains("wants a password"), "{said}");
+    let (serves, output) = run(&["ping", &locked]);
+    assert!(!serves && output.contains("wants a password"), "{output}");
     assert!(run(&["ping", "--alive", &locked]).0);
     assert!(run(&["ping", "-a", "secret", &locked]).0);
-    let (serves, said) = run(&["ping", "-a", "wrong", &locked]);
-    assert!(!serves && said.contains("WRONGPASS"), "{said}");
+    let (serves, output) = run(&["ping", "-a", "wrong", &locked]);
+    assert!(!serves && output.contains("WRONGPASS"), "{output}");
     let mut command = Command::new(shoal());
     command
         .args(["ping", &locked])
         .env("REDISCLI_AUTH", "secret");
     assert!(run_to_end(command).0);
 
-    // A node without slots does not serve its cluster, until somebody gives them to it.
+    // A node without slots fails `--cluster`, and `--wait` succeeds once slots are assigned.
     let node = Node::start(shoal(), &[]);
     let address = node.address();
-    let (serves, said) = run(&["ping", "--cluster", &address]);
-    assert!(!serves && said.contains("cluster_state:fail"), "{said}");
-    let words = ["ping", "--cluster", "--wait", "60", &address];
-    let mut waiting = Command::new(shoal()).args(words).spawn().unwrap();
+    let (serves, output) = run(&["ping", "--cluster", &address]);
+    assert!(!serves && output.contains("cluster_state:fail"), "{output}");
+    let args = ["ping", "--cluster", "--wait", "60", &address];
+    let mut waiting = Command::new(shoal()).args(args).spawn().unwrap();
     node.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     assert!(waiting.wait().unwrap().success());
 }

@@ -1,4 +1,4 @@
-//! `shoal dashboard`: what a browser gets, what it may do, and what pages of other sites may not.
+//! `shoal dashboard`: its event stream, operator actions and access control.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -8,15 +8,15 @@ use std::time::Instant;
 
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::peers::peers;
-use crate::harness::{PATIENCE, Server, shoal};
+use crate::harness::{Server, WAIT_TIMEOUT, shoal};
 use crate::idle_connections::{HTTP_PREFIXES, flood, wait_until_open_at_most};
 
-/// A dashboard that ends with the test.
+/// A dashboard process that is killed on drop.
 struct Dashboard {
     child: Child,
-    /// `127.0.0.1:7980`
+    /// The host and port, such as `127.0.0.1:7980`.
     host: String,
-    /// What stands behind it in the address that was printed.
+    /// The path and query of the URL that the dashboard printed.
     path: String,
 }
 
@@ -28,19 +28,19 @@ impl Drop for Dashboard {
 }
 
 impl Dashboard {
-    fn start(words: &[&str]) -> Self {
+    fn start(args: &[&str]) -> Self {
         let mut command = Command::new(shoal());
-        command.arg("dashboard").args(words);
+        command.arg("dashboard").args(args);
         let mut child = command
             .env_remove("REDISCLI_AUTH")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut said = String::new();
+        let mut banner = String::new();
         let mut output = BufReader::new(child.stdout.take().unwrap());
-        output.read_line(&mut said).unwrap();
-        let (_, url) = said.trim_end().split_once("http://").unwrap();
+        output.read_line(&mut banner).unwrap();
+        let (_, url) = banner.trim_end().split_once("http://").unwrap();
         let (host, path) = url.split_once('/').unwrap();
         Self {
             child,
@@ -49,7 +49,7 @@ impl Dashboard {
         }
     }
 
-    /// Sends a request with these headers; the connection is read until it ends.
+    /// Sends an HTTP request and reads the response until the connection closes.
     fn ask(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> String {
         let mut answer = String::new();
         let mut stream = self.send(method, path, headers, body);
@@ -59,7 +59,7 @@ impl Dashboard {
 
     fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> TcpStream {
         let mut stream = TcpStream::connect(&self.host).unwrap();
-        stream.set_read_timeout(Some(PATIENCE * 2)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT * 2)).unwrap();
         let mut request = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
         if !headers.iter().any(|(name, _)| *name == "Host") {
             request.push_str(&format!("Host: {}\r\n", self.host));
@@ -72,7 +72,7 @@ impl Dashboard {
         stream
     }
 
-    /// The token that the page has.
+    /// Returns the token embedded in the page.
     fn token(&self) -> String {
         let page = self.ask("GET", &self.path, &[], "");
         let (_, rest) = page
@@ -81,7 +81,7 @@ impl Dashboard {
         rest.split('"').next().unwrap().to_owned()
     }
 
-    /// Does something as the page would.
+    /// Posts an action with the headers that the page would send.
     fn act(&self, body: &str) -> String {
         let (token, origin) = (self.token(), format!("http://{}", self.host));
         let headers = [
@@ -92,7 +92,7 @@ impl Dashboard {
         self.ask("POST", "/act", &headers, body)
     }
 
-    /// The stream of messages.
+    /// Returns the messages of the server-sent event stream.
     fn feed(&self) -> impl Iterator<Item = String> {
         let lines = BufReader::new(self.send("GET", "/feed", &[], "")).lines();
         let lines = lines.map(|line| line.expect("the stream goes on"));
@@ -104,13 +104,13 @@ fn status(answer: &str) -> u16 {
     answer.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
-/// Six nodes that wait for nothing.
+/// Starts six nodes with a short node timeout and no full resync delay.
 fn cluster() -> Cluster {
     Cluster::start(&["cluster-node-timeout 2000", "repl-diskless-sync-delay 0"])
 }
 
 #[test]
-fn a_browser_sees_the_cluster_and_what_happens_to_it() {
+fn page_has_security_headers_and_feed_reports_failover() {
     let mut cluster = cluster();
     let dashboard = Dashboard::start(&[&cluster.nodes[1].address()]);
     let page = dashboard.ask("GET", "/", &[], "");
@@ -125,11 +125,11 @@ fn a_browser_sees_the_cluster_and_what_happens_to_it() {
         assert_contains!(head, header);
     }
 
-    // Nodes are asked one after the other, so that nothing is said of the order.
+    // The dashboard polls the nodes one at a time, so the order of events is not checked.
     let mut feed = dashboard.feed();
     let (primary, replica) = (cluster.nodes[0].id(), cluster.nodes[3].id());
     let (voter, address) = (cluster.nodes[1].id(), cluster.nodes[0].address());
-    // A node that never answered the dashboard may be out of its reach only, and is not missed.
+    // An outage is reported only for a node that has replied before, so wait for that reply.
     let answered = |line: &String| {
         let mut nodes = line
             .split(r#"{"id":""#)
@@ -138,7 +138,7 @@ fn a_browser_sees_the_cluster_and_what_happens_to_it() {
     };
     assert!(feed.any(|line| answered(&line)));
     let mut wait = |mut wanted: Vec<Vec<&str>>| {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while !wanted.is_empty() {
             let line = feed.next().filter(|_| Instant::now() < deadline);
             let line = line.unwrap_or_else(|| panic!("{wanted:?}"));
@@ -155,13 +155,13 @@ fn a_browser_sees_the_cluster_and_what_happens_to_it() {
         vec![r#""kind":"promoted""#, &replica],
         vec![r#""kind":"served""#],
     ]);
-    // Who comes later is told, too.
-    let mut told = dashboard.feed();
-    assert!(told.any(|line| line.contains(r#""kind":"failed""#) && line.contains(&primary)));
+    // A browser that connects later also receives past events.
+    let mut late_feed = dashboard.feed();
+    assert!(late_feed.any(|line| line.contains(r#""kind":"failed""#) && line.contains(&primary)));
 }
 
 #[test]
-fn operators_act_from_the_page() {
+fn actions_fail_over_move_slots_and_add_replica() {
     let cluster = cluster();
     let [first, second] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
     let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);
@@ -172,13 +172,13 @@ fn operators_act_from_the_page() {
     cluster.wait_until_healthy();
     assert!(cluster.nodes[0].is_replica());
 
-    let heir = cluster.nodes[3].id();
-    let moves = format!(r#"{{"do":"move-slots","from":"{second}","to":"{heir}","slots":20}}"#);
+    let promoted = cluster.nodes[3].id();
+    let moves = format!(r#"{{"do":"move-slots","from":"{second}","to":"{promoted}","slots":20}}"#);
     let answer = dashboard.act(&moves);
     assert_eq!(status(&answer), 200, "{answer}");
     wait_long("the slots to move", || {
         let view = cluster.nodes[0].view()?;
-        let slots = &view.0[&heir].slots;
+        let slots = &view.0[&promoted].slots;
         (slots.len() == 2 && view.0[&second].slots.len() == 1).then_some(())
     });
 
@@ -202,11 +202,11 @@ fn operators_act_from_the_page() {
 }
 
 #[test]
-fn slots_move_key_by_key_between_others() {
+fn slot_move_between_redis_or_valkey_nodes_keeps_keys() {
     for peer in peers() {
         let cluster = Cluster::start_program(&peer.program, &["cluster-node-timeout 5000"]);
         let [first, second] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
-        // One of the last slots of the first third.
+        // Find a hash tag in the last ten slots of the first primary.
         let tag = (0..).find(|number: &u32| {
             let slot = shoal_slots::Slot::of_key(number.to_string().as_bytes()).get();
             (5451..=5460).contains(&slot)
@@ -305,10 +305,10 @@ fn slot_move_to_node_with_fewer_databases_is_refused() {
 }
 
 #[test]
-fn pages_of_other_sites_can_do_nothing() {
+fn cross_site_requests_are_rejected() {
     let node = Server::start_node(&[]);
     let dashboard = Dashboard::start(&[&format!("127.0.0.1:{}", node.port)]);
-    // A name of theirs that leads to this machine.
+    // DNS rebinding: another site's host name resolves to this machine.
     let rebound = dashboard.ask("GET", "/", &[("Host", "evil.example")], "");
     assert_eq!(status(&rebound), 403, "{rebound}");
     assert!(!rebound.contains("shoal-token"), "{rebound}");
@@ -332,7 +332,7 @@ fn pages_of_other_sites_can_do_nothing() {
 }
 
 #[test]
-fn whoever_has_no_password_needs_the_token() {
+fn dashboard_for_password_protected_cluster_requires_token() {
     let node = Server::start_node(&["--requirepass", "secret"]);
     let address = format!("127.0.0.1:{}", node.port);
     let dashboard = Dashboard::start(&[&address, "-a", "secret"]);

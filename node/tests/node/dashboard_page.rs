@@ -1,4 +1,4 @@
-//! What a newcomer does first: `shoal local`, its page in a browser, and a primary that is killed from another terminal.
+//! The dashboard of `shoal local` in a real browser, while a primary is killed.
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
@@ -8,7 +8,7 @@ use crate::harness::{Client, free_ports, tool, wait_for};
 use crate::local;
 
 #[test]
-fn a_failover_can_be_watched_and_rehearsed_in_a_browser() {
+fn browser_shows_failover_and_runs_simulation() {
     let Some(browser) = tool("chromium") else {
         return;
     };
@@ -21,7 +21,7 @@ fn a_failover_can_be_watched_and_rehearsed_in_a_browser() {
         let (_, address) = line.split_once("http://")?;
         Some(format!("http://{address}"))
     });
-    // It goes on to tell what happens, and waits if nobody reads that.
+    // Keep draining the output, or the process would block on a full pipe.
     std::thread::spawn(move || lines.count());
     let mut client = wait_for("the first node", || Client::try_connect(first));
     let pid = client.info("process_id");

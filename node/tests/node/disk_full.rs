@@ -1,5 +1,5 @@
-//! A disk that is full, for real: a small file system in memory, which only root can make. What cannot be saved or logged is
-//! refused, and goes on as soon as there is room.
+//! Persistence on a full disk, using a small tmpfs that only root can mount. Writes are rejected
+//! while they cannot be persisted, and accepted again once there is space.
 
 #![allow(clippy::print_stderr, reason = "reports skipped tests")]
 
@@ -11,14 +11,14 @@ use std::process::{Command, Stdio};
 use crate::harness::dataset::digest;
 use crate::harness::{Client, Server, free_port, run, shoal, wait_for};
 
-/// A file system of eight megabytes, as long as this lives.
+/// An 8 MiB file system that is unmounted on drop.
 struct SmallDisk {
     path: PathBuf,
     _home: tempfile::TempDir,
 }
 
 impl SmallDisk {
-    /// `None` if this user may not make one.
+    /// Mounts the file system. Returns `None` if the user lacks permission.
     fn mount() -> Option<Self> {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("disk");
@@ -35,7 +35,7 @@ impl SmallDisk {
         Some(Self { path, _home: home })
     }
 
-    /// Takes all the room that is left, but so many kilobytes.
+    /// Fills the disk until about `left` KiB are free.
     fn fill(&self, left: usize) {
         let mut len = 8 << 10;
         while fs::write(self.ballast(), vec![0; len << 10]).is_err() {
@@ -44,14 +44,13 @@ impl SmallDisk {
         fs::write(self.ballast(), vec![0; (len - left) << 10]).unwrap();
     }
 
-    fn make_room(&self) {
+    fn free_space(&self) {
         fs::remove_file(self.ballast()).unwrap();
     }
 
-    /// Nobody may write any more.
-    fn protect(&self) {
-        let words = ["-o", "remount,ro"];
-        let status = Command::new("mount").args(words).arg(&self.path).status();
+    fn remount_read_only(&self) {
+        let args = ["-o", "remount,ro"];
+        let status = Command::new("mount").args(args).arg(&self.path).status();
         assert!(status.unwrap().success());
     }
 
@@ -59,25 +58,25 @@ impl SmallDisk {
         self.path.join("ballast")
     }
 
-    fn holds(&self, name: &str) -> bool {
+    fn contains(&self, name: &str) -> bool {
         Path::new(&self.path).join(name).exists()
     }
 }
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: the server of a test that failed may still be there.
+        // Unmount lazily, because the server of a failed test may still be running.
         let _ = Command::new("umount").arg("-l").arg(&self.path).status();
     }
 }
 
-fn start(disk: &SmallDisk, words: &[&str]) -> Server {
+fn start(disk: &SmallDisk, args: &[&str]) -> Server {
     let dir = disk.path.to_string_lossy().into_owned();
     let debug = ["--enable-debug-command", "yes", "--dir", &dir];
-    Server::start(&[&debug[..], words].concat())
+    Server::start(&[&debug[..], args].concat())
 }
 
-/// Half a megabyte under one key, which does not get shorter by compression.
+/// Sets `key` to 512 KiB of incompressible data, and returns the reply.
 fn set_large(client: &mut Client, key: &str, seed: u64) -> String {
     let mut state = seed | 1;
     let noise = (0..512 << 10).map(|_| {
@@ -94,7 +93,7 @@ fn wait_for_fsync(client: &mut Client) {
 }
 
 #[test]
-fn writes_are_refused_while_no_snapshot_can_be_saved() {
+fn failed_bgsave_rejects_writes_until_next_successful_save() {
     let Some(disk) = SmallDisk::mount() else {
         return;
     };
@@ -112,26 +111,26 @@ fn writes_are_refused_while_no_snapshot_can_be_saved() {
     let refused = client.text(&["SET", "a", "1"]);
     assert!(refused.starts_with("-MISCONF "), "{refused}");
     assert_eq!(client.text(&["GET", "old"]), "value");
-    // The old file is what it was, and nothing else is left.
+    // The old snapshot is unchanged, and the temporary file is removed.
     assert_eq!(fs::read(disk.path.join("dump.rdb")).unwrap(), file);
     wait_for("the end of half a snapshot", || {
         let mut names = fs::read_dir(&disk.path).unwrap();
         let is_left = |name: &str| name.starts_with("temp-");
         !names.any(|it| is_left(&it.unwrap().file_name().to_string_lossy()))
     });
-    disk.make_room();
+    disk.free_space();
     assert_eq!(client.text(&["BGSAVE"]), "Background saving started");
     client.wait_for_text(&["INFO", "persistence"], "rdb_last_bgsave_status:ok");
     client.ok(&["SET", "a", "1"]);
 }
 
 #[test]
-fn writes_are_refused_while_the_log_cannot_be_written() {
+fn failed_aof_write_rejects_writes_until_space_is_freed() {
     let Some(disk) = SmallDisk::mount() else {
         return;
     };
-    let words = ["--appendonly", "yes", "--save", ""];
-    let mut server = start(&disk, &words);
+    let args = ["--appendonly", "yes", "--save", ""];
+    let mut server = start(&disk, &args);
     let mut client = server.client();
     client.ok(&["SET", "old", "value"]);
     disk.fill(768);
@@ -151,7 +150,7 @@ fn writes_are_refused_while_the_log_cannot_be_written() {
     assert_eq!(client.text(&["GET", "old"]), "value");
     let info = client.text(&["INFO", "persistence"]);
     assert_contains!(info, "aof_last_write_status:err");
-    disk.make_room();
+    disk.free_space();
     client.wait_for_text(&["INFO", "persistence"], "aof_last_write_status:ok");
     client.ok(&["SET", "new", "value"]);
     let before = digest(&mut client);
@@ -162,12 +161,12 @@ fn writes_are_refused_while_the_log_cannot_be_written() {
 }
 
 #[test]
-fn a_rewrite_that_finds_no_room_leaves_the_log_as_it_was() {
+fn failed_aof_rewrite_keeps_existing_aof() {
     let Some(disk) = SmallDisk::mount() else {
         return;
     };
-    let words = ["--appendonly", "yes", "--save", ""];
-    let mut server = start(&disk, &words);
+    let args = ["--appendonly", "yes", "--save", ""];
+    let mut server = start(&disk, &args);
     let mut client = server.client();
     for key in 0..3 {
         assert_eq!(set_large(&mut client, &format!("key:{key}"), key), "OK");
@@ -177,27 +176,27 @@ fn a_rewrite_that_finds_no_room_leaves_the_log_as_it_was() {
     assert!(!client.text(&["BGREWRITEAOF"]).starts_with('-'));
     client.wait_for_text(&["INFO", "persistence"], "aof_last_bgrewrite_status:err");
     client.ok(&["SET", "small", "value"]);
-    assert!(!disk.holds("appendonlydir/appendonly.aof.2.base.rdb"));
+    assert!(!disk.contains("appendonlydir/appendonly.aof.2.base.rdb"));
     let before = digest(&mut client);
     wait_for_fsync(&mut client);
     server.kill();
     server.restart();
     let mut client = server.client();
     assert_eq!(digest(&mut client), before);
-    disk.make_room();
+    disk.free_space();
     assert!(!client.text(&["BGREWRITEAOF"]).starts_with('-'));
     client.wait_until(&["INFO", "persistence"], |info| {
         info.contains("aof_last_bgrewrite_status:ok") && info.contains("aof_rewrite_in_progress:0")
     });
-    assert!(disk.holds("appendonlydir/appendonly.aof.2.base.rdb"));
+    assert!(disk.contains("appendonlydir/appendonly.aof.2.base.rdb"));
 }
 
 #[test]
-fn what_must_be_written_at_the_start_must_be_writable() {
+fn read_only_dir_fails_startup_only_with_aof_or_cluster_mode() {
     let Some(disk) = SmallDisk::mount() else {
         return;
     };
-    disk.protect();
+    disk.remount_read_only();
     let (dir, port) = (disk.path.to_string_lossy(), free_port().to_string());
     for (option, reason) in [
         (
@@ -214,7 +213,7 @@ fn what_must_be_written_at_the_start_must_be_writable() {
         assert!(!output.status.success());
         assert_contains!(log, reason);
     }
-    // A snapshot is due later, if ever: so it serves, and says what will happen.
+    // No snapshot is needed at startup, so the server only logs a warning.
     let mut server = Command::new(shoal())
         .args(["--port", &port, "--dir", &dir, "--save", "3600 1"])
         .stdout(Stdio::piped())

@@ -1,14 +1,14 @@
-//! `FAILOVER` between redis-server and us, in both directions, and what redis-cli reads as if it were a replica.
+//! `FAILOVER` between Shoal and Redis in both directions, and snapshot downloads by redis-cli.
 
 use crate::harness::{Client, Server, redis_cli, shoal, tool};
 
-const WORDS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
+const OPTIONS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
 
 fn wait_for_role(client: &mut Client, role: &str) {
     client.wait_until(&["INFO", "replication"], |info| {
-        let settled = info.contains("master_failover_state:no-failover\r\n");
+        let is_idle = info.contains("master_failover_state:no-failover\r\n");
         let up = role == "master" || info.contains("master_link_status:up\r\n");
-        settled && up && info.contains(&format!("role:{role}\r\n"))
+        is_idle && up && info.contains(&format!("role:{role}\r\n"))
     });
 }
 
@@ -20,32 +20,32 @@ fn hand_over(from: &mut Client, to: &mut Client, port: u16) {
 }
 
 #[test]
-fn the_role_goes_to_redis_server_and_back() {
+fn failover_to_redis_and_back_needs_no_full_resync() {
     let Some(redis) = tool("redis-server") else {
         return;
     };
-    let ours = Server::start_program(&shoal(), &WORDS);
-    let theirs = Server::start_program(&redis, &WORDS);
-    let (mut us, mut them) = (ours.client(), theirs.client());
-    us.text(&["SET", "first", "1"]);
+    let ours = Server::start_program(&shoal(), &OPTIONS);
+    let theirs = Server::start_program(&redis, &OPTIONS);
+    let (mut our_client, mut their_client) = (ours.client(), theirs.client());
+    our_client.text(&["SET", "first", "1"]);
     let port = ours.port.to_string();
-    them.text(&["REPLICAOF", "127.0.0.1", &port]);
-    wait_for_role(&mut them, "slave");
-    for turn in ["one", "two"] {
-        hand_over(&mut us, &mut them, theirs.port);
-        them.ok(&["SET", turn, "theirs"]);
-        hand_over(&mut them, &mut us, ours.port);
-        assert_eq!(us.text(&["APPEND", turn, " ours"]), "11");
+    their_client.text(&["REPLICAOF", "127.0.0.1", &port]);
+    wait_for_role(&mut their_client, "slave");
+    for key in ["one", "two"] {
+        hand_over(&mut our_client, &mut their_client, theirs.port);
+        their_client.ok(&["SET", key, "theirs"]);
+        hand_over(&mut their_client, &mut our_client, ours.port);
+        assert_eq!(our_client.text(&["APPEND", key, " ours"]), "11");
     }
-    them.wait_for_reply(&["GET", "two"], "theirs ours");
-    assert_eq!(them.text(&["DBSIZE"]), us.text(&["DBSIZE"]));
-    let all = us.info_number("sync_full") + them.info_number("sync_full");
+    their_client.wait_for_reply(&["GET", "two"], "theirs ours");
+    assert_eq!(their_client.text(&["DBSIZE"]), our_client.text(&["DBSIZE"]));
+    let all = our_client.info_number("sync_full") + their_client.info_number("sync_full");
     assert_eq!(all, 1, "only the first copy was a whole one");
 }
 
 #[test]
-fn redis_cli_takes_snapshots_of_all_and_of_functions() {
-    let server = Server::start_program(&shoal(), &WORDS);
+fn redis_cli_downloads_full_and_functions_only_rdb() {
+    let server = Server::start_program(&shoal(), &OPTIONS);
     let mut client = server.client();
     client.text(&["SET", "key", "value"]);
     let library = "#!lua name=lib\nredis.register_function('f', function() return 1 end)";

@@ -11,7 +11,8 @@ use crate::metrics::get;
 const LIMIT: usize = 128;
 pub(crate) const POOL: usize = 16;
 
-/// Silence, half a request line, half a body, and a whole request that leaves keep-alive idle.
+/// Inputs after which a connection goes idle: nothing, half a request line, half a body, and a
+/// complete keep-alive request.
 pub(crate) const HTTP_PREFIXES: [&str; 4] = [
     "",
     "GET /hea",
@@ -118,7 +119,8 @@ fn nodes_conf_without_free_descriptors_is_saved() {
     let saved = || std::fs::read_to_string(node.file("nodes.conf")).unwrap();
     assert!(saved().contains(" connected 7\n"), "{}", saved());
 
-    // Under this limit even the reserve is of no use. The new content is shorter than the old.
+    // Under this limit even the reserved descriptor cannot be reused. The new content is shorter
+    // than the old, so the file must be truncated.
     prlimit(pid, Resource::Nofile, limit(3)).unwrap();
     client.ok(&["CLUSTER", "DELSLOTS", "7"]);
     client.ok(&["CLUSTER", "SAVECONFIG"]);
@@ -151,7 +153,7 @@ fn tls_port_flooded_with_stalled_handshakes_accepts_clients() {
             "--io-threads",
             threads,
         ]);
-        // Silence, and the first byte of a handshake.
+        // Each connection sends either nothing or the first byte of a handshake.
         let mut idle = flood(port, 2 * POOL, &["", "\x16"]);
         wait_until_open_at_most(&mut idle, POOL);
         assert!(

@@ -1,4 +1,4 @@
-//! `shoal import` from servers of others, from a cluster and from a file.
+//! `shoal import` from Redis and Valkey servers, from a cluster and from an RDB file.
 
 mod safety;
 
@@ -9,7 +9,7 @@ use crate::harness::dataset::fill;
 use crate::harness::peers::peers;
 use crate::harness::{Client, Server, output_text, send_signal, shoal, wait_for};
 
-/// Two nodes that share the slots.
+/// Two primaries that each own half of the slots.
 struct Cluster([Server; 2]);
 
 impl Cluster {
@@ -43,10 +43,10 @@ impl Cluster {
         format!("127.0.0.1:{}", self.0[1].port)
     }
 
-    /// Asks the nodes one after the other until one has the key.
-    fn text(&self, words: &[&str]) -> String {
+    /// Sends a command to each node in turn, and returns the first reply that is not MOVED.
+    fn text(&self, args: &[&str]) -> String {
         let ask = |node: &Server| {
-            Some(node.client().text(words)).filter(|text| !text.starts_with("-MOVED"))
+            Some(node.client().text(args)).filter(|text| !text.starts_with("-MOVED"))
         };
         self.0.iter().find_map(ask).unwrap()
     }
@@ -59,11 +59,11 @@ impl Cluster {
     }
 }
 
-fn import(source: &str, cluster: &Cluster, home: &Path, words: &[&str]) -> Output {
+fn import(source: &str, cluster: &Cluster, home: &Path, args: &[&str]) -> Output {
     let output = Command::new(shoal())
         .args(["import", source, &cluster.address(), "--state"])
         .arg(home.join("state"))
-        .args(words)
+        .args(args)
         .stdin(Stdio::null())
         .output();
     output.unwrap()
@@ -75,7 +75,7 @@ fn succeeded(output: &Output) -> String {
     text
 }
 
-/// Many small keys, half of them in database 3.
+/// Adds `count` small keys, half in database 0 and half in database 3.
 fn add_many(client: &mut Client, count: u32) {
     for (database, first) in [("3", 0), ("0", count / 2)] {
         client.ok(&["SELECT", database]);
@@ -92,7 +92,7 @@ fn add_many(client: &mut Client, count: u32) {
 }
 
 #[test]
-fn keys_of_every_server_arrive_and_are_compared() {
+fn import_from_redis_and_valkey_copies_and_verifies_keys() {
     for peer in peers() {
         let source = Server::start_program(&peer.program, &["--save", ""]);
         let mut client = source.client();
@@ -128,7 +128,7 @@ fn keys_of_every_server_arrive_and_are_compared() {
         assert!((500_000..=1_000_000).contains(&left), "{left}");
         assert_eq!(cluster.text(&["FCALL", "f", "1", "many:19999"]), "7");
 
-        // Nothing is overwritten by accident; whoever wants it gets what has changed.
+        // Existing keys are overwritten only with `--replace`.
         client.text(&["SET", "many:19998", "changed"]);
         let refused = output_text(&import(&address, &cluster, home.path(), &[]));
         assert_contains!(refused, "--replace overwrites");
@@ -139,7 +139,7 @@ fn keys_of_every_server_arrive_and_are_compared() {
 }
 
 #[test]
-fn a_cluster_and_a_file_are_sources_and_names_that_are_taken_stay() {
+fn import_reads_cluster_and_rdb_file_and_keep_preserves_existing_keys() {
     let source = Cluster::start();
     for node in &source.0 {
         let mut client = node.client();
@@ -155,7 +155,7 @@ fn a_cluster_and_a_file_are_sources_and_names_that_are_taken_stay() {
     let mut client = server.client();
     add_many(&mut client, 4000);
     client.text(&["SET", "key:7", "new"]);
-    // The same name in another database.
+    // Create a conflict: the same key in another database.
     client.text(&["SELECT", "3"]);
     client.text(&["SET", "key:7", "newest"]);
     client.ok(&["SAVE"]);
@@ -186,17 +186,17 @@ fn a_cluster_and_a_file_are_sources_and_names_that_are_taken_stay() {
 }
 
 #[test]
-fn what_was_interrupted_goes_on() {
+fn interrupted_import_resumes() {
     let source = Server::start(&["--save", ""]);
     add_many(&mut source.client(), 200_000);
     let (cluster, home) = (Cluster::start(), tempfile::tempdir().unwrap());
     let address = format!("127.0.0.1:{}", source.port);
-    let words = ["--databases", "merge"];
+    let args = ["--databases", "merge"];
     let state = home.path().join("state");
     let child = Command::new(shoal())
         .args(["import", &address, &cluster.address(), "--state"])
         .arg(&state)
-        .args(words)
+        .args(args)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -213,7 +213,7 @@ fn what_was_interrupted_goes_on() {
 }
 
 #[test]
-fn databases_stay_what_they_are_where_the_cluster_has_them() {
+fn import_keeps_database_numbers_if_cluster_has_enough_databases() {
     let source = Server::start(&["--save", ""]);
     let mut client = source.client();
     add_many(&mut client, 2000);
@@ -235,8 +235,8 @@ fn databases_stay_what_they_are_where_the_cluster_has_them() {
     assert_eq!(found, ["value 1999", "another one"]);
     client.text(&["SELECT", "9"]);
     client.text(&["SET", "a", "b"]);
-    let words = ["--replace", "--databases", "same"];
+    let args = ["--replace", "--databases", "same"];
     let home = tempfile::tempdir().unwrap();
-    let refused = output_text(&import(&address, &cluster, home.path(), &words));
+    let refused = output_text(&import(&address, &cluster, home.path(), &args));
     assert_contains!(refused, "has 4 databases");
 }

@@ -1,8 +1,8 @@
-//! `io-threads`: clients do not notice which thread reads and writes for them.
+//! `io-threads`: clients see the same behavior whichever thread handles their connection.
 
 use crate::harness::{Client, Server, request, wait_for};
 
-/// So many threads, and the one that executes.
+/// Options for four threads: three I/O workers and the data thread.
 pub(crate) const THREADS: &[&str] = &[
     "--io-threads",
     "4",
@@ -13,7 +13,7 @@ pub(crate) const THREADS: &[&str] = &[
 ];
 
 #[test]
-fn replies_keep_the_order_of_requests_on_every_connection() {
+fn pipelined_replies_keep_request_order() {
     let server = Server::start(THREADS);
     let mut clients: Vec<Client> = (0..20).map(|_| server.client()).collect();
     for round in 0..20 {
@@ -23,7 +23,7 @@ fn replies_keep_the_order_of_requests_on_every_connection() {
             for _ in 0..50 {
                 pipeline.extend(request(&["INCR", &key]));
             }
-            // Cut anywhere, also in the middle of a word.
+            // Split the pipeline at varying offsets, including inside an argument.
             let (start, rest) = pipeline.split_at(pipeline.len() * (round + 1) / 21);
             client.send(start);
             client.send(rest);
@@ -47,13 +47,13 @@ fn replies_keep_the_order_of_requests_on_every_connection() {
 }
 
 #[test]
-fn a_client_that_does_not_read_gets_everything_later() {
+fn slow_reader_receives_all_replies_without_blocking_others() {
     let server = Server::start(THREADS);
     let (mut slow, mut other) = (server.client(), server.client());
     let value = "x".repeat(3 << 20);
     slow.send(&request(&["SET", "large", &value]));
     slow.receive();
-    // More than the system and the window between the threads hold.
+    // The replies exceed both the socket buffers and the output limit between the threads.
     for _ in 0..20 {
         slow.send(&request(&["GET", "large"]));
     }
@@ -67,34 +67,34 @@ fn a_client_that_does_not_read_gets_everything_later() {
 }
 
 #[test]
-fn clients_hear_what_others_cause() {
+fn publish_unblock_and_client_kill_work_across_threads() {
     let server = Server::start(THREADS);
-    let mut listeners: Vec<Client> = (0..30).map(|_| server.client()).collect();
-    for listener in &mut listeners {
-        listener.ask(&["SUBSCRIBE", "news"]);
+    let mut subscribers: Vec<Client> = (0..30).map(|_| server.client()).collect();
+    for subscriber in &mut subscribers {
+        subscriber.ask(&["SUBSCRIBE", "news"]);
     }
-    let (mut waiting, mut speaker) = (server.client(), server.client());
+    let (mut waiting, mut publisher) = (server.client(), server.client());
     waiting.send(&request(&["BLPOP", "list", "0"]));
-    speaker.wait_for_text(&["INFO", "clients"], "blocked_clients:1");
-    assert_eq!(speaker.text(&["PUBLISH", "news", "hello"]), "30");
-    speaker.ask(&["RPUSH", "list", "a"]);
+    publisher.wait_for_text(&["INFO", "clients"], "blocked_clients:1");
+    assert_eq!(publisher.text(&["PUBLISH", "news", "hello"]), "30");
+    publisher.ask(&["RPUSH", "list", "a"]);
     assert!(waiting.receive().as_items().is_some());
-    for listener in &mut listeners {
-        assert_eq!(listener.receive().as_items().map(<[_]>::len), Some(3));
+    for subscriber in &mut subscribers {
+        assert_eq!(subscriber.receive().as_items().map(<[_]>::len), Some(3));
     }
-    // A connection that is ended by another client ends, and its place is free for the next.
+    // `CLIENT KILL` closes a connection that another thread may own.
     let id = waiting.text(&["CLIENT", "ID"]);
-    assert_eq!(speaker.text(&["CLIENT", "KILL", "ID", &id]), "1");
+    assert_eq!(publisher.text(&["CLIENT", "KILL", "ID", &id]), "1");
     assert!(waiting.try_receive().is_none());
-    drop(listeners);
+    drop(subscribers);
     wait_for("the others to be gone", || {
-        let text = speaker.text(&["INFO", "clients"]);
+        let text = publisher.text(&["INFO", "clients"]);
         text.contains("connected_clients:1\r\n")
     });
 }
 
 #[test]
-fn their_number_changes_while_the_node_runs() {
+fn changing_thread_count_keeps_old_and_new_connections_working() {
     let server = Server::start(&["--save", ""]);
     let mut old = server.client();
     for count in ["3", "1", "auto", "2"] {
@@ -107,9 +107,10 @@ fn their_number_changes_while_the_node_runs() {
     }
 }
 
-/// The replies to one client are taken by its worker and by the data thread in turn.
+/// Scripts run on the data thread and plain commands may run inline on the I/O thread, so each
+/// client's replies come from both.
 #[test]
-fn replies_of_visits_never_overtake_those_of_the_data_thread() {
+fn inline_replies_never_overtake_data_thread_replies() {
     let server = Server::start(THREADS);
     std::thread::scope(|scope| {
         for number in 0..6 {
@@ -130,7 +131,7 @@ fn replies_of_visits_never_overtake_those_of_the_data_thread() {
     });
 }
 
-/// The most descriptors that one thread of the node watches.
+/// Returns the largest number of descriptors registered with any one epoll instance of the server.
 #[cfg(target_os = "linux")]
 pub(crate) fn most_watched(server: &Server) -> usize {
     let open = std::fs::read_dir(format!("/proc/{}/fdinfo", server.pid())).unwrap();
@@ -143,7 +144,7 @@ pub(crate) fn most_watched(server: &Server) -> usize {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn connections_move_between_threads_and_lose_nothing() {
+fn connection_migration_loses_no_requests_or_replies() {
     const CLIENTS: usize = 24;
     let server = Server::start(THREADS);
     let mut operator = server.client();
@@ -151,8 +152,8 @@ fn connections_move_between_threads_and_lose_nothing() {
     let large = "x".repeat(600_000);
     operator.ask(&["SET", "large", &large]);
     let mut count = 0;
-    for (threads, is_gathered) in [("2", true), ("4", false)].repeat(3) {
-        // They move in the middle of a request, and with replies that they have not read.
+    for (threads, on_one_thread) in [("2", true), ("4", false)].repeat(3) {
+        // Connections migrate with a partial request and with unread replies.
         wait_for("the connections to move", || {
             count += 2;
             for (number, client) in clients.iter_mut().enumerate() {
@@ -171,13 +172,13 @@ fn connections_move_between_threads_and_lose_nothing() {
                 }
                 assert_eq!(client.receive().as_integer(), Some(count));
             }
-            (most_watched(&server) >= CLIENTS) == is_gathered
+            (most_watched(&server) >= CLIENTS) == on_one_thread
         });
     }
 }
 
 #[test]
-fn output_that_waits_in_a_thread_counts_for_its_client() {
+fn output_queued_in_io_thread_counts_toward_omem() {
     let server = Server::start(THREADS);
     let (mut slow, mut other) = (server.client(), server.client());
     slow.ask(&["SUBSCRIBE", "news"]);
@@ -189,7 +190,7 @@ fn output_that_waits_in_a_thread_counts_for_its_client() {
     let list = ["CLIENT", "LIST", "TYPE", "pubsub"];
     let confirmation = other.wait_until(&list, |line| field(line, " omem=") == 0);
     let (mut published, mut sent) = (0, field(&confirmation, " tot-net-out="));
-    // What waits in a thread counts as sent, and as unread too.
+    // Output queued in an I/O thread counts toward both `tot-net-out` and `omem`.
     wait_for("output to be counted twice", || {
         other.ask(&["PUBLISH", "news", &message]);
         published += 1;

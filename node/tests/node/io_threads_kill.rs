@@ -75,10 +75,10 @@ fn kill_with_io_threads_loses_nothing_on_the_promoted_replica() {
     for round in 0..KILLS {
         let mut client = replica.client();
         client.text(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
-        // The stream flows once the primary has an acknowledgement of the snapshot.
+        // The primary starts streaming writes only after the replica acknowledges the snapshot.
         let mut writer = primary.client();
         writer.text(&["SET", "round", &round.to_string()]);
-        assert_eq!(writer.patient().number(&["WAIT", "1", "0"]), 1);
+        assert_eq!(writer.with_long_timeout().number(&["WAIT", "1", "0"]), 1);
 
         let acknowledged = kill_under_load(&mut primary, round);
         client.wait_for_text(&["INFO", "replication"], "master_link_status:down");

@@ -1,7 +1,7 @@
-//! `kill -9`, again and again, in the middle of everything that writes to a disk: the next start has all that was
-//! promised, whole.
+//! Repeated `kill -9` during each kind of disk write. After a restart, every durable write must be
+//! present and every transaction complete.
 //!
-//! A hundred kills by default; `SHOAL_KILL_RUNS=1000` shares so many among the same kinds.
+//! `SHOAL_KILL_RUNS` sets the total number of kills across these tests (default 100).
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,14 +15,14 @@ use crate::harness::{Client, Server, request, wait_for};
 
 const WRITERS: usize = 4;
 
-/// A share of the kills, in percent of all of them.
+/// Returns `percent` percent of the total number of kills, rounded up.
 fn rounds(percent: u64) -> u64 {
     let runs = std::env::var("SHOAL_KILL_RUNS").ok();
     let runs: u64 = runs.and_then(|runs| runs.parse().ok()).unwrap_or(100);
     (runs * percent).div_ceil(100)
 }
 
-/// What a writer was told and when, and what it asked for.
+/// One writer's acknowledged counter values with their times, and the highest value it requested.
 #[derive(Clone, Debug, Default)]
 struct Count {
     acknowledged: Vec<(Instant, u64)>,
@@ -30,14 +30,14 @@ struct Count {
 }
 
 impl Count {
-    /// The last number that was acknowledged by then.
+    /// Returns the last value acknowledged at or before `time`.
     fn acknowledged_by(&self, time: Instant) -> u64 {
         let earlier = self.acknowledged.iter().rev().find(|(at, _)| *at <= time);
         earlier.map_or(0, |(_, number)| *number)
     }
 }
 
-/// Writers that each count up in one key, and in another one in the same transaction, until the server is gone.
+/// Threads that each increment two keys in one transaction until the server exits.
 struct Writers {
     counts: Arc<Mutex<Vec<Count>>>,
     stop: Arc<AtomicBool>,
@@ -58,7 +58,7 @@ impl Writers {
         }
     }
 
-    /// How many writes were acknowledged up to now.
+    /// Returns the number of acknowledged writes.
     fn progress(&self) -> usize {
         let counts = self.counts.lock().unwrap();
         counts.iter().map(|count| count.acknowledged.len()).sum()
@@ -69,7 +69,6 @@ impl Writers {
         wait_for("writes", || self.progress() >= goal);
     }
 
-    /// They end with the server.
     fn end(self) {
         self.stop.store(true, Ordering::Relaxed);
         self.threads
@@ -110,7 +109,7 @@ fn count_up(port: u16, writer: usize, counts: &Mutex<Vec<Count>>, stop: &AtomicB
     }
 }
 
-/// Kills the server while it is written to, and starts it again.
+/// Kills the server under load and restarts it. Returns the time of the kill.
 fn kill(server: &mut Server, writers: Writers) -> Instant {
     let killed = Instant::now();
     server.kill();
@@ -119,7 +118,7 @@ fn kill(server: &mut Server, writers: Writers) -> Instant {
     killed
 }
 
-/// Every transaction is whole, and nothing is missing that was acknowledged by then.
+/// Checks that every transaction is atomic, and that no write acknowledged by `until` is lost.
 fn check(server: &Server, counts: &Mutex<Vec<Count>>, until: Instant, what: &str) {
     let mut client = server.client();
     for (writer, count) in counts.lock().unwrap().iter_mut().enumerate() {
@@ -143,16 +142,16 @@ fn counts() -> Arc<Mutex<Vec<Count>>> {
     Arc::new(Mutex::new(vec![Count::default(); WRITERS]))
 }
 
-fn logged(fsync: &str) -> Server {
+fn start_with_aof(fsync: &str) -> Server {
     Server::start(&["--appendonly", "yes", "--save", "", "--appendfsync", fsync])
 }
 
 #[test]
-fn always_loses_nothing_that_was_acknowledged() {
-    let (mut server, counts) = (logged("always"), counts());
+fn kill_with_appendfsync_always_loses_no_acknowledged_write() {
+    let (mut server, counts) = (start_with_aof("always"), counts());
     for round in 0..rounds(30) {
         let writers = Writers::start(&server, &counts);
-        // Another moment each time.
+        // Vary the moment of the kill.
         writers.wait_for(10 + (round * 7 % 40) as usize);
         let killed = kill(&mut server, writers);
         check(&server, &counts, killed, &format!("round {round}"));
@@ -160,8 +159,8 @@ fn always_loses_nothing_that_was_acknowledged() {
 }
 
 #[test]
-fn a_rewrite_and_its_manifest_may_be_interrupted_anywhere() {
-    let (mut server, counts) = (logged("always"), counts());
+fn kill_during_aof_rewrite_loses_no_acknowledged_write() {
+    let (mut server, counts) = (start_with_aof("always"), counts());
     let directory = server.file("appendonlydir");
     for round in 0..rounds(25) {
         let writers = Writers::start(&server, &counts);
@@ -169,7 +168,7 @@ fn a_rewrite_and_its_manifest_may_be_interrupted_anywhere() {
         let before = files_in(&directory);
         server.client().text(&["BGREWRITEAOF"]);
         match round % 3 {
-            // Right away, during the rewrite, and as soon as the directory changes: that is when the files are exchanged.
+            // Kill immediately, during the rewrite, or as soon as the directory changes.
             0 => {}
             1 => writers.wait_for(1 + (round % 11) as usize),
             _ => wait_for("another set of files", || files_in(&directory) != before),
@@ -189,8 +188,8 @@ fn files_in(directory: &Path) -> Vec<String> {
 }
 
 #[test]
-fn everysec_loses_the_last_second_at_most() {
-    let (mut server, counts) = (logged("everysec"), counts());
+fn kill_with_appendfsync_everysec_loses_at_most_one_second() {
+    let (mut server, counts) = (start_with_aof("everysec"), counts());
     for round in 0..rounds(10) {
         let writers = Writers::start(&server, &counts);
         let enough = Duration::from_millis(1100 + round * 37 % 400);
@@ -201,8 +200,9 @@ fn everysec_loses_the_last_second_at_most() {
     }
 }
 
-/// Waits for so long, and then until all that was written up to some time within the last second has been given to the
-/// system: that time. A disk that is busy with a sync may hold writes up for longer, as with the reference server.
+/// Waits at least `enough`, and then until the AOF buffer is empty. Returns a time within the last
+/// second by which all writes had reached the kernel. As in Redis, a slow fsync can delay writes
+/// for more than a second.
 fn wait_for_last_second(server: &Server, enough: Duration) -> Instant {
     let (mut client, begun) = (server.client(), Instant::now());
     wait_for("a log that keeps up", || {
@@ -215,7 +215,7 @@ fn wait_for_last_second(server: &Server, enough: Duration) -> Instant {
 }
 
 #[test]
-fn a_snapshot_that_is_interrupted_leaves_the_one_before() {
+fn kill_during_bgsave_under_load_keeps_previous_snapshot() {
     let (mut server, counts) = (
         Server::start(&["--save", "", "--enable-debug-command", "yes"]),
         counts(),
@@ -233,7 +233,7 @@ fn a_snapshot_that_is_interrupted_leaves_the_one_before() {
         let mut client = server.client();
         let finished = round % 4 == 3;
         if finished {
-            // This one is the one before for those that follow.
+            // Let this snapshot finish, so that later rounds fall back to it.
             let begun = Instant::now();
             client.text(&["BGSAVE"]);
             client.wait_for_text(&["INFO", "persistence"], "rdb_bgsave_in_progress:0");
@@ -252,7 +252,7 @@ fn a_snapshot_that_is_interrupted_leaves_the_one_before() {
 }
 
 #[test]
-fn a_change_of_nodes_conf_may_be_interrupted_anywhere() {
+fn kill_during_nodes_conf_update_keeps_id_and_acknowledged_slots() {
     let mut server = Server::start_node(&["--save", ""]);
     let mut client = server.client();
     let id = client.text(&["CLUSTER", "MYID"]);
@@ -271,7 +271,8 @@ fn a_change_of_nodes_conf_may_be_interrupted_anywhere() {
     }
 }
 
-/// Assigns slots one by one, and kills the server while it goes on: how many were acknowledged, and asked for.
+/// Assigns slots one at a time and kills the server meanwhile. Returns the numbers of slots
+/// acknowledged and requested.
 fn add_slots(server: &mut Server, from: u64, until_killed: u64) -> (u64, u64) {
     let mut client = server.client();
     let reached = Arc::new(Mutex::new((from, from)));

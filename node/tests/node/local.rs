@@ -1,4 +1,4 @@
-//! `shoal local`: the first thing anybody tries.
+//! `shoal local`, which runs a cluster on one machine.
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
@@ -8,17 +8,17 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crate::harness::{Client, PATIENCE, free_ports, redis_cli, send_signal, shoal, wait_for};
+use crate::harness::{Client, WAIT_TIMEOUT, free_ports, redis_cli, send_signal, shoal, wait_for};
 
-/// The promise is three seconds for the released binary on an idle machine. Here the binary is barely optimised
-/// and other builds and tests share the processors, so the test only catches what is out of proportion.
+/// Limit on the startup time. The goal is three seconds for a release build on an idle machine; the
+/// margin allows for debug builds and concurrent tests.
 const READY_MAX: Duration = Duration::from_secs(if cfg!(debug_assertions) { 12 } else { 6 });
 
-/// The process, interrupted when the test ends, whatever happened.
+/// A `shoal local` process that is terminated on drop.
 pub(crate) struct Local(Child);
 
 impl Local {
-    /// Presses Ctrl-C, and expects a successful exit.
+    /// Sends SIGINT, and expects a successful exit.
     pub(crate) fn interrupt(mut self) {
         send_signal(self.0.id(), "-INT");
         let status = wait_for("the end", || self.0.try_wait().unwrap());
@@ -29,14 +29,14 @@ impl Local {
 impl Drop for Local {
     fn drop(&mut self) {
         if let Ok(None) = self.0.try_wait() {
-            // Killing it would leave its nodes behind.
+            // SIGKILL would leave its nodes running.
             send_signal(self.0.id(), "-TERM");
             let _ = self.0.wait();
         }
     }
 }
 
-/// A process that ends with the test.
+/// A process that is killed on drop.
 struct Killed(Child);
 
 impl Drop for Killed {
@@ -46,7 +46,7 @@ impl Drop for Killed {
     }
 }
 
-/// Starts a cluster of six, and answers with what it says.
+/// Starts a six-node cluster on ports from `first`. Returns the process and its output lines.
 pub(crate) fn start(first: u16, home: &Path) -> (Local, Lines<BufReader<ChildStdout>>) {
     let mut child = Command::new(shoal())
         .args(["local", "--base-port", &first.to_string(), "--dir"])
@@ -60,7 +60,7 @@ pub(crate) fn start(first: u16, home: &Path) -> (Local, Lines<BufReader<ChildStd
 }
 
 #[test]
-fn six_nodes_serve_soon_and_end_with_ctrl_c() {
+fn cluster_starts_within_time_limit_and_stops_on_sigint() {
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
     let started = Instant::now();
     let (local, mut lines) = start(first, home.path());
@@ -76,18 +76,18 @@ fn six_nodes_serve_soon_and_end_with_ctrl_c() {
     println!("cluster_state:ok on six nodes after {took:?}");
     assert!(took < READY_MAX, "{took:?}");
 
-    let said: Vec<String> = lines
+    let output: Vec<String> = lines
         .by_ref()
         .map(Result::unwrap)
         .take_while(|line| !line.starts_with("Ctrl-C"))
         .collect();
     let connect = format!("Connect with:  redis-cli -c -p {first}");
-    assert!(said.contains(&connect), "{said:#?}");
-    for (words, expected) in [
+    assert!(output.contains(&connect), "{output:#?}");
+    for (args, expected) in [
         (&["-c", "SET", "user:1", "Alice"], "OK"),
         (&["-c", "SET", "user:2", "Bob"], "OK"),
     ] {
-        if let Some(answer) = redis_cli(first, words) {
+        if let Some(answer) = redis_cli(first, args) {
             assert_eq!(answer, expected);
         }
     }
@@ -99,17 +99,17 @@ fn six_nodes_serve_soon_and_end_with_ctrl_c() {
 }
 
 #[test]
-fn what_happens_is_told_and_nodes_come_back() {
+fn console_kills_and_restarts_nodes_and_reports_failovers() {
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
     let (mut local, lines) = start(first, home.path());
-    let (sender, said) = mpsc::channel();
+    let (sender, output) = mpsc::channel();
     std::thread::spawn(move || {
         lines
             .map_while(Result::ok)
             .try_for_each(|line| sender.send(line))
     });
     let wait = |part: &str| loop {
-        let line = said.recv_timeout(PATIENCE * 2);
+        let line = output.recv_timeout(WAIT_TIMEOUT * 2);
         let line = line.unwrap_or_else(|error| panic!("{part}: {error}"));
         if line.contains(part) {
             return line;
@@ -120,8 +120,8 @@ fn what_happens_is_told_and_nodes_come_back() {
 
     writeln!(typed, "k {first}").unwrap();
     wait(&format!("{first} ended: "));
-    let told = wait(&format!(" took over from {first} after "));
-    assert_contains!(told, "; slots 0-5460 were away for ");
+    let report = wait(&format!(" took over from {first} after "));
+    assert_contains!(report, "; slots 0-5460 were away for ");
 
     let conf = home.path().join(first.to_string()).join("redis.conf");
     let _by_hand = Killed(Command::new(shoal()).arg(conf).spawn().unwrap());
@@ -130,7 +130,7 @@ fn what_happens_is_told_and_nodes_come_back() {
         info.contains("cluster_state:ok") && info.contains("cluster_known_nodes:6")
     });
 
-    // A replica takes over before this one ends.
+    // `e` shuts the primary down gracefully, which promotes its replica first.
     let second = first + 1;
     writeln!(typed, "e {second}").unwrap();
     wait(&format!("{second} ended: exit status: 0"));

@@ -1,8 +1,8 @@
-//! Real processes, started, used and ended. One program for all of them: they wait more than they work, so they run side by side.
+//! End-to-end tests with real processes. They mostly wait, so they run in parallel in one binary.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
-/// Asserts that a text contains a part, and prints the text if it does not.
+/// Asserts that a string contains a substring, and prints both on failure.
 macro_rules! assert_contains {
     ($text:expr, $part:expr) => {
         assert!($text.contains($part), "{:?} is not in: {}", $part, $text)

@@ -1,4 +1,4 @@
-//! What the pages name exists: files and headings, subcommands and their options, commands, options of redis.conf, lines of the log.
+//! Checks that the links, subcommands, commands, options and log messages in the manual exist.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use shoal_config::options;
 
 use crate::harness::{Client, Server, run, shoal};
 
-/// Options of newer servers, which are known and have no counterpart.
+/// The source file that lists options of newer servers that Shoal knows but does not implement.
 const NEWER: &str = include_str!("../../config/src/newer.rs");
 
 fn root() -> PathBuf {
@@ -15,7 +15,7 @@ fn root() -> PathBuf {
     node.parent().unwrap().to_owned()
 }
 
-/// All files with this ending, but for what was built and what others wrote.
+/// Returns all files below `folder` with this suffix, skipping `target` and hidden directories.
 fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -30,7 +30,7 @@ fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
     found
 }
 
-/// The pages of the manual, with their texts.
+/// Returns the path and text of each page of the manual.
 fn pages() -> Vec<(String, String)> {
     let root = root();
     let mut pages = files(&root.join("node/docs"), ".md");
@@ -41,7 +41,7 @@ fn pages() -> Vec<(String, String)> {
     pages.iter().map(|path| (name(path), text(path))).collect()
 }
 
-/// The lines outside of blocks of code, or those inside of blocks of this kind.
+/// Returns the lines in code blocks of language `kind`, or outside all code blocks for `None`.
 fn lines<'a>(text: &'a str, kind: Option<&str>) -> Vec<&'a str> {
     let mut open = None;
     let mut found = Vec::new();
@@ -56,12 +56,12 @@ fn lines<'a>(text: &'a str, kind: Option<&str>) -> Vec<&'a str> {
     found
 }
 
-/// What stands between backticks.
+/// Returns the inline code spans of a line.
 fn code(line: &str) -> impl Iterator<Item = &str> {
     line.split('`').skip(1).step_by(2)
 }
 
-/// How a heading is called behind the `#` of a link.
+/// Returns the link anchors of all headings.
 fn anchors(text: &str) -> BTreeSet<String> {
     let headings = lines(text, None)
         .into_iter()
@@ -77,7 +77,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn links_lead_somewhere() {
+fn relative_links_and_anchors_resolve() {
     let mut dead = Vec::new();
     for page in files(&root(), ".md") {
         let text = std::fs::read_to_string(&page).unwrap();
@@ -104,29 +104,29 @@ fn links_lead_somewhere() {
     assert!(dead.is_empty(), "{dead:#?}");
 }
 
-/// The words behind each call of a program in a line of a shell, up to the end of that command.
+/// Returns the arguments of each invocation of `program` in a shell line.
 fn calls<'a>(line: &'a str, program: &str) -> Vec<Vec<&'a str>> {
     let mut calls = Vec::new();
     let commands = line.split([';', '|', '&', '(', ')', '#', '\n']);
     for command in commands {
-        let mut words = command
+        let mut args = command
             .split_whitespace()
             .map(|word| word.trim_matches(['"', '\'']));
-        if words.any(|word| word == program) {
-            calls.push(words.collect());
+        if args.any(|word| word == program) {
+            calls.push(args.collect());
         }
     }
     calls
 }
 
-/// Every call of a program that the pages show, in blocks and in the text.
-fn shown(program: &str) -> Vec<(String, Vec<String>)> {
-    let mut shown = Vec::new();
+/// Returns the page and arguments of each invocation of `program` in the manual.
+fn documented_calls(program: &str) -> Vec<(String, Vec<String>)> {
+    let mut documented_calls = Vec::new();
     for (page, text) in pages() {
         let mut add = |line: &str| {
             for call in calls(line, program) {
-                let words = call.into_iter().map(str::to_owned).collect();
-                shown.push((page.clone(), words));
+                let args = call.into_iter().map(str::to_owned).collect();
+                documented_calls.push((page.clone(), args));
             }
         };
         lines(&text, Some("sh")).into_iter().for_each(&mut add);
@@ -135,17 +135,20 @@ fn shown(program: &str) -> Vec<(String, Vec<String>)> {
             .filter(|span| span.starts_with(program))
             .for_each(&mut add);
     }
-    assert!(shown.len() > 5, "{program}: {shown:?}");
-    shown
+    assert!(
+        documented_calls.len() > 5,
+        "{program}: {documented_calls:?}"
+    );
+    documented_calls
 }
 
 #[test]
-fn subcommands_and_their_options_exist() {
+fn documented_subcommands_and_flags_exist() {
     let usage = run(&shoal(), &["--help"]).stdout;
     let usage = String::from_utf8(usage).unwrap();
-    for (page, words) in shown("shoal") {
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let Some((first, rest)) = words.split_first() else {
+    for (page, args) in documented_calls("shoal") {
+        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        let Some((first, rest)) = args.split_first() else {
             continue;
         };
         let subcommand = first
@@ -158,7 +161,7 @@ fn subcommands_and_their_options_exist() {
                 "{page}: shoal {first}"
             );
         }
-        // The tools that Redis has, too, have no option for help; their usage is in ours.
+        // As in Redis, these two tools have no `--help`. The main usage text covers them.
         let help = match *first {
             "check-aof" | "check-rdb" => usage.clone(),
             first if subcommand => {
@@ -172,12 +175,10 @@ fn subcommands_and_their_options_exist() {
             .filter_map(|word| word.strip_prefix("--"));
         for option in options {
             let option = option.split('=').next().unwrap();
-            let known = match subcommand {
-                true => help.contains(&format!("--{option}")),
-                false => {
-                    options::find(option.as_bytes()).is_some()
-                        || ["help", "version"].contains(&option)
-                }
+            let known = if subcommand {
+                help.contains(&format!("--{option}"))
+            } else {
+                options::find(option.as_bytes()).is_some() || ["help", "version"].contains(&option)
             };
             assert!(known, "{page}: --{option} of shoal {first}");
         }
@@ -185,32 +186,32 @@ fn subcommands_and_their_options_exist() {
 }
 
 #[test]
-fn commands_of_redis_cli_exist() {
+fn commands_in_redis_cli_examples_exist() {
     let server = Server::start_node(&[]);
     let mut client = server.client();
-    for (page, words) in shown("redis-cli") {
-        let mut words = words.iter().map(String::as_str);
-        let mut command = words.next();
+    for (page, args) in documented_calls("redis-cli") {
+        let mut args = args.iter().map(String::as_str);
+        let mut command = args.next();
         while let Some(option) = command.filter(|word| word.starts_with('-')) {
             let has_value = ["-p", "-h", "-a", "--cacert", "--cert", "--key"].contains(&option);
-            // Its other modes, such as --cluster, are its own.
+            // Other modes, such as `--cluster`, take no server command.
             let is_mode = !has_value && !["-c", "--tls"].contains(&option);
             command = if is_mode {
                 None
             } else {
-                words.nth(usize::from(has_value))
+                args.nth(usize::from(has_value))
             };
         }
         let Some(command) = command else {
             continue;
         };
-        let words: Vec<&str> = words.collect();
-        check_command(&mut client, &page, command, &words);
+        let args: Vec<&str> = args.collect();
+        check_command(&mut client, &page, command, &args);
     }
 }
 
-/// Asks a server whether it has this command and, if it has parts, this part.
-fn check_command(client: &mut Client, page: &str, command: &str, words: &[&str]) {
+/// Checks that the server has this command and subcommand, and for `CONFIG SET` the option.
+fn check_command(client: &mut Client, page: &str, command: &str, args: &[&str]) {
     let mut exists = |name: &str| client.text(&["COMMAND", "INFO", name]) != "(nil)";
     assert!(exists(command), "{page}: {command}");
     let parts = [
@@ -218,19 +219,19 @@ fn check_command(client: &mut Client, page: &str, command: &str, words: &[&str])
     ];
     if let (true, Some(part)) = (
         parts.contains(&command.to_lowercase().as_str()),
-        words.first(),
+        args.first(),
     ) {
         assert!(
             exists(&format!("{command}|{part}")),
             "{page}: {command} {part}"
         );
     }
-    if words
+    if args
         .first()
         .is_some_and(|part| part.eq_ignore_ascii_case("set"))
         && command == "config"
     {
-        let option = words[1];
+        let option = args[1];
         assert!(
             options::find(option.as_bytes()).is_some(),
             "{page}: config set {option}"
@@ -239,14 +240,14 @@ fn check_command(client: &mut Client, page: &str, command: &str, words: &[&str])
 }
 
 #[test]
-fn commands_and_options_in_the_text_exist() {
+fn commands_and_options_in_inline_code_exist() {
     let server = Server::start_node(&[]);
     let mut client = server.client();
-    let beginnings: BTreeSet<&str> = options::all()
+    let prefixes: BTreeSet<&str> = options::all()
         .iter()
         .filter_map(|spec| Some(spec.name.split_once('-')?.0))
         .collect();
-    // What begins like an option and is another thing, or is one of others.
+    // These look like Shoal options but are not.
     let others = [
         "client-side",
         "cluster-scale",
@@ -258,14 +259,14 @@ fn commands_and_options_in_the_text_exist() {
     ];
     for (page, text) in pages() {
         for span in lines(&text, None).into_iter().flat_map(code) {
-            let words: Vec<&str> = span.split_whitespace().collect();
-            let [first, rest @ ..] = words.as_slice() else {
+            let args: Vec<&str> = span.split_whitespace().collect();
+            let [first, rest @ ..] = args.as_slice() else {
                 continue;
             };
             let part = rest
                 .first()
                 .filter(|part| part.chars().all(|char| char.is_ascii_uppercase()));
-            // Valkey's nodes say this to each other.
+            // `CLUSTER SYNCSLOTS` is internal to Valkey.
             if parts.contains(first) && part.is_some_and(|part| *part != "SYNCSLOTS") {
                 check_command(&mut client, &page, first, rest);
             }
@@ -273,7 +274,7 @@ fn commands_and_options_in_the_text_exist() {
                 |char: char| char.is_ascii_lowercase() || char.is_ascii_digit() || char == '-';
             let begins = first
                 .split_once('-')
-                .is_some_and(|(begin, rest)| beginnings.contains(begin) && !rest.is_empty());
+                .is_some_and(|(begin, rest)| prefixes.contains(begin) && !rest.is_empty());
             if begins && first.chars().all(is_name) && !others.contains(first) {
                 let known = options::find(first.as_bytes()).is_some()
                     || NEWER.contains(&format!("\"{first}\""));
@@ -284,14 +285,14 @@ fn commands_and_options_in_the_text_exist() {
 }
 
 #[test]
-fn lines_of_the_log_are_written_by_the_program() {
+fn documented_log_messages_appear_in_source() {
     let root = root();
-    let rooms = ["gossip", "node", "replication"];
-    let sources = rooms.iter().flat_map(|room| files(&root.join(room), ".rs"));
+    let dirs = ["gossip", "node", "replication"];
+    let sources = dirs.iter().flat_map(|dir| files(&root.join(dir), ".rs"));
     let sources = sources.filter(|path| !path.to_string_lossy().contains("/tests/"));
     let mut program = String::new();
     for source in sources {
-        // A text may go on in the next line.
+        // Join string literals that continue on the next line.
         let text = std::fs::read_to_string(source)
             .unwrap()
             .replace("\\\"", "\"");
@@ -315,7 +316,7 @@ fn lines_of_the_log_are_written_by_the_program() {
 }
 
 #[test]
-fn programs_that_cargo_shall_run_exist() {
+fn documented_cargo_targets_exist() {
     let sources: BTreeSet<String> = files(&root(), ".rs")
         .iter()
         .flat_map(|path| {
@@ -323,8 +324,8 @@ fn programs_that_cargo_shall_run_exist() {
             [path.file_stem().unwrap(), folder].map(|name| name.to_string_lossy().into_owned())
         })
         .collect();
-    for (page, words) in shown("cargo") {
-        for pair in words.windows(2) {
+    for (page, args) in documented_calls("cargo") {
+        for pair in args.windows(2) {
             if ["--bin", "--bench", "--example"].contains(&pair[0].as_str()) {
                 assert!(sources.contains(&pair[1]), "{page}: {}", pair[1]);
             }

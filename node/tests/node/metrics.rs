@@ -1,4 +1,4 @@
-//! `metrics-port`: what Prometheus and probes are told.
+//! `metrics-port`: Prometheus metrics and health probes.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -8,12 +8,12 @@ use std::process::{Command, Stdio};
 use shoal_observer::metrics::{QUESTIONS, page};
 
 use crate::harness::cluster::{Cluster, wait_long};
-use crate::harness::{Client, PATIENCE, Server, free_port, skip, tool, wait_for};
+use crate::harness::{Client, Server, WAIT_TIMEOUT, free_port, skip, tool, wait_for};
 
-/// Asks over HTTP: the status, and what follows the headers.
+/// Sends an HTTP GET request, and returns the status code and body.
 pub(crate) fn get(port: u16, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     write!(stream, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
@@ -22,7 +22,7 @@ pub(crate) fn get(port: u16, path: &str) -> (u16, String) {
     (status, body.to_owned())
 }
 
-/// The names of all series, with those of their labels.
+/// Returns the name and label names of every series, without label values.
 fn series(page: &str) -> BTreeSet<String> {
     let samples = page.lines().filter(|line| !line.starts_with('#'));
     let shape = |sample: &str| {
@@ -38,29 +38,29 @@ fn series(page: &str) -> BTreeSet<String> {
     samples.map(shape).collect()
 }
 
-/// Gives each kind of series something to say.
-fn use_a_little(client: &mut Client) {
-    for words in [
+/// Runs commands so that every kind of series has a sample.
+fn generate_activity(client: &mut Client) {
+    for args in [
         &["SET", "a", "1", "EX", "1000"][..],
         &["GET", "a"],
         &["CONFIG", "SET", "latency-monitor-threshold", "1"],
         &["DEBUG", "SLEEP", "0.02"],
         &["GET"],
     ] {
-        client.ask(words);
+        client.ask(args);
     }
 }
 
 #[test]
-fn every_series_that_redis_has_is_there() {
+fn metrics_include_every_series_derived_from_redis() {
     let Some(redis) = tool("redis-server") else {
         return skip("redis-server");
     };
     let options = ["--enable-debug-command", "yes", "--save", ""];
     let redis = Server::start_program(&redis, &options);
-    use_a_little(&mut redis.client());
+    generate_activity(&mut redis.client());
     let mut client = redis.client();
-    let replies: Vec<_> = QUESTIONS.iter().map(|words| client.ask(words)).collect();
+    let replies: Vec<_> = QUESTIONS.iter().map(|args| client.ask(args)).collect();
     let wanted = series(&page(0, &replies));
     assert!(wanted.len() > 150, "{}", wanted.len());
 
@@ -68,7 +68,7 @@ fn every_series_that_redis_has_is_there() {
     let port_text = port.to_string();
     let options = [&options[..], &["--metrics-port", &port_text]].concat();
     let server = Server::start(&options);
-    use_a_little(&mut server.client());
+    generate_activity(&mut server.client());
     let (status, page) = get(port, "/metrics");
     assert_eq!(status, 200);
     let missing: Vec<_> = wanted.difference(&series(&page)).cloned().collect();
@@ -87,7 +87,7 @@ fn every_series_that_redis_has_is_there() {
 }
 
 #[test]
-fn the_dashboard_for_grafana_asks_for_series_that_are_there() {
+fn grafana_dashboard_uses_only_exported_series() {
     let port = free_port();
     let replica = Server::start(&[
         "--replicaof",
@@ -95,13 +95,13 @@ fn the_dashboard_for_grafana_asks_for_series_that_are_there() {
         "--metrics-port",
         &port.to_string(),
     ]);
-    use_a_little(&mut replica.client());
+    generate_activity(&mut replica.client());
     let (_, page) = get(port, "/metrics");
     let panels = include_str!("../../packaging/grafana/shoal.json");
     let names = panels.split(|char: char| !char.is_ascii_alphanumeric() && char != '_');
     let names: BTreeSet<&str> = names.filter(|name| name.starts_with("redis_")).collect();
     assert!(names.len() > 15, "{names:?}");
-    // These take a cluster, or a replica of this node.
+    // These series need cluster mode or a connected replica.
     let others = [
         "redis_cluster_slots_ok",
         "redis_connected_slave_offset_bytes",
@@ -112,13 +112,13 @@ fn the_dashboard_for_grafana_asks_for_series_that_are_there() {
 }
 
 #[test]
-fn a_cluster_is_in_the_metrics_and_passwords_do_not_matter() {
+fn cluster_metrics_are_served_despite_requirepass_and_maxclients() {
     let port = free_port();
-    let words = ["--requirepass", "secret", "--metrics-port"];
-    let server = Server::start_node(&[&words[..], &[&port.to_string()]].concat());
+    let args = ["--requirepass", "secret", "--metrics-port"];
+    let server = Server::start_node(&[&args[..], &[&port.to_string()]].concat());
     let mut client = server.client();
     client.ask(&["AUTH", "secret"]);
-    // No other client may come now, and metrics are all the more wanted.
+    // Metrics must stay available when `maxclients` is reached.
     client.ok(&["CONFIG", "SET", "maxclients", "1"]);
     let (status, page) = get(port, "/metrics");
     assert_eq!(status, 200);
@@ -129,13 +129,13 @@ fn a_cluster_is_in_the_metrics_and_passwords_do_not_matter() {
     ] {
         assert!(page.lines().any(|line| line == sample), "{sample}\n{page}");
     }
-    // Nobody is left behind.
+    // The scrape must not leak a client.
     let alone = |info: &str| info.contains("connected_clients:1\r\n");
     client.wait_until(&["INFO", "clients"], alone);
 }
 
 #[test]
-fn probes_tell_a_node_that_loads_from_one_that_serves() {
+fn loading_node_is_healthy_but_not_ready() {
     let port = free_port();
     let server = Server::start(&["--enable-debug-command", "yes"]);
     let mut client = server.client();
@@ -154,7 +154,10 @@ fn probes_tell_a_node_that_loads_from_one_that_serves() {
     assert_eq!(loading.0, 503);
     assert!(loading.1.starts_with("LOADING "), "{}", loading.1);
     assert_eq!(get(port, "/health"), (200, "ok\n".into()));
-    assert_eq!(client.patient().receive().as_bytes(), Some(&b"OK"[..]));
+    assert_eq!(
+        client.with_long_timeout().receive().as_bytes(),
+        Some(&b"OK"[..])
+    );
 
     let mut client = server.client();
     client.ok(&["CONFIG", "SET", "metrics-port", "0"]);

@@ -1,19 +1,18 @@
-//! Nodes that have moved while nobody ran find each other by names.
+//! Nodes whose IP addresses changed while the cluster was down find each other by host name.
 
 use crate::harness::cluster::{Cluster, Node};
 use crate::harness::shoal;
 
-/// Where nobody listens.
-const ELSEWHERE: &str = "127.0.0.9";
+/// An address on which no node listens.
+const STALE_IP: &str = "127.0.0.9";
 
-/// All nodes start again, and remember addresses that have gone.
-fn move_all(cluster: &mut Cluster) {
+fn restart_with_stale_addresses(cluster: &mut Cluster) {
     for node in &mut cluster.nodes {
         node.kill();
         let path = node.file("nodes.conf");
         let text = std::fs::read_to_string(&path).unwrap();
         assert_contains!(text, "127.0.0.1:");
-        std::fs::write(&path, text.replace("127.0.0.1:", &format!("{ELSEWHERE}:"))).unwrap();
+        std::fs::write(&path, text.replace("127.0.0.1:", &format!("{STALE_IP}:"))).unwrap();
     }
     for node in &mut cluster.nodes {
         node.restart();
@@ -21,21 +20,21 @@ fn move_all(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_cluster_comes_back_at_new_addresses_by_its_host_names() {
+fn cluster_with_stale_addresses_recovers_through_announced_hostnames() {
     let lines = [
         "bind 127.0.0.1",
         "cluster-node-timeout 5000",
         "cluster-announce-hostname localhost",
     ];
     let mut cluster = Cluster::start(&lines);
-    move_all(&mut cluster);
+    restart_with_stale_addresses(&mut cluster);
     let view = cluster.wait_until_healthy();
     let back = |line: &crate::harness::cluster::Line| line.address.starts_with("127.0.0.1:");
     assert!(view.0.values().all(back), "{view:#?}");
 }
 
 #[test]
-fn seeds_and_meet_take_names() {
+fn cluster_meet_and_cluster_seeds_accept_hostnames() {
     let lines = ["bind 127.0.0.1", "cluster-node-timeout 5000"];
     let nodes: Vec<Node> = (0..2).map(|_| Node::start(shoal(), &lines)).collect();
     let port = nodes[1].port.to_string();
@@ -55,7 +54,7 @@ fn seeds_and_meet_take_names() {
         let refused = node.text(&["CONFIG", "SET", "cluster-seeds", "a:b"]);
         assert_contains!(refused, "'a:b' is no host");
     }
-    move_all(&mut cluster);
+    restart_with_stale_addresses(&mut cluster);
     let view = cluster.wait_until_healthy();
     assert_eq!(view.0.len(), 2, "{view:#?}");
 }

@@ -1,13 +1,14 @@
-//! A nodes.conf that ends too early: the start is refused with its name and the place, and nothing is lost by it.
+//! A truncated nodes.conf fails startup with the file name and line number, and no data is lost.
 //!
-//! Every seventh byte is tried, and the ends of the lines; `SHOAL_EVERY_BYTE=1` tries all of them.
+//! The file is truncated at every seventh byte and at line ends, or everywhere with
+//! `SHOAL_EVERY_BYTE=1`.
 
 use std::fs;
 use std::path::Path;
 
 use crate::harness::{Server, free_port, run, shoal};
 
-const WORDS: [&str; 6] = [
+const OPTIONS: [&str; 6] = [
     "--appendonly",
     "yes",
     "--save",
@@ -16,14 +17,14 @@ const WORDS: [&str; 6] = [
     "no",
 ];
 
-/// A node with slots and data that has ended.
-fn lived() -> Server {
-    let mut server = Server::start_node(&WORDS);
+/// Returns a node that was given slots and a key, and then shut down.
+fn stopped_node() -> Server {
+    let mut server = Server::start_node(&OPTIONS);
     let mut client = server.client();
     client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     client.wait_for_reply(&["SET", "key", "value"], "OK");
     client.send(b"SHUTDOWN\r\n");
-    server.wait_for_end();
+    server.wait_for_exit();
     server
 }
 
@@ -44,32 +45,32 @@ fn is_tried(whole: &[u8], len: usize) -> bool {
 }
 
 #[test]
-fn is_refused_wherever_it_is_cut() {
-    let mut server = lived();
+fn truncated_nodes_conf_fails_startup_with_line_number() {
+    let mut server = stopped_node();
     let path = server.file("nodes.conf");
     let whole = fs::read(&path).unwrap();
     for len in (1..whole.len()).filter(|len| is_tried(&whole, *len)) {
         fs::write(&path, &whole[..len]).unwrap();
-        let said = failed_node_start(server.home.path(), &WORDS);
+        let log = failed_node_start(server.home.path(), &OPTIONS);
         let line = 1 + whole[..len - 1]
             .iter()
             .filter(|byte| **byte == b'\n')
             .count();
         let named = format!("corrupted cluster config file nodes.conf: line {line}");
-        assert!(said.contains(&named), "cut to {len}: {said}");
+        assert!(log.contains(&named), "cut to {len}: {log}");
         assert_eq!(fs::read(&path).unwrap(), &whole[..len], "it stays as it is");
     }
-    // With the file as it was, everything is there.
+    // Restoring the file restores the node with its data.
     fs::write(&path, &whole).unwrap();
     server.restart();
     let mut client = server.client();
     client.wait_for_reply(&["GET", "key"], "value");
 }
 
-/// As with redis-server: a first start that was interrupted leaves such a file.
+/// As in Redis, an interrupted first start can leave an empty file.
 #[test]
-fn without_a_byte_it_belongs_to_a_new_node_which_keeps_its_data() {
-    let mut server = lived();
+fn empty_nodes_conf_starts_new_node_and_keeps_data() {
+    let mut server = stopped_node();
     fs::write(server.file("nodes.conf"), "").unwrap();
     server.restart();
     let log = server.log();

@@ -1,5 +1,4 @@
-//! Snapshots in files, with real processes: they survive a kill, are read by redis-server and written by it, and what is
-//! damaged is never taken for empty.
+//! RDB snapshots with real processes: crash recovery, compatibility with Redis, and corrupt files.
 
 use std::path::Path;
 
@@ -8,8 +7,8 @@ use crate::harness::{Client, Server, run, shoal, tool, wait_for, wait_for_long};
 
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
 
-fn start(words: &[&str]) -> Server {
-    Server::start(&[&DEBUG[..], words].concat())
+fn start(args: &[&str]) -> Server {
+    Server::start(&[&DEBUG[..], args].concat())
 }
 
 fn save_in_background(client: &mut Client) {
@@ -18,15 +17,16 @@ fn save_in_background(client: &mut Client) {
 }
 
 #[test]
-fn what_is_saved_survives_a_kill() {
+fn save_and_bgsave_survive_kill() {
     let mut server = start(&[]);
     let mut client = server.client();
     fill(&mut client);
     let before = digest(&mut client);
     for save in [true, false] {
-        match save {
-            true => client.ok(&["SAVE"]),
-            false => save_in_background(&mut client),
+        if save {
+            client.ok(&["SAVE"]);
+        } else {
+            save_in_background(&mut client);
         }
         server.kill();
         server.restart();
@@ -46,7 +46,7 @@ fn what_is_saved_survives_a_kill() {
 }
 
 #[test]
-fn files_go_to_redis_server_and_back() {
+fn rdb_is_compatible_with_redis_in_both_directions() {
     let Some(redis) = tool("redis-server") else {
         return;
     };
@@ -60,7 +60,7 @@ fn files_go_to_redis_server_and_back() {
     let mut our_client = ours.client();
     assert_eq!(digest(&mut our_client), expected);
     for option in ["rdbcompression", "rdbchecksum"] {
-        // One of them cannot be changed while the server runs; then it stays as it is.
+        // `rdbchecksum` cannot be changed at runtime, so the reply is ignored.
         our_client.text(&["CONFIG", "SET", option, "no"]);
         our_client.ok(&["SAVE"]);
         let mut back = Server::start_program(&redis, &DEBUG);
@@ -69,7 +69,7 @@ fn files_go_to_redis_server_and_back() {
     }
 }
 
-/// Starts a server again with another file.
+/// Restarts a server with `file` as its snapshot.
 fn load(server: &mut Server, file: &Path) {
     server.kill();
     std::fs::copy(file, server.file("dump.rdb")).unwrap();
@@ -77,7 +77,7 @@ fn load(server: &mut Server, file: &Path) {
 }
 
 #[test]
-fn a_kill_in_the_middle_of_saving_leaves_the_old_file() {
+fn kill_during_bgsave_keeps_previous_snapshot() {
     let mut server = start(&[]);
     let mut client = server.client();
     client.text(&["DEBUG", "POPULATE", "5000", "key", "200"]);
@@ -89,7 +89,7 @@ fn a_kill_in_the_middle_of_saving_leaves_the_old_file() {
     client.wait_until(&["INFO", "persistence"], |info| {
         !info.contains("current_save_keys_processed:0\r\n")
     });
-    // Everybody else is served meanwhile, and there is no second one.
+    // During the save, commands are served but a second BGSAVE is rejected.
     assert_eq!(client.text(&["GET", "new"]), "value");
     assert_eq!(
         client.text(&["BGSAVE"]),
@@ -101,7 +101,7 @@ fn a_kill_in_the_middle_of_saving_leaves_the_old_file() {
 }
 
 #[test]
-fn a_damaged_file_is_named_and_ends_the_start() {
+fn truncated_rdb_fails_startup_with_file_name_and_offset() {
     let mut server = start(&[]);
     let mut client = server.client();
     fill(&mut client);
@@ -111,9 +111,11 @@ fn a_damaged_file_is_named_and_ends_the_start() {
     let whole = std::fs::read(&path).unwrap();
     for len in [0, 5, 100, whole.len() / 2, whole.len() - 1] {
         std::fs::write(&path, &whole[..len]).unwrap();
-        let mut damaged =
-            Server::start_silently(&shoal(), &["--dir", &server.home.path().to_string_lossy()]);
-        assert_eq!(damaged.wait_for_end().code(), Some(1), "{len}");
+        let mut damaged = Server::start_without_waiting(
+            &shoal(),
+            &["--dir", &server.home.path().to_string_lossy()],
+        );
+        assert_eq!(damaged.wait_for_exit().code(), Some(1), "{len}");
         let log = std::fs::read_to_string(server.file("log.txt")).unwrap();
         let last: Vec<&str> = log.lines().rev().take(3).collect();
         assert!(
@@ -130,7 +132,7 @@ fn a_damaged_file_is_named_and_ends_the_start() {
 }
 
 #[test]
-fn a_signal_saves_and_does_not_end_what_cannot_be_saved() {
+fn sigterm_saves_and_exits_only_if_save_succeeds() {
     let mut server = start(&["--save", "3600 1", "--enable-protected-configs", "yes"]);
     let mut client = server.client();
     client.ok(&["SET", "a", "b"]);
@@ -146,16 +148,16 @@ fn a_signal_saves_and_does_not_end_what_cannot_be_saved() {
     std::fs::remove_dir_all(&gone).unwrap();
     assert_eq!(client.text(&["SAVE"]), "-ERR");
     server.signal("TERM");
-    // The log of a directory that is gone is gone too, so the server is asked.
+    // The log's directory is gone, so use a command to check that the server survived.
     client.wait_for_reply(&["SET", "still", "here"], "OK");
     assert!(log.exists());
-    // Whoever asks while the signal's attempt is still failing is refused together with it.
+    // Retry, because a SHUTDOWN that arrives during the signal's failing attempt fails with it.
     while client.try_send(b"SHUTDOWN NOSAVE\r\n") && client.try_receive().is_some() {}
-    assert!(server.wait_for_end().success());
+    assert!(server.wait_for_exit().success());
 }
 
 #[test]
-fn a_full_disk_is_survived() {
+fn bgsave_on_full_disk_fails_and_recovers_after_flushall() {
     let Some(mut server) = with_small_disk() else {
         return;
     };
@@ -178,7 +180,7 @@ fn a_full_disk_is_survived() {
     server.kill();
 }
 
-/// A server on a disk of two megabytes that only its process sees; `None` if this machine does not allow that.
+/// Starts a server on a 2 MiB tmpfs in a private mount namespace, or returns `None` if not allowed.
 fn with_small_disk() -> Option<Server> {
     let unshare = tool("unshare")?;
     let allowed = run(&unshare, &["-m", "mount", "-t", "tmpfs", "tmpfs", "/mnt"]);
@@ -188,19 +190,19 @@ fn with_small_disk() -> Option<Server> {
     }
     let script = "mount -t tmpfs -o size=2m tmpfs . && cd \"$PWD\" && exec \"$0\" \"$@\"";
     let binary = shoal();
-    let words = ["-m", "sh", "-c", script, &binary.to_string_lossy()];
-    let words = [&words[..], &DEBUG, &["--save", "3600 1000000"]].concat();
-    Some(Server::start_program(&unshare, &words))
+    let args = ["-m", "sh", "-c", script, &binary.to_string_lossy()];
+    let args = [&args[..], &DEBUG, &["--save", "3600 1000000"]].concat();
+    Some(Server::start_program(&unshare, &args))
 }
 
 #[test]
-fn clients_are_answered_while_data_is_loaded() {
+fn commands_during_rdb_load_get_loading_error() {
     let mut server = start(&["--key-load-delay", "1000"]);
     let mut client = server.client();
     client.text(&["DEBUG", "POPULATE", "3000", "key", "100"]);
     client.ok(&["SAVE"]);
     server.kill();
-    server.restart_silently();
+    server.restart_without_waiting();
     let mut client = wait_for("the server to accept", || Client::try_connect(server.port));
     assert_eq!(
         client.text(&["GET", "key:1"]),
@@ -208,15 +210,15 @@ fn clients_are_answered_while_data_is_loaded() {
     );
     assert_eq!(client.info("loading"), "1");
     assert_ne!(client.info("loading_total_bytes"), "");
-    // A pause for each key: on a busy machine they take longer than they are.
+    // The per-key delays can take much longer than configured on a busy machine.
     wait_for_long("the end of the load", || client.text(&["PING"]) == "PONG");
     assert_eq!(client.text(&["DBSIZE"]), "3000");
     assert_eq!(client.info("rdb_last_load_keys_loaded"), "3000");
 }
 
-/// An array, which Redis has since 8.8, and a string.
+/// The file contains a string and an array, a type that was added in Redis 8.8.
 #[test]
-fn check_rdb_names_what_cannot_be_loaded() {
+fn check_rdb_reports_keys_of_unsupported_types() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("dump.rdb");
     let file = b"REDIS0014\xfe\0\x1c\x03arr\x01\0\0\0\x01a\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
@@ -235,16 +237,16 @@ fn check_rdb_names_what_cannot_be_loaded() {
 }
 
 #[test]
-fn check_rdb_tells_sound_from_damaged() {
+fn check_rdb_accepts_valid_and_rejects_truncated_file() {
     let server = start(&[]);
     let mut client = server.client();
     fill(&mut client);
     client.ok(&["SAVE"]);
     let path = server.file("dump.rdb");
     let check = |path: &Path| run(&shoal(), &["check-rdb", &path.to_string_lossy()]);
-    let sound = check(&path);
-    let text = String::from_utf8_lossy(&sound.stdout).into_owned();
-    assert!(sound.status.success(), "{text}");
+    let valid = check(&path);
+    let text = String::from_utf8_lossy(&valid.stdout).into_owned();
+    assert!(valid.status.success(), "{text}");
     assert_contains!(text, "RDB looks OK!");
     assert_contains!(text, "[info] 2 of type stream");
     let mut bytes = std::fs::read(&path).unwrap();

@@ -1,4 +1,4 @@
-//! The process and the system it runs on: what that shows of it, beside redis-server, what it may lack, and the end.
+//! Interaction with the OS: process title, OOM score, CPU affinity, missing features and shutdown.
 
 #![cfg(target_os = "linux")]
 
@@ -12,7 +12,7 @@ fn read(server: &Server, file: &str) -> String {
     std::fs::read_to_string(format!("/proc/{}/{file}", server.pid())).unwrap()
 }
 
-/// The title, without what differs by nature.
+/// Returns the process title, with the program path and port replaced by placeholders.
 fn title(server: &Server, program: &Path) -> String {
     let shown = read(server, "cmdline");
     let title = shown.split('\0').next().unwrap();
@@ -22,7 +22,7 @@ fn title(server: &Server, program: &Path) -> String {
 }
 
 #[test]
-fn the_title_is_that_of_redis() {
+fn process_title_matches_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
@@ -55,13 +55,13 @@ fn the_title_is_that_of_redis() {
 }
 
 #[test]
-fn a_title_may_be_unwanted() {
+fn set_proc_title_no_keeps_command_line() {
     let server = Server::start(&["--set-proc-title", "no"]);
     assert!(read(&server, "cmdline").contains("--set-proc-title\0no\0"));
 }
 
 #[test]
-fn who_is_ended_first_is_as_with_redis() {
+fn oom_score_adj_matches_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
@@ -76,11 +76,11 @@ fn who_is_ended_first_is_as_with_redis() {
             "CONFIG SET oom-score-adj absolute",
             "CONFIG SET oom-score-adj no",
         ] {
-            let mut words: Vec<&str> = line.split(' ').collect();
+            let mut args: Vec<&str> = line.split(' ').collect();
             if line.ends_with("values") {
-                words.push("10 20 30");
+                args.push("10 20 30");
             }
-            scores.extend([client.text(&words), read(&server, "oom_score_adj")]);
+            scores.extend([client.text(&args), read(&server, "oom_score_adj")]);
         }
         scores
     };
@@ -94,7 +94,7 @@ fn who_is_ended_first_is_as_with_redis() {
 }
 
 #[test]
-fn threads_run_where_they_are_told_to() {
+fn cpulist_options_set_thread_affinity() {
     let server = Server::start(&["--server_cpulist", "0", "--bgsave_cpulist", "0-1023"]);
     let (mut pinned, mut free) = (Vec::new(), Vec::new());
     for thread in std::fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap() {
@@ -120,20 +120,20 @@ fn threads_run_where_they_are_told_to() {
 }
 
 #[test]
-fn directories_that_cannot_be_synced_are_good_enough() {
-    let words = ["--cluster-enabled yes --appendonly yes"];
-    let Some(mut server) = start_with("NO_SYNC_OF_DIRECTORIES", &words) else {
+fn persistence_works_without_directory_fsync() {
+    let args = ["--cluster-enabled yes --appendonly yes"];
+    let Some(mut server) = start_with("NO_SYNC_OF_DIRECTORIES", &args) else {
         return;
     };
     server.wait_until_ready();
     let mut client = server.client();
-    for (words, answer) in [
+    for (args, answer) in [
         (&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"][..], "OK"),
         (&["CLUSTER", "BUMPEPOCH"], "BUMPED 1"),
         (&["CLUSTER", "SAVECONFIG"], "OK"),
         (&["SAVE"], "OK"),
     ] {
-        assert_eq!(client.text(words), answer, "{words:?}");
+        assert_eq!(client.text(args), answer, "{args:?}");
     }
     client.wait_for_reply(&["SET", "k", "v"], "OK");
     server.terminate();
@@ -142,9 +142,9 @@ fn directories_that_cannot_be_synced_are_good_enough() {
 }
 
 #[test]
-fn without_ipv6_its_addresses_are_passed_over() {
-    let words = ["--cluster-enabled yes --bind ::1 127.0.0.1"];
-    let Some(mut server) = start_with("NO_IPV6", &words) else {
+fn bind_skips_ipv6_addresses_if_ipv6_is_unavailable() {
+    let args = ["--cluster-enabled yes --bind ::1 127.0.0.1"];
+    let Some(mut server) = start_with("NO_IPV6", &args) else {
         return;
     };
     server.wait_until_ready();
@@ -163,9 +163,9 @@ fn without_ipv6_its_addresses_are_passed_over() {
 }
 
 #[test]
-fn a_node_ends_while_a_name_is_looked_up() {
-    let words = ["--cluster-enabled yes"];
-    let Some(mut server) = start_with("NAMES_TAKE_LONG", &words) else {
+fn sigterm_exits_during_slow_dns_lookup() {
+    let args = ["--cluster-enabled yes"];
+    let Some(mut server) = start_with("NAMES_TAKE_LONG", &args) else {
         return;
     };
     server.wait_until_ready();
@@ -179,7 +179,7 @@ fn a_node_ends_while_a_name_is_looked_up() {
 }
 
 #[test]
-fn who_starts_after_the_last_word_finds_everything_free() {
+fn restart_right_after_final_log_line_succeeds() {
     let mut server = Server::start_node(&[]);
     let id = server.client().text(&["CLUSTER", "MYID"]);
     server.signal("TERM");
@@ -189,51 +189,51 @@ fn who_starts_after_the_last_word_finds_everything_free() {
 }
 
 #[test]
-fn a_lock_that_is_about_to_go_is_waited_for() {
+fn startup_waits_for_nodes_conf_lock() {
     let mut server = Server::start_node(&[]);
     server.kill();
     let nodes = File::open(server.file("nodes.conf")).unwrap();
     nodes.lock().unwrap();
-    server.restart_silently();
+    server.restart_without_waiting();
     server.wait_for_log("waiting up to 5 s");
     drop(nodes);
     server.wait_until_ready();
 }
 
 #[test]
-fn there_is_no_sentinel_and_that_is_said() {
-    for words in [
+fn sentinel_mode_fails_with_hint_to_use_redis_sentinel() {
+    for args in [
         &["--sentinel"][..],
         &["/etc/sentinel.conf", "--sentinel", "--port", "1"],
         &["--sentinel monitor mymaster 127.0.0.1 6379 2"],
     ] {
-        let output = run(&shoal(), words);
-        let said = String::from_utf8_lossy(&output.stderr);
+        let output = run(&shoal(), args);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1));
-        assert_contains!(said, "Run the redis-sentinel of Redis");
+        assert_contains!(stderr, "Run the redis-sentinel of Redis");
     }
 }
 
-/// The names of all fields of INFO, in their order.
+/// Returns the field names of `INFO everything`, in order.
 fn fields(server: &Server) -> Vec<String> {
     let info = server.client().text(&["INFO", "everything"]);
     let names = info.lines().filter_map(|line| line.split_once(':'));
     let names = names.map(|(name, _)| name.to_owned());
-    // What commands and errors there were is not compared.
+    // Per-command and per-error fields depend on the commands run so far.
     let counters = ["cmdstat_", "errorstat_", "latency_percentiles_"];
     let counts = |name: &String| counters.iter().any(|counter| name.starts_with(counter));
     names.filter(|name| !counts(name)).collect()
 }
 
 #[test]
-fn info_has_all_fields_of_redis() {
+fn info_has_all_redis_fields_in_same_order() {
     let Some(real) = tool("redis-server") else {
         return;
     };
-    let words = ["--repl-diskless-sync-delay", "0", "--appendonly", "yes"];
-    let primary = Server::start_program(&real, &words);
+    let args = ["--repl-diskless-sync-delay", "0", "--appendonly", "yes"];
+    let primary = Server::start_program(&real, &args);
     let port = primary.port.to_string();
-    for words in [
+    for args in [
         &["--appendonly", "yes"][..],
         &["--cluster-enabled", "yes"],
         &[
@@ -245,8 +245,8 @@ fn info_has_all_fields_of_redis() {
         ],
     ] {
         let shown = |program: &Path| {
-            let server = Server::start_program(program, words);
-            if words.contains(&"--replicaof") {
+            let server = Server::start_program(program, args);
+            if args.contains(&"--replicaof") {
                 let is_up = |info: &str| info.contains("master_link_status:up");
                 server.client().wait_until(&["INFO", "replication"], is_up);
             }
@@ -254,6 +254,6 @@ fn info_has_all_fields_of_redis() {
         };
         let (theirs, mut ours) = (shown(&real), shown(&shoal()));
         ours.retain(|name| theirs.contains(name));
-        assert_eq!(ours, theirs, "{words:?}");
+        assert_eq!(ours, theirs, "{args:?}");
     }
 }

@@ -128,19 +128,19 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
     ]);
     let seeds: Vec<String> = cluster.addresses();
     let load = Load::start(seeds, keys_in("key", 0..=16_383, 60), Kept::All);
-    wait_long("every key to be written", || load.seen().keys.len() == 60);
+    wait_long("every key to be written", || load.report().keys.len() == 60);
     // Both nodes of a shard in a row, so that each restart depends on the previous one.
     for index in [3, 0, 1, 4, 5, 2] {
         let node = &mut cluster.nodes[index];
         node.signal("-TERM");
-        node.wait_for_end();
+        node.wait_for_exit();
         node.restart();
         let (ready, reason) = ping(node.port, &["--wait", "60"]);
         assert!(ready, "{reason}");
     }
-    let seen = load.stop();
-    assert_eq!(seen.refused, 0, "CLUSTERDOWN replies");
-    assert_eq!((seen.strange, seen.wrong), (vec![], vec![]));
+    let report = load.stop();
+    assert_eq!(report.refused, 0, "CLUSTERDOWN replies");
+    assert_eq!((report.unexpected_errors, report.wrong), (vec![], vec![]));
     for node in &cluster.nodes {
         assert!(!node.log().contains("Unable to find a replica"));
     }

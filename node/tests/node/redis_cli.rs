@@ -1,5 +1,5 @@
-//! Every mode of redis-cli and every test of redis-benchmark, against this server and against redis-server: they say the same. What
-//! differs from run to run (times, sizes, counts of turns) is not compared.
+//! Compares the output of redis-cli modes and redis-benchmark between Shoal and Redis, ignoring
+//! values that vary between runs, such as times and sizes.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -8,22 +8,22 @@ use std::process::{Command, Stdio};
 use crate::harness::cluster::Cluster;
 use crate::harness::{Server, output_text, shoal, skip, tool, wait_for};
 
-/// A way to call redis-cli, and what of its output has to be the same.
+/// A redis-cli invocation, and a function that extracts the comparable part of its output.
 struct Mode {
-    words: &'static [&'static str],
+    args: &'static [&'static str],
     input: &'static str,
     compared: fn(&str) -> String,
 }
 
-const fn mode(words: &'static [&'static str], compared: fn(&str) -> String) -> Mode {
+const fn mode(args: &'static [&'static str], compared: fn(&str) -> String) -> Mode {
     Mode {
-        words,
+        args,
         input: "",
         compared,
     }
 }
 
-/// Those that end by themselves.
+/// Modes that exit on their own.
 const MODES: &[Mode] = &[
     mode(&["--scan", "--pattern", "user:*"], sorted),
     mode(
@@ -49,28 +49,29 @@ const MODES: &[Mode] = &[
     mode(&["-e", "LPUSH", "user:1", "x"], all),
     mode(&["--show-pushes", "no", "-3", "PING"], all),
     Mode {
-        words: &["-x", "SET", "from-input"],
+        args: &["-x", "SET", "from-input"],
         input: "some text",
         compared: all,
     },
     Mode {
-        words: &["-X", "here", "MSET", "a", "here", "b", "2"],
+        args: &["-X", "here", "MSET", "a", "here", "b", "2"],
         input: "more text",
         compared: all,
     },
     Mode {
-        words: &["--pipe"],
+        args: &["--pipe"],
         input: "*3\r\n$3\r\nSET\r\n$1\r\np\r\n$1\r\n1\r\n*2\r\n$4\r\nINCR\r\n$1\r\np\r\n*1\r\n$4\r\nOOPS\r\n",
         compared: all,
     },
     Mode {
-        words: &[],
+        args: &[],
         input: "SELECT 2\nSET k v\nGET k\nMULTI\nINCR n\nEXEC\nQUIT\n",
         compared: all,
     },
 ];
 
-/// Those that go on until somebody stops them: how many lines are read, and what somebody else says meanwhile.
+/// Modes that run until killed, each with the number of lines to read and a command that another
+/// client sends meanwhile.
 const ENDLESS: &[(Mode, usize, &[&str])] = &[
     (mode(&["--stat", "-i", "0.05"], without_numbers), 3, &[]),
     (mode(&["--lru-test", "100"], without_numbers), 1, &[]),
@@ -111,34 +112,34 @@ fn summary_without_numbers(text: &str) -> String {
     without_numbers(&summary(text))
 }
 
-/// Each number as one sign, and no spaces, which depend on their lengths.
+/// Replaces each number with `#`, and removes spaces because padding depends on the numbers.
 fn without_numbers(text: &str) -> String {
     let mut out = String::new();
-    for sign in text.chars().filter(|sign| *sign != ' ') {
-        let number = sign.is_ascii_digit() || sign == '.';
+    for char in text.chars().filter(|char| *char != ' ') {
+        let number = char.is_ascii_digit() || char == '.';
         if !number {
-            out.push(sign);
+            out.push(char);
         } else if !out.ends_with('#') {
             out.push('#');
         }
     }
-    // Sizes have units, which may differ as well.
+    // The units of sizes may differ too.
     ["#K", "#M", "#B"]
         .iter()
         .fold(out, |out, unit| out.replace(unit, "#"))
 }
 
-fn cli(program: &Path, port: u16, words: &[&str]) -> Command {
+fn cli(program: &Path, port: u16, args: &[&str]) -> Command {
     let mut command = Command::new(program);
-    command.args(["-p", &port.to_string()]).args(words);
+    command.args(["-p", &port.to_string()]).args(args);
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     command.stderr(Stdio::piped());
     command
 }
 
-/// What redis-cli prints, errors and exit code included.
+/// Runs redis-cli, and returns its exit code and comparable output.
 fn run(program: &Path, port: u16, mode: &Mode) -> String {
-    let mut child = cli(program, port, mode.words).spawn().unwrap();
+    let mut child = cli(program, port, mode.args).spawn().unwrap();
     let mut input = child.stdin.take().unwrap();
     input.write_all(mode.input.as_bytes()).unwrap();
     drop(input);
@@ -147,15 +148,19 @@ fn run(program: &Path, port: u16, mode: &Mode) -> String {
     format!("{:?}\n{}", output.status.code(), (mode.compared)(&text))
 }
 
-/// Its first lines, after which it is stopped.
-fn begin(program: &Path, server: &Server, (mode, lines, said): &(Mode, usize, &[&str])) -> String {
-    // Or what it says would wait until there is much of it.
-    let mut words = vec!["-oL", program.to_str().unwrap()];
+/// Runs redis-cli until it has printed `lines` lines, and returns their comparable part.
+fn first_lines(
+    program: &Path,
+    server: &Server,
+    (mode, lines, trigger): &(Mode, usize, &[&str]),
+) -> String {
+    // Force line buffering, because output to a pipe is otherwise block-buffered.
+    let mut args = vec!["-oL", program.to_str().unwrap()];
     let port = server.port.to_string();
-    words.extend(["-p", &port]);
-    words.extend(mode.words);
+    args.extend(["-p", &port]);
+    args.extend(mode.args);
     let mut command = Command::new("stdbuf");
-    let command = command.args(words).stdout(Stdio::piped());
+    let command = command.args(args).stdout(Stdio::piped());
     let mut child = command.spawn().unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut text = String::new();
@@ -165,12 +170,12 @@ fn begin(program: &Path, server: &Server, (mode, lines, said): &(Mode, usize, &[
             text.push('\n');
         }
     };
-    match said {
+    match trigger {
         [] => add(*lines),
-        said => {
-            // The first line tells that it listens.
+        trigger => {
+            // The first line confirms that redis-cli is subscribed or monitoring.
             add(1);
-            server.client().text(said);
+            server.client().text(trigger);
             add(lines - 1);
         }
     }
@@ -179,8 +184,8 @@ fn begin(program: &Path, server: &Server, (mode, lines, said): &(Mode, usize, &[
     (mode.compared)(&text)
 }
 
-/// Both servers with the same data; the second is ours.
-fn pair(reference: PathBuf) -> [Server; 2] {
+/// Starts Redis and Shoal with the same data, and returns them in that order.
+fn pair(redis: PathBuf) -> [Server; 2] {
     let options = [
         "--save",
         "",
@@ -190,7 +195,7 @@ fn pair(reference: PathBuf) -> [Server; 2] {
         "yes",
     ];
     let servers = [
-        Server::start_program(&reference, &options),
+        Server::start_program(&redis, &options),
         Server::start_program(&shoal(), &options),
     ];
     for server in &servers {
@@ -209,22 +214,22 @@ fn pair(reference: PathBuf) -> [Server; 2] {
 }
 
 #[test]
-fn every_mode_says_the_same_of_both_servers() {
-    let (Some(program), Some(reference)) = (tool("redis-cli"), tool("redis-server")) else {
+fn output_of_every_mode_matches_redis() {
+    let (Some(program), Some(redis)) = (tool("redis-cli"), tool("redis-server")) else {
         return skip("redis-cli and redis-server");
     };
-    let [theirs, ours] = pair(reference);
+    let [theirs, ours] = pair(redis);
     for mode in MODES {
         let expected = run(&program, theirs.port, mode);
-        assert_eq!(run(&program, ours.port, mode), expected, "{:?}", mode.words);
+        assert_eq!(run(&program, ours.port, mode), expected, "{:?}", mode.args);
     }
     for endless in ENDLESS.iter().filter(|_| tool("stdbuf").is_some()) {
-        let expected = begin(&program, &theirs, endless);
+        let expected = first_lines(&program, &theirs, endless);
         assert_eq!(
-            begin(&program, &ours, endless),
+            first_lines(&program, &ours, endless),
             expected,
             "{:?}",
-            endless.0.words
+            endless.0.args
         );
     }
     for server in [&theirs, &ours] {
@@ -245,18 +250,18 @@ fn every_mode_says_the_same_of_both_servers() {
 }
 
 #[test]
-fn redis_cli_fetches_a_snapshot_and_follows_the_stream() {
-    let (Some(program), Some(reference)) = (tool("redis-cli"), tool("redis-server")) else {
+fn rdb_and_replica_modes_receive_snapshot_and_stream() {
+    let (Some(program), Some(redis)) = (tool("redis-cli"), tool("redis-server")) else {
         return skip("redis-cli and redis-server");
     };
-    let [_, ours] = pair(reference.clone());
+    let [_, ours] = pair(redis.clone());
     let digest = ours.client().text(&["DEBUG", "DIGEST"]);
     let options = ["--enable-debug-command", "yes", "--dbfilename", "copy.rdb"];
-    let copy = Server::start_program(&reference, &options);
+    let copy = Server::start_program(&redis, &options);
     let file = copy.client().text(&["CONFIG", "GET", "dir"]);
     let file = Path::new(file.split_whitespace().last().unwrap()).join("copy.rdb");
-    let words = ["--rdb", file.to_str().unwrap()];
-    let output = cli(&program, ours.port, &words).output().unwrap();
+    let args = ["--rdb", file.to_str().unwrap()];
+    let output = cli(&program, ours.port, &args).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     copy.client().ok(&["DEBUG", "RELOAD", "NOSAVE", "NOFLUSH"]);
     assert_eq!(copy.client().text(&["DEBUG", "DIGEST"]), digest);
@@ -279,7 +284,7 @@ fn redis_cli_fetches_a_snapshot_and_follows_the_stream() {
     assert!(seen);
 }
 
-/// The names of the tests that redis-benchmark has finished.
+/// Runs redis-benchmark, and returns the names of the tests that it completed.
 fn benchmark(program: &Path, port: u16, more: &[&str]) -> Vec<String> {
     let mut command = Command::new(program);
     command.args(["-p", &port.to_string(), "-q", "-n", "300", "-c", "5"]);
@@ -297,10 +302,10 @@ fn benchmark(program: &Path, port: u16, more: &[&str]) -> Vec<String> {
 
 #[test]
 fn redis_benchmark_finishes_all_its_tests() {
-    let (Some(program), Some(reference)) = (tool("redis-benchmark"), tool("redis-server")) else {
+    let (Some(program), Some(redis)) = (tool("redis-benchmark"), tool("redis-server")) else {
         return skip("redis-benchmark and redis-server");
     };
-    let theirs = Server::start_program(&reference, &["--save", ""]);
+    let theirs = Server::start_program(&redis, &["--save", ""]);
     let expected = benchmark(&program, theirs.port, &[]);
     assert!(expected.len() > 15, "{expected:?}");
     let ours = Server::start(&["--save", ""]);
@@ -313,16 +318,16 @@ fn redis_benchmark_finishes_all_its_tests() {
 }
 
 #[test]
-fn the_debugger_of_scripts_is_refused_clearly() {
+fn ldb_mode_exits_with_message_about_debugging() {
     let Some(program) = tool("redis-cli") else {
         return skip("redis-cli");
     };
     let server = Server::start(&[]);
     let script = std::env::temp_dir().join(format!("shoal-{}.lua", server.port));
     std::fs::write(&script, "return 1").unwrap();
-    let words = ["--ldb", "--eval", script.to_str().unwrap()];
-    let output = cli(&program, server.port, &words).output().unwrap();
+    let args = ["--ldb", "--eval", script.to_str().unwrap()];
+    let output = cli(&program, server.port, &args).output().unwrap();
     std::fs::remove_file(&script).unwrap();
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(said.contains("debug"), "{output:?}");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(stdout.contains("debug"), "{output:?}");
 }

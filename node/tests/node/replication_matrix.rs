@@ -1,8 +1,8 @@
-//! One history, carried by redis-server and by us: copies of every type while writes go on, chains of three in every
-//! order, cut links, promotion, and partial resynchronisation across the two kinds.
+//! Replication chains of three servers, in every mix of Shoal and Redis: full resync under load,
+//! broken links, promotion and partial resync.
 //!
-//! `SHOAL_MATRIX_KEYS=1000000` makes the datasets big; `SHOAL_PEERS=/path/a:/path/b` names further servers to stand in
-//! for redis-server, such as another version of it or valkey-server.
+//! `SHOAL_MATRIX_KEYS=1000000` enlarges the dataset. `SHOAL_PEERS=/path/a:/path/b` replaces
+//! redis-server with other programs, such as another version or valkey-server.
 
 #![allow(clippy::print_stdout, reason = "prints its progress")]
 
@@ -13,12 +13,12 @@ use crate::harness::load::{Kept, Load};
 use crate::harness::{Client, Server, shoal, tool, wait_for_long};
 use tempfile::TempDir;
 
-/// Keys beyond those of every type.
+/// Returns the number of filler keys to add to the dataset.
 fn keys() -> String {
     std::env::var("SHOAL_MATRIX_KEYS").unwrap_or_else(|_| "50000".into())
 }
 
-/// redis-server, and whatever else is to be tried.
+/// Returns the programs in `SHOAL_PEERS`, or else redis-server.
 fn peers() -> Vec<PathBuf> {
     let named = std::env::var_os("SHOAL_PEERS").unwrap_or_default();
     let named: Vec<PathBuf> = std::env::split_paths(&named)
@@ -31,9 +31,9 @@ fn peers() -> Vec<PathBuf> {
     }
 }
 
-/// Without pings the stream has commands only, so that whoever was idle has nothing that others lack. Nobody takes the
-/// silence for a broken link.
-const WORDS: [&str; 12] = [
+/// Server options. Replication pings are effectively disabled so that an idle primary's offset does
+/// not run ahead of a promoted replica's. The timeout is raised to match.
+const OPTIONS: [&str; 12] = [
     "--enable-debug-command",
     "yes",
     "--save",
@@ -48,10 +48,10 @@ const WORDS: [&str; 12] = [
     "32mb",
 ];
 
-/// A directory with a file that has every type and encoding, made by the peer.
+/// Returns a directory with an RDB file, written by `peer`, that has every type and encoding.
 fn files_of(peer: &std::path::Path) -> TempDir {
-    let mut server = Server::start_program(peer, &WORDS);
-    let mut client = server.client().patient();
+    let mut server = Server::start_program(peer, &OPTIONS);
+    let mut client = server.client().with_long_timeout();
     fill(&mut client);
     let populate = ["DEBUG", "POPULATE", &keys(), "bulk", "32"];
     client.ok(&populate);
@@ -62,29 +62,29 @@ fn files_of(peer: &std::path::Path) -> TempDir {
     files
 }
 
-/// Whose data comes from whom: each follows the one before.
+/// Servers that initially each replicate the previous one.
 struct Chain {
     what: String,
     servers: Vec<Server>,
 }
 
 impl Chain {
-    fn client(&self, place: usize) -> Client {
-        self.servers[place].client().patient()
+    fn client(&self, index: usize) -> Client {
+        self.servers[index].client().with_long_timeout()
     }
 
-    fn follow(&self, place: usize, primary: usize) {
+    fn follow(&self, index: usize, primary: usize) {
         let port = self.servers[primary].port.to_string();
-        let reply = self.client(place).text(&["REPLICAOF", "127.0.0.1", &port]);
+        let reply = self.client(index).text(&["REPLICAOF", "127.0.0.1", &port]);
         assert!(reply.starts_with("OK"), "{reply}");
     }
 
-    /// All have the same data as the first of these places, and say that their links are up.
-    fn agree(&self, places: &[usize]) {
-        let mut first = self.client(places[0]);
-        for place in &places[1..] {
-            let mut copy = self.client(*place);
-            let what = format!("{}: {place} to follow {}", self.what, places[0]);
+    /// Waits until these servers have caught up with the first of them, and compares their data.
+    fn assert_in_sync(&self, indices: &[usize]) {
+        let mut first = self.client(indices[0]);
+        for index in &indices[1..] {
+            let mut copy = self.client(*index);
+            let what = format!("{}: {index} to follow {}", self.what, indices[0]);
             wait_for_long(&what, || {
                 let up = copy.info("master_link_status") == "up";
                 let offset = |client: &mut Client| client.info("master_repl_offset");
@@ -94,22 +94,22 @@ impl Chain {
         }
     }
 
-    /// How often this one sent everything, and how often only what was missing.
-    fn syncs(&self, place: usize) -> (u64, u64) {
-        let mut client = self.client(place);
+    /// Returns the numbers of full and partial resyncs that a server has served.
+    fn syncs(&self, index: usize) -> (u64, u64) {
+        let mut client = self.client(index);
         let mut count = |name| client.info_number(name);
         (count("sync_full"), count("sync_partial_ok"))
     }
 }
 
-/// A chain of three: the first has the data; the others come while it is written to.
+/// Starts a chain of three, attaching the replicas while the primary is under write load.
 fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
     let diskless = if diskless { "yes" } else { "no" };
-    let words = [&WORDS[..], &["--repl-diskless-sync", diskless]].concat();
+    let args = [&OPTIONS[..], &["--repl-diskless-sync", diskless]].concat();
     let servers = vec![
-        Server::start_on(programs[0], &words, files.path()),
-        Server::start_program(programs[1], &words),
-        Server::start_program(programs[2], &words),
+        Server::start_on(programs[0], &args, files.path()),
+        Server::start_program(programs[1], &args),
+        Server::start_program(programs[2], &args),
     ];
     let names = programs.map(|path| path.file_name().unwrap().to_string_lossy().into_owned());
     let chain = Chain {
@@ -124,8 +124,8 @@ fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
     );
     chain.follow(1, 0);
     chain.follow(2, 1);
-    for place in [1, 2] {
-        let mut client = chain.client(place);
+    for index in [1, 2] {
+        let mut client = chain.client(index);
         wait_for_long("a link to come up", || {
             client.info("master_link_status") == "up"
         });
@@ -134,76 +134,79 @@ fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
     wait_for_long("writes after the copies", || {
         load.acknowledged_by(&address) > before + 100
     });
-    let seen = load.stop();
-    assert!(seen.wrong.is_empty() && seen.strange.is_empty(), "{seen:?}");
-    assert_eq!(seen.lost, 0);
+    let report = load.stop();
+    assert!(
+        report.wrong.is_empty() && report.unexpected_errors.is_empty(),
+        "{report:?}"
+    );
+    assert_eq!(report.lost, 0);
     chain
 }
 
-/// Everything that a history goes through, in one chain.
-fn lives_through(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) {
+/// Takes one chain through streaming, broken links and two promotions.
+fn check_chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) {
     let chain = chain(programs, files, diskless);
-    chain.agree(&[0, 1, 2]);
-    // Every type, by the stream.
+    chain.assert_in_sync(&[0, 1, 2]);
+    // Changes to every type propagate through the replication stream.
     change(&mut chain.client(0), "first");
-    chain.agree(&[0, 1, 2]);
+    chain.assert_in_sync(&[0, 1, 2]);
 
-    // A cut link continues where it was.
-    for place in [0, 1] {
-        let before = chain.syncs(place);
+    // A broken link recovers with a partial resync.
+    for index in [0, 1] {
+        let before = chain.syncs(index);
         let killed = chain
-            .client(place)
+            .client(index)
             .text(&["CLIENT", "KILL", "TYPE", "replica"]);
         assert_eq!(killed, "1", "{}", chain.what);
-        change(&mut chain.client(0), &format!("cut:{place}"));
-        chain.agree(&[0, 1, 2]);
+        change(&mut chain.client(0), &format!("cut:{index}"));
+        chain.assert_in_sync(&[0, 1, 2]);
         assert_eq!(
-            chain.syncs(place),
+            chain.syncs(index),
             (before.0, before.1 + 1),
-            "{}: {place} sent what was missing",
+            "{}: {index} sent what was missing",
             chain.what
         );
     }
 
-    // The one in the middle takes over; the old primary and the one behind it go on with what they have.
+    // Promote the middle server. The other two follow it without a full resync.
     let before = chain.syncs(1);
     chain.client(1).ok(&["REPLICAOF", "NO", "ONE"]);
     change(&mut chain.client(1), "promoted");
     chain.follow(0, 1);
-    chain.agree(&[1, 0, 2]);
+    chain.assert_in_sync(&[1, 0, 2]);
     let after = chain.syncs(1);
     assert_eq!(after.0, before.0, "{}: nobody was copied anew", chain.what);
     assert!(after.1 > before.1, "{}", chain.what);
 
-    // The last of the chain takes over in turn; the others change their place behind it.
+    // Promote the last server, which reverses the chain, again without a full resync.
     chain.client(2).ok(&["REPLICAOF", "NO", "ONE"]);
     chain.follow(1, 2);
     change(&mut chain.client(2), "again");
-    chain.agree(&[2, 1, 0]);
+    chain.assert_in_sync(&[2, 1, 0]);
     let (full, partial) = chain.syncs(2);
     assert_eq!((full, partial), (0, 1), "{}", chain.what);
     assert_eq!(chain.syncs(1).0, before.0, "{}", chain.what);
     println!("{}: all are equal", chain.what);
 }
 
-/// Chains with both kinds in them; the bits of a number say who is ours.
-fn chains(numbers: &[usize]) {
+/// Tests one chain per bit mask. A set bit selects Shoal, and the highest bit is the primary.
+fn chains(masks: &[usize]) {
     for peer in peers() {
         let files = files_of(&peer);
         let ours = shoal();
-        for number in numbers {
-            let programs = [4, 2, 1].map(|bit| if number & bit == 0 { &peer } else { &ours });
-            lives_through(programs, &files, number % 2 == 0);
+        for mask in masks {
+            let programs = [4, 2, 1].map(|bit| if mask & bit == 0 { &peer } else { &ours });
+            check_chain(programs, &files, mask % 2 == 0);
         }
     }
 }
 
 #[test]
-fn chains_that_begin_with_redis_server() {
+fn chains_with_redis_primary_resync_partially_and_stay_consistent() {
     chains(&[0b001, 0b010, 0b011]);
 }
 
 #[test]
-fn chains_that_begin_with_ours() {
+fn chains_with_shoal_primary_resync_partially_and_stay_consistent() {
     chains(&[0b100, 0b101, 0b110]);
 }

@@ -53,7 +53,7 @@ fn restore_in_both_orders(appendonly: bool) {
         };
         for index in order {
             cluster.nodes[index].signal("-TERM");
-            cluster.nodes[index].wait_for_end();
+            cluster.nodes[index].wait_for_exit();
         }
         for index in order {
             install_backup(&cluster.nodes[index], &backup, appendonly);

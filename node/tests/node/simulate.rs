@@ -1,4 +1,4 @@
-//! `shoal simulate --view`: the page shows what the text says, in a browser, too.
+//! `shoal simulate --view`: the HTML page matches the text output and plays in a browser.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use crate::harness::cluster::run_to_end;
 use crate::harness::javascript::javascript;
 use crate::harness::{run, shoal, tool};
 
-/// A primary dies. What an operator says may look like markup; the cluster refuses it.
+/// A scenario that kills a primary. The rejected `CLUSTER FORGET` checks that markup is escaped.
 const SCENARIO: &str = "\
 nodes 6
 primaries 3
@@ -20,7 +20,7 @@ wait 1s
 start 1
 ";
 
-/// A run: its text, and the page that shows it.
+/// The text output and HTML page of one simulation.
 struct Run {
     text: String,
     page: PathBuf,
@@ -46,7 +46,7 @@ impl Run {
         }
     }
 
-    /// The messages in the page.
+    /// Returns the messages recorded in the page.
     fn messages(&self) -> Vec<Value> {
         let page = std::fs::read_to_string(&self.page).unwrap();
         let (_, rest) = page.split_once(r#"id="recording">"#).unwrap();
@@ -55,12 +55,12 @@ impl Run {
         recording["messages"].as_array().unwrap().clone()
     }
 
-    /// When something happened, in milliseconds, and the rest of the line.
-    fn moments(&self) -> Vec<(u64, &str)> {
-        self.text.lines().filter_map(moment).collect()
+    /// Returns the time in milliseconds and the description of each event in the text output.
+    fn timeline(&self) -> Vec<(u64, &str)> {
+        self.text.lines().filter_map(parse_event).collect()
     }
 
-    /// For how long some slot was not served, as the text has it: `1.95 s`.
+    /// Returns the outage duration from the text output, such as `1.95 s`.
     fn outage(&self) -> &str {
         let mut lines = self.text.lines();
         let outage = lines.find_map(|line| line.strip_prefix("some slot was not served"));
@@ -68,15 +68,15 @@ impl Run {
     }
 }
 
-/// Reads `    22.050 s  > kill 1`.
-fn moment(line: &str) -> Option<(u64, &str)> {
+/// Parses a line such as `    22.050 s  > kill 1`.
+fn parse_event(line: &str) -> Option<(u64, &str)> {
     let (time, what) = line.trim_start().split_once(" s  ")?;
     let (seconds, millis) = time.split_once('.')?;
     let at = seconds.parse::<u64>().ok()? * 1000 + millis.parse::<u64>().ok()?;
     Some((at, what))
 }
 
-/// What the text says of an event of the page.
+/// Returns the description that the text output should have for an event in the page.
 fn phrase(event: &Value) -> String {
     let text = event["text"].as_str().unwrap_or_default();
     let hosts: Vec<&str> = event["nodes"].as_array().map_or_else(Vec::new, |nodes| {
@@ -99,7 +99,7 @@ fn phrase(event: &Value) -> String {
 }
 
 #[test]
-fn the_page_of_a_run_has_the_moments_of_its_text() {
+fn page_events_match_text_output() {
     let run = Run::new();
     let messages = run.messages();
     let of = |what: &'static str| {
@@ -116,15 +116,15 @@ fn the_page_of_a_run_has_the_moments_of_its_text() {
         .iter()
         .map(|event| (event["at"].as_u64().unwrap(), phrase(event)))
         .collect();
-    let told = run.moments();
-    let told: Vec<(u64, String)> = told
+    let printed = run.timeline();
+    let printed: Vec<(u64, String)> = printed
         .iter()
         .map(|(at, what)| (*at, (*what).into()))
         .collect();
-    assert_eq!(shown, told);
-    assert!(told.iter().any(|(_, what)| what.contains("primary now")));
+    assert_eq!(shown, printed);
+    assert!(printed.iter().any(|(_, what)| what.contains("primary now")));
 
-    // At first the cluster finds itself.
+    // Skip the first outage, which is the initial cluster formation.
     let outages = events
         .iter()
         .filter(|event| event["kind"] == "served")
@@ -134,7 +134,7 @@ fn the_page_of_a_run_has_the_moments_of_its_text() {
         .sum();
     assert_eq!(format!("{:.2} s", outage as f64 / 1000.0), run.outage());
 
-    // The replica of the first node asks, and the two other primaries vote for it.
+    // The first node's replica starts one election, and the two other primaries vote for it.
     let votes = |kind: &str| details.iter().filter(|event| event["kind"] == kind).count();
     assert_eq!((votes("stands"), votes("voted")), (1, 2));
     let nodes: Vec<&Value> = of("nodes")
@@ -149,7 +149,7 @@ fn the_page_of_a_run_has_the_moments_of_its_text() {
 }
 
 #[test]
-fn the_page_of_a_run_plays_in_a_browser() {
+fn page_plays_recording_in_browser() {
     let Some(browser) = tool("chromium") else {
         return;
     };

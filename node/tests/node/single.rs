@@ -1,4 +1,4 @@
-//! One node: it starts, serves, and ends as redis-server does.
+//! Startup, basic serving and shutdown of a single node.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -21,18 +21,18 @@ fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
     );
     client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
-    for (words, expected) in [
+    for (args, expected) in [
         (&["-c", "SET", "user:1", "Alice"][..], "OK"),
         (&["-c", "GET", "user:1"], "Alice"),
     ] {
-        if let Some(answer) = redis_cli(server.port, words) {
+        if let Some(answer) = redis_cli(server.port, args) {
             assert_eq!(answer, expected);
         }
     }
 }
 
 #[test]
-fn a_standalone_server_serves_its_databases() {
+fn standalone_server_serves_configured_databases() {
     let server = Server::start(&["--databases", "4"]);
     let mut client = server.client();
     client.ok(&["SELECT", "3"]);
@@ -51,7 +51,7 @@ fn a_standalone_server_serves_its_databases() {
 }
 
 #[test]
-fn the_log_says_what_test_suites_wait_for() {
+fn startup_log_has_lines_that_redis_test_suite_expects() {
     let server = Server::start(&["--always-show-logo", "yes"]);
     let log = server.log();
     assert_contains!(log, &format!(" PID: {}", server.pid()));
@@ -72,7 +72,7 @@ fn the_log_says_what_test_suites_wait_for() {
 }
 
 #[test]
-fn inline_commands_and_empty_lines_are_answered() {
+fn inline_command_followed_by_empty_line_gets_reply() {
     let server = Server::start(&[]);
     let mut client = server.client();
     client.send(b"PING\r\n\r\n");
@@ -80,7 +80,7 @@ fn inline_commands_and_empty_lines_are_answered() {
 }
 
 #[test]
-fn a_pipeline_larger_than_any_buffer_is_answered_in_order() {
+fn large_pipeline_gets_replies_in_order() {
     let server = Server::start(&[]);
     let mut client = server.client();
     let big = "x".repeat(300_000);
@@ -100,12 +100,12 @@ fn a_pipeline_larger_than_any_buffer_is_answered_in_order() {
 }
 
 #[test]
-fn a_client_that_does_not_read_does_not_stop_the_others() {
+fn stalled_client_is_disconnected_without_blocking_others() {
     let server = Server::start(&["--client-output-buffer-limit", "normal", "4mb", "0", "0"]);
     let mut client = server.client();
     client.ok(&["SET", "big", &"x".repeat(1_000_000)]);
-    let mut deaf = server.client();
-    deaf.send(&b"*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n".repeat(50));
+    let mut stalled = server.client();
+    stalled.send(&b"*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n".repeat(50));
     assert_eq!(client.text(&["PING"]), "PONG");
     wait_for("the limit to close it", || {
         let list = client.text(&["CLIENT", "LIST"]);
@@ -114,7 +114,7 @@ fn a_client_that_does_not_read_does_not_stop_the_others() {
 }
 
 #[test]
-fn a_protocol_error_is_answered_and_ends_the_connection() {
+fn protocol_error_gets_reply_and_closes_connection() {
     let server = Server::start(&[]);
     let mut client = server.client();
     client.send(b"*1\r\nfoo\r\n");
@@ -126,7 +126,7 @@ fn a_protocol_error_is_answered_and_ends_the_connection() {
 }
 
 #[test]
-fn the_unix_socket_serves_too() {
+fn unix_socket_serves_with_configured_permissions() {
     let server = Server::start(&["--unixsocket", "s.sock", "--unixsocketperm", "700"]);
     let path = server.file("s.sock");
     let mut stream = UnixStream::connect(&path).unwrap();
@@ -140,7 +140,7 @@ fn the_unix_socket_serves_too() {
 }
 
 #[test]
-fn sigterm_ends_it_even_after_it_was_stopped() {
+fn sigterm_after_suspend_and_resume_exits_and_removes_pidfile() {
     let mut server = Server::start(&["--pidfile", "p.pid"]);
     let pidfile = server.file("p.pid");
     assert_eq!(
@@ -155,46 +155,46 @@ fn sigterm_ends_it_even_after_it_was_stopped() {
 }
 
 #[test]
-fn shutdown_ends_it() {
+fn shutdown_nosave_exits_successfully() {
     let mut server = Server::start(&[]);
     server.client().send(b"SHUTDOWN NOSAVE\r\n");
-    assert!(server.wait_for_end().success());
+    assert!(server.wait_for_exit().success());
 }
 
 #[test]
-fn a_busy_port_is_said_and_ends_it() {
+fn port_in_use_fails_startup_with_reason() {
     let first = Server::start(&[]);
     let output = run(
         &shoal(),
         &["--port", &first.port.to_string(), "--bind", "127.0.0.1"],
     );
     assert!(!output.status.success());
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert_contains!(said, &format!("Failed listening on port {}", first.port));
-    assert_contains!(said, "Address already in use");
+    let output = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_contains!(output, &format!("Failed listening on port {}", first.port));
+    assert_contains!(output, "Address already in use");
 }
 
 #[test]
 fn two_nodes_cannot_share_a_nodes_conf() {
     let server = Server::start_node(&[]);
     server.client().text(&["CLUSTER", "SAVECONFIG"]);
-    let said = failed_node_start(server.home.path(), &[]);
+    let output = failed_node_start(server.home.path(), &[]);
     assert_contains!(
-        said,
+        output,
         "Sorry, the cluster configuration file nodes.conf is already used by a different Redis Cluster node."
     );
 }
 
 #[test]
-fn a_corrupt_nodes_conf_is_refused() {
+fn corrupt_nodes_conf_fails_startup() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("nodes.conf"), "this is no node\n").unwrap();
-    let said = failed_node_start(directory.path(), &[]);
-    assert_contains!(said, "Unrecoverable error: corrupted cluster config file");
+    let output = failed_node_start(directory.path(), &[]);
+    assert_contains!(output, "Unrecoverable error: corrupted cluster config file");
 }
 
 #[test]
-fn a_node_keeps_its_identity_over_restarts() {
+fn node_keeps_id_and_slots_after_kill() {
     let mut server = Server::start_node(&[]);
     let id = server.client().text(&["CLUSTER", "MYID"]);
     server
@@ -219,11 +219,11 @@ fn config_set_port_moves_the_listener() {
 }
 
 #[test]
-fn the_background_is_a_place_to_run() {
+fn daemonized_server_serves_until_shutdown() {
     let directory = tempfile::tempdir().unwrap();
     let port = free_port();
     let home = directory.path().to_str().unwrap();
-    let words = [
+    let args = [
         "--daemonize",
         "yes",
         "--dir",
@@ -235,7 +235,7 @@ fn the_background_is_a_place_to_run() {
         "--port",
     ];
     let port_text = port.to_string();
-    let output = run(&shoal(), &[&words[..], &[port_text.as_str()]].concat());
+    let output = run(&shoal(), &[&args[..], &[port_text.as_str()]].concat());
     assert!(output.status.success());
     let mut client = wait_for("the background process", || Client::try_connect(port));
     assert_eq!(client.text(&["PING"]), "PONG");
@@ -244,11 +244,11 @@ fn the_background_is_a_place_to_run() {
 }
 
 #[test]
-fn without_an_address_only_the_unix_socket_serves() {
+fn empty_bind_closes_tcp_listener_and_keeps_unix_socket() {
     let server = Server::start(&["--unixsocket", "redis.sock"]);
-    let ask = |words: &[&str]| {
+    let ask = |args: &[&str]| {
         let mut socket = UnixStream::connect(server.file("redis.sock")).unwrap();
-        socket.write_all(&request(words)).unwrap();
+        socket.write_all(&request(args)).unwrap();
         let mut answer = [0; 5];
         socket.read_exact(&mut answer).unwrap();
         assert_eq!(&answer, b"+OK\r\n");
@@ -261,24 +261,24 @@ fn without_an_address_only_the_unix_socket_serves() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_replica_dials_from_the_address_that_it_is_given() {
+fn replica_connects_from_bind_source_addr() {
     let primary = Server::start(&[]);
     let of = format!("127.0.0.1 {}", primary.port);
-    let words = ["--replicaof", &of, "--bind-source-addr", "127.0.0.2"];
-    let _replica = Server::start(&words);
+    let args = ["--replicaof", &of, "--bind-source-addr", "127.0.0.2"];
+    let _replica = Server::start(&args);
     let mut client = primary.client();
     client.wait_for_text(&["INFO", "replication"], "slave0:ip=127.0.0.2,");
 }
 
 #[test]
-fn systemd_hears_when_clients_are_served_and_when_it_ends() {
+fn systemd_receives_ready_and_stopping_notifications() {
     let home = tempfile::tempdir().unwrap();
     let socket = home.path().join("notify");
     let systemd = UnixDatagram::bind(&socket).unwrap();
     systemd
         .set_read_timeout(Some(Duration::from_secs(60)))
         .unwrap();
-    let hear = || {
+    let receive = || {
         let mut text = [0; 200];
         let len = systemd.recv(&mut text).unwrap();
         String::from_utf8_lossy(&text[..len]).into_owned()
@@ -291,11 +291,11 @@ fn systemd_hears_when_clients_are_served_and_when_it_ends() {
         .args(["--logfile", "log.txt", "--port", &port.to_string()])
         .spawn()
         .unwrap();
-    assert!(hear().ends_with("\nREADY=1\n"));
+    assert!(receive().ends_with("\nREADY=1\n"));
     let mut client = Client::try_connect(port).unwrap();
     let info = client.text(&["INFO", "server"]);
     assert_contains!(info, "process_supervised:systemd");
     client.send(b"SHUTDOWN NOSAVE\r\n");
-    assert_eq!(hear(), "STOPPING=1\n");
+    assert_eq!(receive(), "STOPPING=1\n");
     assert!(child.wait().unwrap().success());
 }

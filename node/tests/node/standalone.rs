@@ -1,4 +1,4 @@
-//! A server without a cluster, as real clients use it: databases, transactions, clients that wait.
+//! Real clients against a standalone server: databases, transactions and blocking commands.
 
 use std::process::{Command, Stdio};
 
@@ -15,7 +15,7 @@ fn redis_py_uses_databases_transactions_and_blocking_commands() {
 }
 
 #[test]
-fn redis_cli_waits_for_a_list() {
+fn redis_cli_brpop_wakes_only_for_push_in_its_database() {
     let Some(cli) = tool("redis-cli") else {
         return;
     };
@@ -36,9 +36,9 @@ fn redis_cli_waits_for_a_list() {
 }
 
 #[test]
-fn redis_cli_speaks_of_databases_and_knows_of_no_cluster() {
+fn redis_cli_database_commands_work_and_cluster_commands_fail() {
     let server = Server::start(&[]);
-    for (words, expected) in [
+    for (args, expected) in [
         (&["-n", "15", "SET", "k", "v"][..], "OK"),
         (&["-n", "16", "PING"], "ERR DB index is out of range"),
         (&["-n", "15", "MOVE", "k", "0"], "1"),
@@ -56,8 +56,8 @@ fn redis_cli_speaks_of_databases_and_knows_of_no_cluster() {
             "ERR This instance has cluster support disabled",
         ),
     ] {
-        if let Some(answer) = redis_cli(server.port, words) {
-            assert!(answer.contains(expected), "{words:?}: {answer}");
+        if let Some(answer) = redis_cli(server.port, args) {
+            assert!(answer.contains(expected), "{args:?}: {answer}");
         }
     }
 }

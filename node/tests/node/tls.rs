@@ -1,11 +1,11 @@
-//! TLS for clients, replication and the bus, judged by redis-cli and redis-server.
+//! TLS for clients, replication and the cluster bus, tested against redis-cli and Redis.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::harness::{PATIENCE, Server, free_port, redis_cli, shoal, tool, wait_for};
+use crate::harness::{Server, WAIT_TIMEOUT, free_port, redis_cli, shoal, tool, wait_for};
 #[cfg(target_os = "linux")]
 use crate::io_threads::most_watched;
 use rcgen::{
@@ -20,14 +20,15 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-/// An authority and what it signed: `ca.crt`, and `NAME.crt` with `NAME.key`.
+/// A certificate authority and its files: `ca.crt`, plus `NAME.crt` and `NAME.key` for each
+/// certificate that it signed.
 struct Authority {
     home: TempDir,
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// OpenSSL takes a certificate that is called like its issuer for self-signed.
-fn called(name: &str) -> DistinguishedName {
+/// Builds a subject name. OpenSSL treats a certificate with its issuer's name as self-signed.
+fn subject_name(name: &str) -> DistinguishedName {
     let mut names = DistinguishedName::new();
     names.push(DnType::CommonName, name);
     names
@@ -37,7 +38,7 @@ impl Authority {
     fn new() -> Self {
         let (home, key) = (tempfile::tempdir().unwrap(), KeyPair::generate().unwrap());
         let mut params = CertificateParams::default();
-        params.distinguished_name = called("authority");
+        params.distinguished_name = subject_name("authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).unwrap();
         std::fs::write(home.path().join("ca.crt"), certificate.pem()).unwrap();
@@ -52,7 +53,7 @@ impl Authority {
     fn sign(&self, name: &str) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
-        params.distinguished_name = called(name);
+        params.distinguished_name = subject_name(name);
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         std::fs::write(self.file(name, "crt"), certificate.pem()).unwrap();
         std::fs::write(self.file(name, "key"), key.serialize_pem()).unwrap();
@@ -66,7 +67,7 @@ impl Authority {
         self.file(name, kind).to_str().unwrap().to_owned()
     }
 
-    /// The options of a server that shows `node`'s certificate.
+    /// Returns the options for a server that presents the `node` certificate on `port`.
     fn options(&self, port: u16) -> Vec<String> {
         [
             ("--tls-port", port.to_string()),
@@ -79,29 +80,29 @@ impl Authority {
         .collect()
     }
 
-    /// A server of either kind with a port for TLS.
+    /// Starts a Shoal or Redis server, and returns it with its TLS port.
     fn start(&self, program: &Path, more: &[&str]) -> (Server, u16) {
         let port = free_port();
         let options = self.options(port);
-        let mut words: Vec<&str> = options.iter().map(String::as_str).collect();
-        words.extend(more);
-        (Server::start_program(program, &words), port)
+        let mut args: Vec<&str> = options.iter().map(String::as_str).collect();
+        args.extend(more);
+        (Server::start_program(program, &args), port)
     }
 
-    /// What redis-cli says over TLS, with or without a certificate.
-    fn cli(&self, port: u16, certificate: Option<&str>, words: &[&str]) -> Option<String> {
+    /// Runs redis-cli over TLS, optionally with a client certificate, and returns its output.
+    fn cli(&self, port: u16, certificate: Option<&str>, args: &[&str]) -> Option<String> {
         let ca = self.path("ca", "crt");
         let mut all = vec!["--tls".to_owned(), "--cacert".into(), ca];
         if let Some(name) = certificate {
             all.extend(["--cert".into(), self.path(name, "crt")]);
             all.extend(["--key".into(), self.path(name, "key")]);
         }
-        all.extend(words.iter().map(ToString::to_string));
+        all.extend(args.iter().map(ToString::to_string));
         redis_cli(port, &all.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
-    /// A client that remembers its sessions, with or without a certificate.
-    fn client(&self, certificate: Option<&str>) -> Visitor {
+    /// Returns a client that resumes TLS sessions, optionally with a client certificate.
+    fn client(&self, certificate: Option<&str>) -> TlsClient {
         let mut roots = RootCertStore::empty();
         let ca = CertificateDer::from_pem_file(self.file("ca", "crt")).unwrap();
         roots.add(ca).unwrap();
@@ -114,33 +115,33 @@ impl Authority {
                 builder.with_client_auth_cert(vec![chain], key).unwrap()
             }
         };
-        Visitor(Arc::new(config))
+        TlsClient(Arc::new(config))
     }
 }
 
-/// A client that speaks TLS and says what it wants.
-struct Visitor(Arc<ClientConfig>);
+/// A TLS client that sends raw bytes.
+struct TlsClient(Arc<ClientConfig>);
 
-impl Visitor {
+impl TlsClient {
     fn connect(&self, port: u16) -> StreamOwned<ClientConnection, TcpStream> {
         let socket = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let name = "node".try_into().unwrap();
         StreamOwned::new(ClientConnection::new(self.0.clone(), name).unwrap(), socket)
     }
 
-    /// The first bytes of the answer; `None` if it is sent away.
-    fn say(&self, port: u16, words: &[u8]) -> Option<Vec<u8>> {
+    /// Sends bytes and returns the start of the response, or `None` if the connection is rejected.
+    fn exchange(&self, port: u16, args: &[u8]) -> Option<Vec<u8>> {
         let mut stream = self.connect(port);
         let mut answer = vec![0; 16];
-        stream.write_all(words).ok()?;
+        stream.write_all(args).ok()?;
         let len = stream.read(&mut answer).ok().filter(|len| *len > 0)?;
         answer.truncate(len);
         Some(answer)
     }
 }
 
-/// A heartbeat of an unknown node. Every node answers those.
+/// Encodes a cluster bus PING from an unknown node, to which every node replies.
 fn ping() -> Vec<u8> {
     let header = Header {
         port: 1,
@@ -165,13 +166,13 @@ fn ping() -> Vec<u8> {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn encrypted_connections_move_between_threads() {
+fn tls_connections_migrate_between_threads() {
     let authority = Authority::new();
     let threads = ["--io-threads", "4", "--io-threads-always-active", "yes"];
     let (server, port) = authority.start(&shoal(), &threads);
-    let visitor = authority.client(Some("node"));
-    let mut streams: Vec<_> = (0..24).map(|_| visitor.connect(port)).collect();
-    for (threads, is_gathered) in [("2", true), ("4", false), ("2", true)] {
+    let client = authority.client(Some("node"));
+    let mut streams: Vec<_> = (0..24).map(|_| client.connect(port)).collect();
+    for (threads, on_one_thread) in [("2", true), ("4", false), ("2", true)] {
         server
             .client()
             .ask(&["CONFIG", "SET", "io-threads", threads]);
@@ -182,13 +183,13 @@ fn encrypted_connections_move_between_threads() {
                 stream.read_exact(&mut answer).unwrap();
                 assert_eq!(&answer, b"+PONG\r\n");
             }
-            (most_watched(&server) >= streams.len()) == is_gathered
+            (most_watched(&server) >= streams.len()) == on_one_thread
         });
     }
 }
 
 #[test]
-fn redis_cli_speaks_tls() {
+fn redis_cli_works_over_tls() {
     let authority = Authority::new();
     let (server, port) = authority.start(&shoal(), &[]);
     let Some(answer) = authority.cli(port, Some("node"), &["SET", "k", "v"]) else {
@@ -196,7 +197,7 @@ fn redis_cli_speaks_tls() {
     };
     assert_eq!(answer, "OK");
     assert_eq!(server.client().text(&["GET", "k"]), "v");
-    // More than one record, and more than a socket takes at once.
+    // The value exceeds both one TLS record and the socket buffer.
     let long = "x".repeat(3_000_000);
     server.client().ask(&["SET", "long", &long]);
     let got = authority.cli(port, Some("node"), &["GET", "long"]).unwrap();
@@ -208,13 +209,13 @@ fn redis_cli_speaks_tls() {
 }
 
 #[test]
-fn clients_are_asked_for_certificates_as_the_option_says() {
+fn tls_auth_clients_controls_client_certificate_checks() {
     let authority = Authority::new();
     let (server, port) = authority.start(&shoal(), &[]);
-    let stranger = Authority::new();
+    let untrusted = Authority::new();
     for kind in ["crt", "key"] {
         let copy = authority.file("stranger", kind);
-        std::fs::copy(stranger.file("node", kind), copy).unwrap();
+        std::fs::copy(untrusted.file("node", kind), copy).unwrap();
     }
     let expected = [
         ("yes", None, false),
@@ -238,7 +239,7 @@ fn clients_are_asked_for_certificates_as_the_option_says() {
     }
 }
 
-/// What `openssl req -x509` makes for the curve P-521, valid from 2020 to 2120.
+/// A self-signed P-521 certificate and key from `openssl req -x509`, valid from 2020 to 2120.
 const SELF_SIGNED: [(&str, &str); 2] = [
     (
         "crt",
@@ -270,37 +271,36 @@ pQ==
     ),
 ];
 
-/// It is the certificate of the server, of its clients, and their authority.
 #[test]
-fn one_certificate_may_be_everything() {
+fn self_signed_certificate_works_as_server_client_and_ca() {
     let mut authority = Authority::new();
     for (kind, text) in SELF_SIGNED {
         std::fs::write(authority.file("node", kind), text).unwrap();
     }
     std::fs::copy(authority.file("node", "crt"), authority.file("ca", "crt")).unwrap();
-    let words = ["--save", "", "--tls-replication", "yes"];
-    let (primary, port) = authority.start(&shoal(), &words);
+    let args = ["--save", "", "--tls-replication", "yes"];
+    let (primary, port) = authority.start(&shoal(), &args);
     if let Some(answer) = authority.cli(port, Some("node"), &["PING"]) {
         assert_eq!(answer, "PONG");
     }
     primary.client().ask(&["SET", "k", "v"]);
-    let (replica, _) = authority.start(&shoal(), &words);
+    let (replica, _) = authority.start(&shoal(), &args);
     let mut client = replica.client();
     let copy = ["REPLICAOF", "127.0.0.1", &port.to_string()];
     client.ok(&copy);
     client.wait_for_reply(&["GET", "k"], "v");
-    // Another one that is its own authority is not ours.
+    // A server with a certificate from another CA is not trusted.
     authority = Authority::new();
-    let (stranger, _) = authority.start(&shoal(), &words);
-    stranger.client().ok(&copy);
-    stranger.wait_for_log(
+    let (untrusted, _) = authority.start(&shoal(), &args);
+    untrusted.client().ok(&copy);
+    untrusted.wait_for_log(
         "Error condition on socket for SYNC: the certificate of the other side was refused: ",
     );
 }
 
-/// A client that closes one direction waits for what comes in the other one.
+/// A client that half-closes the connection still expects its reply.
 #[test]
-fn the_last_request_before_a_goodbye_is_answered() {
+fn request_before_close_notify_gets_reply() {
     let authority = Authority::new();
     let (_server, port) = authority.start(&shoal(), &[]);
     let client = authority.client(Some("node"));
@@ -317,26 +317,29 @@ fn the_last_request_before_a_goodbye_is_answered() {
     }
 }
 
-/// Clients may come without, and what they agreed on is worth nothing on the bus.
+/// A session established on the client port without a certificate must not be resumable on the bus.
 #[test]
-fn the_bus_wants_a_certificate_whatever_clients_are_asked_for() {
+fn bus_requires_certificate_regardless_of_tls_auth_clients() {
     let authority = Authority::new();
     for option in ["no", "optional", "yes"] {
-        let words = ["--cluster-enabled", "yes", "--tls-cluster", "yes"];
-        let words = [&words[..], &["--tls-auth-clients", option]].concat();
-        let (_server, port) = authority.start(&shoal(), &words);
+        let args = ["--cluster-enabled", "yes", "--tls-cluster", "yes"];
+        let args = [&args[..], &["--tls-auth-clients", option]].concat();
+        let (_server, port) = authority.start(&shoal(), &args);
         let bus = port + 10_000;
-        let stranger = authority.client(None);
-        let served = stranger.say(port, b"PING\r\n").is_some();
+        let untrusted = authority.client(None);
+        let served = untrusted.exchange(port, b"PING\r\n").is_some();
         assert_eq!(served, option != "yes", "{option}");
-        assert_eq!(stranger.say(bus, &ping()), None, "{option}");
-        let answer = authority.client(Some("node")).say(bus, &ping()).unwrap();
+        assert_eq!(untrusted.exchange(bus, &ping()), None, "{option}");
+        let answer = authority
+            .client(Some("node"))
+            .exchange(bus, &ping())
+            .unwrap();
         assert_eq!(answer[..4], *b"RCmb", "{option}");
     }
 }
 
 #[test]
-fn new_certificates_are_read_and_bad_ones_refused() {
+fn config_set_accepts_new_certificate_and_rejects_invalid_one() {
     let authority = Authority::new();
     let (server, port) = authority.start(&shoal(), &[]);
     let mut admin = server.client();
@@ -363,7 +366,7 @@ fn new_certificates_are_read_and_bad_ones_refused() {
         assert!(answer.is_none_or(|it| it == "PONG"), "{}", server.log());
     };
     assert_serves();
-    // The same names, another certificate: set together, since the two belong together.
+    // Reload a new certificate from the same paths. The certificate and key must be set together.
     authority.sign("node");
     let (cert, key) = (authority.path("node", "crt"), authority.path("node", "key"));
     admin.ok(&[
@@ -378,7 +381,7 @@ fn new_certificates_are_read_and_bad_ones_refused() {
 }
 
 #[test]
-fn the_tls_port_moves_and_closes() {
+fn config_set_tls_port_moves_or_closes_listener() {
     let authority = Authority::new();
     let (server, old) = authority.start(&shoal(), &[]);
     let (mut admin, new) = (server.client(), free_port());
@@ -399,7 +402,7 @@ fn the_tls_port_moves_and_closes() {
 }
 
 #[test]
-fn replication_runs_over_tls_in_both_directions() {
+fn tls_replication_works_with_redis_in_both_directions() {
     let Some(theirs) = tool("redis-server") else {
         return;
     };
@@ -419,12 +422,12 @@ fn replication_runs_over_tls_in_both_directions() {
 }
 
 #[test]
-fn a_mixed_cluster_meets_over_tls() {
+fn mixed_cluster_forms_over_tls_and_advertises_tls_ports() {
     let Some(theirs) = tool("redis-server") else {
         return;
     };
     let authority = Authority::new();
-    let words = [
+    let args = [
         "--cluster-enabled",
         "yes",
         "--tls-cluster",
@@ -434,7 +437,7 @@ fn a_mixed_cluster_meets_over_tls() {
         "--cluster-node-timeout",
         "2000",
     ];
-    let nodes = [shoal(), shoal(), theirs].map(|program| authority.start(&program, &words));
+    let nodes = [shoal(), shoal(), theirs].map(|program| authority.start(&program, &args));
     let (first, _) = &nodes[0];
     for (_, port) in &nodes[1..] {
         first
@@ -454,7 +457,7 @@ fn a_mixed_cluster_meets_over_tls() {
     let (last, tls) = &nodes[2];
     last.client()
         .wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
-    // Whoever comes over TLS is sent to the TLS port.
+    // A TLS client is redirected to the TLS port.
     let moved = wait_for("a redirection", || {
         authority
             .cli(*tls, Some("node"), &["GET", "k"])
@@ -464,7 +467,7 @@ fn a_mixed_cluster_meets_over_tls() {
         moved.ends_with(&format!("127.0.0.1:{}", nodes[0].1)),
         "{moved}"
     );
-    // And is shown the TLS ports of all nodes, as others are shown the other ones.
+    // `CLUSTER NODES` lists TLS ports to TLS clients, and plaintext ports to the others.
     let seen = |text: &str, port: u16| text.contains(&format!(" 127.0.0.1:{port}@"));
     let plain = first.client().text(&["CLUSTER", "NODES"]);
     let secure = authority.cli(nodes[0].1, Some("node"), &["CLUSTER", "NODES"]);
@@ -472,7 +475,7 @@ fn a_mixed_cluster_meets_over_tls() {
         assert!(seen(&plain, node.port), "{plain}");
         assert!(secure.iter().all(|text| seen(text, *tls)), "{secure:?}");
     }
-    // A peer without TLS stays outside.
+    // A node without TLS cannot join.
     let plain = Server::start_node(&[]);
     first.client().ask(&[
         "CLUSTER",
@@ -486,7 +489,7 @@ fn a_mixed_cluster_meets_over_tls() {
         .wait_until(&["CLUSTER", "NODES"], |text| text.lines().count() == 1);
     let info = plain.client().text(&["CLUSTER", "INFO"]);
     assert_eq!(info.matches("cluster_known_nodes:1").count(), 1);
-    // And our log says why.
+    // The Shoal node logs the reason.
     let reason = format!(
         "Cannot connect to the node at 127.0.0.1:{}: the other side ended the connection instead of speaking TLS",
         plain.port + 10_000
@@ -495,14 +498,14 @@ fn a_mixed_cluster_meets_over_tls() {
 }
 
 #[test]
-fn ping_takes_the_certificates_that_redis_cli_takes() {
+fn ping_accepts_redis_cli_tls_options() {
     let authority = Authority::new();
     let (_server, port) = authority.start(&shoal(), &["--tls-auth-clients", "optional"]);
     let address = format!("127.0.0.1:{port}");
     let ca = authority.path("ca", "crt");
     let ping = |more: &[&str]| {
-        let words = [&["ping", &address, "--tls", "--cacert", &ca], more].concat();
-        let output = crate::harness::run(&shoal(), &words);
+        let args = [&["ping", &address, "--tls", "--cacert", &ca], more].concat();
+        let output = crate::harness::run(&shoal(), &args);
         let text = [output.stdout, output.stderr].concat();
         (output.status.success(), String::from_utf8(text).unwrap())
     };
@@ -510,10 +513,10 @@ fn ping_takes_the_certificates_that_redis_cli_takes() {
     let (cert, key) = (authority.path("node", "crt"), authority.path("node", "key"));
     assert!(ping(&["--cert", &cert, "--key", &key]).0);
     let other = Authority::new();
-    let stranger = other.path("ca", "crt");
+    let untrusted = other.path("ca", "crt");
     let output = crate::harness::run(
         &shoal(),
-        &["ping", &address, "--tls", "--cacert", &stranger],
+        &["ping", &address, "--tls", "--cacert", &untrusted],
     );
     assert!(!output.status.success());
 }

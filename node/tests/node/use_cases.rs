@@ -1,5 +1,5 @@
-//! What people use a cluster for first, with the libraries they use: the programs in `examples/python`, each of which goes
-//! on after the primary of its data was killed.
+//! Runs the programs in `examples/python`, which use popular libraries. Each must keep working
+//! after the primary that holds its data is killed.
 
 #![allow(clippy::print_stdout, reason = "prints measurements")]
 
@@ -10,12 +10,12 @@ use std::process::{Command, Stdio};
 use crate::harness::cluster::Cluster;
 use crate::harness::{Server, python};
 
-const LINES: [&str; 1] = ["cluster-node-timeout 1000"];
-/// What a program says when it wants a node to be killed, before and behind the port.
-const WISH: (&str, &str) = ("Kill the node on port ", " (kill -9), then press Enter. ");
+const CONFIG: [&str; 1] = ["cluster-node-timeout 1000"];
+/// The text before and after the port number in a program's prompt to kill a node.
+const KILL_PROMPT: (&str, &str) = ("Kill the node on port ", " (kill -9), then press Enter. ");
 
-/// Runs a program to its end, and does what it asks for. Returns all that it said.
-fn follow(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(u16)) -> String {
+/// Runs a program to completion, calling `kill` when it prompts for that. Returns its output.
+fn run_example(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(u16)) -> String {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../examples/python");
     let mut command = Command::new(python);
     command.current_dir(folder).args(["-B", program]);
@@ -23,77 +23,77 @@ fn follow(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(u16))
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().unwrap();
     let (mut input, mut output) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-    let mut said = String::new();
+    let mut printed = String::new();
     let mut kill = Some(kill);
     let mut byte = [0];
     while output.read(&mut byte).unwrap() > 0 {
-        said.push(char::from(byte[0]));
-        let port = said.strip_suffix(WISH.1);
-        if let Some((_, port)) = port.and_then(|said| said.rsplit_once(WISH.0)) {
+        printed.push(char::from(byte[0]));
+        let port = printed.strip_suffix(KILL_PROMPT.1);
+        if let Some((_, port)) = port.and_then(|printed| printed.rsplit_once(KILL_PROMPT.0)) {
             kill.take().unwrap()(port.parse().unwrap());
             input.write_all(b"\n").unwrap();
         }
     }
     let ended = child.wait().unwrap();
-    assert!(ended.success() && said.ends_with("ok\n"), "{said}");
-    assert!(kill.is_none(), "Nothing was to be killed: {said}");
-    said
+    assert!(ended.success() && printed.ends_with("ok\n"), "{printed}");
+    assert!(kill.is_none(), "Nothing was to be killed: {printed}");
+    printed
 }
 
-/// Runs a program that uses a cluster.
-fn over_a_failover(modules: &str, program: &str) -> Option<String> {
+/// Runs a program against a cluster, and kills the node that it names.
+fn run_with_failover(modules: &str, program: &str) -> Option<String> {
     let python = python(&format!("redis, {modules}"))?;
-    let mut cluster = Cluster::start(&LINES);
+    let mut cluster = Cluster::start(&CONFIG);
     let port = cluster.nodes[5].port;
-    Some(follow(python, program, &[port], |port| {
+    Some(run_example(python, program, &[port], |port| {
         let node = cluster.nodes.iter_mut().find(|node| node.port == port);
         let node = node.unwrap();
-        // What a primary says in its last moment may be lost with it, and is not what these programs are about.
+        // Wait for the replica, because losing unreplicated writes is not under test here.
         node.client()
-            .wait_until(&["INFO", "replication"], has_told_everything);
+            .wait_until(&["INFO", "replication"], replica_is_caught_up);
         node.kill();
     }))
 }
 
-/// Whether the replica has confirmed the whole stream of its primary.
-fn has_told_everything(info: &str) -> bool {
+/// Returns `true` if the replica has acknowledged the primary's whole replication stream.
+fn replica_is_caught_up(info: &str) -> bool {
     let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
     let end = field("master_repl_offset:").unwrap_or_default();
     field("slave0:").is_some_and(|replica| replica.contains(&format!("offset={end},")))
 }
 
 #[test]
-fn a_cache_outlives_a_failover() {
-    over_a_failover("flask_caching", "cache.py");
+fn cache_example_survives_failover() {
+    run_with_failover("flask_caching", "cache.py");
 }
 
 #[test]
-fn sessions_outlive_a_failover() {
-    over_a_failover("flask_session, cachelib", "sessions.py");
+fn sessions_example_survives_failover() {
+    run_with_failover("flask_session, cachelib", "sessions.py");
 }
 
 #[test]
-fn a_rate_limit_counts_on_after_a_failover() {
-    over_a_failover("limits", "rate_limit.py");
+fn rate_limit_example_survives_failover() {
+    run_with_failover("limits", "rate_limit.py");
 }
 
 #[test]
-fn a_lock_outlives_a_failover() {
-    let Some(said) = over_a_failover("redis.lock", "lock.py") else {
+fn lock_example_survives_failover() {
+    let Some(printed) = run_with_failover("redis.lock", "lock.py") else {
         return;
     };
-    // A lock that no replica knows is none.
-    assert_contains!(said, "until its shard has a replica again");
+    // The example must not grant a lock that no replica has acknowledged.
+    assert_contains!(printed, "until its shard has a replica again");
 }
 
 #[test]
-fn redlock_outlives_one_of_three_servers() {
+fn redlock_example_survives_loss_of_one_of_three_servers() {
     let Some(python) = python("redis, pottery") else {
         return;
     };
     let mut servers = [(); 3].map(|()| Server::start(&[]));
     let ports = servers.each_ref().map(|server| server.port);
-    follow(python, "redlock.py", &ports, |port| {
+    run_example(python, "redlock.py", &ports, |port| {
         let server = servers.iter_mut().find(|server| server.port == port);
         server.unwrap().kill();
     });

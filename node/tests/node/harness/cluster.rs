@@ -1,4 +1,4 @@
-//! Clusters of real processes, ours and redis-server, each started from a redis.conf of its own.
+//! Clusters of Shoal and Redis processes, each started from its own redis.conf.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -9,29 +9,28 @@ use shoal_observer::Info;
 use tempfile::TempDir;
 
 use super::load::ClusterClient;
-use super::netns::Place;
+use super::netns::Host;
 use super::{Client, Polled, free_port, output_text, send_signal, shoal, wait_for};
 
-/// How long clusters may take to agree: a failover with all its delays, on a slow machine.
-pub(crate) const AGREEMENT: Duration = Duration::from_secs(60);
+/// Timeout for a cluster to converge, long enough for a failover on a slow machine.
+pub(crate) const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A member of a cluster.
 pub(crate) struct Node {
     pub(crate) port: u16,
-    pub(crate) place: Place,
+    pub(crate) host: Host,
     program: PathBuf,
     home: TempDir,
     child: Option<Child>,
 }
 
 impl Node {
-    /// Starts a member from a redis.conf with these lines, on a free port of this machine.
+    /// Starts a node on a free local port, with `lines` added to its redis.conf.
     pub(crate) fn start(program: PathBuf, lines: &[&str]) -> Self {
-        Self::start_at(program, Place::here(), free_port(), lines)
+        Self::start_at(program, Host::local(), free_port(), lines)
     }
 
-    /// As [`Self::start`], anywhere.
-    pub(crate) fn start_at(program: PathBuf, place: Place, port: u16, lines: &[&str]) -> Self {
+    /// Like [`Self::start`], on the given host and port.
+    pub(crate) fn start_at(program: PathBuf, host: Host, port: u16, lines: &[&str]) -> Self {
         let home = tempfile::tempdir().unwrap();
         let text = format!(
             "port {port}\nlogfile log.txt\ncluster-enabled yes\ncluster-config-file nodes.conf\n{}\n",
@@ -40,7 +39,7 @@ impl Node {
         std::fs::write(home.path().join("redis.conf"), text).unwrap();
         let mut node = Self {
             port,
-            place,
+            host,
             program,
             home,
             child: None,
@@ -49,7 +48,7 @@ impl Node {
         node
     }
 
-    /// Starts the process, again if it ended, and waits until it answers.
+    /// Starts the process and waits until it answers PING.
     pub(crate) fn restart(&mut self) {
         self.spawn();
         wait_for("the node to answer", || {
@@ -59,13 +58,13 @@ impl Node {
     }
 
     fn spawn(&mut self) {
-        let mut command = self.place.command(&self.program);
+        let mut command = self.host.command(&self.program);
         command.arg("redis.conf");
         let options = super::thread_options(&self.program);
         self.child = Some(super::spawn(command, &options, self.home.path()));
     }
 
-    /// Fails the test if the process ended by itself.
+    /// Panics if the process has exited unexpectedly.
     pub(crate) fn expect_alive(&mut self) {
         let log = self.log();
         let Some(child) = self.child.as_mut() else {
@@ -76,7 +75,7 @@ impl Node {
         }
     }
 
-    /// `kill -9`; everything else about the node stays.
+    /// Sends SIGKILL. The node keeps its files and port, so it can be restarted.
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -84,19 +83,17 @@ impl Node {
         }
     }
 
-    /// Waits until the process has ended by itself, and orderly.
-    pub(crate) fn wait_for_end(&mut self) {
+    /// Waits for the process to exit, and expects a successful status.
+    pub(crate) fn wait_for_exit(&mut self) {
         let mut child = self.child.take().expect("a running node");
         let status = wait_long("the process to end", || child.try_wait().unwrap());
         assert!(status.success(), "{status}:\n{}", self.log());
     }
 
-    /// Sends a signal to the process.
     pub(crate) fn signal(&self, signal: &str) {
         send_signal(self.child.as_ref().expect("a running node").id(), signal);
     }
 
-    /// A file of its folder.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
@@ -106,22 +103,22 @@ impl Node {
     }
 
     pub(crate) fn try_client(&self) -> Option<Client> {
-        self.place.connect(&self.address())
+        self.host.connect(&self.address())
     }
 
     pub(crate) fn client(&self) -> Client {
         wait_for("a connection", || self.try_client())
     }
 
-    /// One command over a connection of its own.
-    pub(crate) fn text(&self, words: &[&str]) -> String {
-        self.client().text(words)
+    /// Sends a command over a new connection, and returns the reply as text.
+    pub(crate) fn text(&self, args: &[&str]) -> String {
+        self.client().text(args)
     }
 
     /// Sends a command that must be answered with `OK`.
     #[track_caller]
-    pub(crate) fn ok(&self, words: &[&str]) {
-        self.client().ok(words);
+    pub(crate) fn ok(&self, args: &[&str]) {
+        self.client().ok(args);
     }
 
     /// Starts an atomic migration of the slots `first..=last`, and returns the reply.
@@ -134,30 +131,30 @@ impl Node {
         self.text(&["CLUSTER", "MYID"])
     }
 
-    /// As it stands in MOVED and CLUSTER NODES.
+    /// Returns `ip:port`, as shown in MOVED and `CLUSTER NODES`.
     pub(crate) fn address(&self) -> String {
-        format!("{}:{}", self.place.ip(), self.port)
+        format!("{}:{}", self.host.ip(), self.port)
     }
 
-    /// The value of a line of an INFO-like answer.
-    pub(crate) fn fact(&self, words: &[&str], name: &str) -> Option<String> {
-        let info = Info::from(&self.try_client()?.try_ask(words)?);
+    /// Returns the field `name` from the reply to a command such as `INFO` or `CLUSTER INFO`.
+    pub(crate) fn info_field(&self, args: &[&str], name: &str) -> Option<String> {
+        let info = Info::from(&self.try_client()?.try_ask(args)?);
         info.get(name).map(Into::into)
     }
 
-    /// How this node sees the cluster; `None` if it does not answer.
+    /// Returns this node's view of the cluster, or `None` if it does not reply.
     pub(crate) fn view(&self) -> Option<View> {
         let answer = self.try_client()?.try_ask(&["CLUSTER", "NODES"])?;
         Some(View::parse(&super::text_of(&answer)))
     }
 
     pub(crate) fn is_replica(&self) -> bool {
-        self.fact(&["INFO", "replication"], "role").as_deref() == Some("slave")
+        self.info_field(&["INFO", "replication"], "role").as_deref() == Some("slave")
     }
 
-    /// Whether it is a replica whose copy is complete and being kept up to date.
+    /// Returns `true` if this node is a replica whose link to its primary is up.
     pub(crate) fn is_synced_replica(&self) -> bool {
-        let link = || self.fact(&["INFO", "replication"], "master_link_status");
+        let link = || self.info_field(&["INFO", "replication"], "master_link_status");
         self.is_replica() && link().as_deref() == Some("up")
     }
 
@@ -166,13 +163,13 @@ impl Node {
     }
 
     pub(crate) fn wait_until_promoted(&self) {
-        let role = || self.fact(&["INFO", "replication"], "role");
+        let role = || self.info_field(&["INFO", "replication"], "role");
         wait_long("a promotion", || role().as_deref() == Some("master"));
     }
 
     /// Waits until `CLUSTER INFO` reports this `cluster_state`.
     pub(crate) fn wait_for_state(&self, expected: &str) {
-        let state = || self.fact(&["CLUSTER", "INFO"], "cluster_state");
+        let state = || self.info_field(&["CLUSTER", "INFO"], "cluster_state");
         wait_long(&format!("cluster_state:{expected}"), || {
             state().as_deref() == Some(expected)
         });
@@ -188,7 +185,8 @@ impl Drop for Node {
     }
 }
 
-/// What one line of CLUSTER NODES says, without what may differ between observers (myself, times, links).
+/// A line of `CLUSTER NODES`, without the parts that vary between nodes: the `myself` flag, times
+/// and link state.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Line {
     pub(crate) address: String,
@@ -213,39 +211,38 @@ impl Line {
     }
 
     pub(crate) fn is_steady(&self) -> bool {
-        let passing = ["fail?", "handshake", "noaddr"];
-        passing.iter().all(|flag| !self.flags.contains(*flag))
+        let transient = ["fail?", "handshake", "noaddr"];
+        transient.iter().all(|flag| !self.flags.contains(*flag))
     }
 }
 
-/// CLUSTER NODES of one node, by node id.
+/// One node's `CLUSTER NODES` reply, keyed by node ID.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct View(pub(crate) BTreeMap<String, Line>);
 
 impl View {
     fn parse(text: &str) -> Self {
         let line = |line: &str| {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let flags = words[2].split(',').filter(|flag| *flag != "myself");
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            let flags = fields[2].split(',').filter(|flag| *flag != "myself");
             let line = Line {
-                address: words[1].split(',').next().unwrap_or_default().to_owned(),
+                address: fields[1].split(',').next().unwrap_or_default().to_owned(),
                 flags: flags.map(str::to_owned).collect(),
-                primary: words[3].to_owned(),
-                epoch: words[6].parse().unwrap(),
-                slots: words[8..].iter().map(ToString::to_string).collect(),
+                primary: fields[3].to_owned(),
+                epoch: fields[6].parse().unwrap(),
+                slots: fields[8..].iter().map(ToString::to_string).collect(),
             };
-            (words[0].to_owned(), line)
+            (fields[0].to_owned(), line)
         };
         Self(text.lines().map(line).collect())
     }
 
-    /// The line about a node.
     pub(crate) fn of(&self, node: &Node) -> Option<&Line> {
         self.0.values().find(|line| line.is_about(node))
     }
 }
 
-/// Waits until all these nodes see the same cluster, without doubts, and returns what they see.
+/// Waits until all `nodes` have the same view, without transient flags like PFAIL, and returns it.
 pub(crate) fn wait_for_agreement(nodes: &[&Node], within: Duration) -> View {
     let deadline = Instant::now() + within;
     loop {
@@ -265,9 +262,9 @@ pub(crate) fn wait_for_agreement(nodes: &[&Node], within: Duration) -> View {
     }
 }
 
-/// Waits for anything about a node, longer than [`wait_for`] does.
+/// Like [`wait_for`], with the longer timeout [`AGREEMENT_TIMEOUT`].
 pub(crate) fn wait_long<T, P: Polled<T>>(what: &str, condition: impl FnMut() -> P) -> T {
-    super::wait_up_to(AGREEMENT, what, condition)
+    super::wait_up_to(AGREEMENT_TIMEOUT, what, condition)
 }
 
 /// Starts six nodes that run the two programs in turn.
@@ -276,13 +273,13 @@ pub(crate) fn alternating(programs: [PathBuf; 2], lines: &[&str]) -> Vec<Node> {
     programs.map(|it| Node::start(it, lines)).collect()
 }
 
-/// Primaries first, then one replica for each, in the same order.
+/// The nodes of a cluster: first the primaries, then one replica for each in the same order.
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
 }
 
 impl Cluster {
-    /// Three primaries and three replicas of our own, formed by commands.
+    /// Starts a Shoal cluster with three primaries and three replicas.
     pub(crate) fn start(lines: &[&str]) -> Self {
         Self::start_program(&shoal(), lines)
     }
@@ -292,7 +289,7 @@ impl Cluster {
         Self::form(alternating([program.into(), program.into()], lines))
     }
 
-    /// Makes one cluster of fresh nodes: the first half are primaries, the other half their replicas.
+    /// Forms a cluster from empty nodes: the first half as primaries, the rest as their replicas.
     pub(crate) fn form(nodes: Vec<Node>) -> Self {
         let primaries = nodes.len() / 2;
         for (index, node) in nodes.iter().enumerate() {
@@ -305,7 +302,7 @@ impl Cluster {
             }
         }
         for other in &nodes[1..] {
-            let (ip, port) = (other.place.ip(), other.port.to_string());
+            let (ip, port) = (other.host.ip(), other.port.to_string());
             nodes[0].ok(&["CLUSTER", "MEET", &ip, &port]);
         }
         let cluster = Self { nodes };
@@ -349,23 +346,24 @@ impl Cluster {
         });
     }
 
-    /// Waits until every node serves, every replica is in sync, and all agree; returns what they see.
+    /// Waits until every node reports `cluster_state:ok`, every replica is synced and all views
+    /// agree. Returns that view.
     pub(crate) fn wait_until_healthy(&self) -> View {
         for node in &self.nodes {
             node.wait_for_state("ok");
         }
         for node in &self.nodes {
             wait_long("replicas to be in sync", || {
-                let role = node.fact(&["INFO", "replication"], "role")?;
+                let role = node.info_field(&["INFO", "replication"], "role")?;
                 (role == "master" || node.is_synced_replica()).then_some(())
             });
         }
-        let view = wait_for_agreement(&self.all(), AGREEMENT);
+        let view = wait_for_agreement(&self.all(), AGREEMENT_TIMEOUT);
         assert!(view.0.values().all(|line| !line.is_failed()), "{view:#?}");
         view
     }
 
-    /// Where the primary of this node's shard is now, and where one of its replicas is, by index.
+    /// Returns the indices of the current primary and of one replica in the shard of node `index`.
     pub(crate) fn shard_of(&self, index: usize) -> (usize, usize) {
         let view = self.nodes[index].view().unwrap();
         let own = self.nodes[index].id();
@@ -383,7 +381,7 @@ impl Cluster {
     }
 }
 
-/// Runs a program with nothing to read and returns whether it succeeded and all it wrote.
+/// Runs a command with empty input. Returns whether it succeeded, and its output.
 pub(crate) fn run_to_end(mut command: Command) -> (bool, String) {
     let output = command.stdin(Stdio::null()).output().unwrap();
     (output.status.success(), output_text(&output))

@@ -1,8 +1,8 @@
-//! Data of every type in every encoding, made by commands that all servers know.
+//! Test data of every type and encoding, created with commands that all supported servers have.
 
 use super::{Client, request, text_of};
 
-/// Fills a server.
+/// Writes keys of every type and encoding.
 pub(crate) fn fill(client: &mut Client) {
     strings(client);
     collections(client);
@@ -12,10 +12,10 @@ pub(crate) fn fill(client: &mut Client) {
     assert_eq!(client.text(&["SELECT", "0"]), "OK");
 }
 
-/// Changes something of every type, under this name; whoever follows gets it by the stream.
+/// Modifies keys of every type. `name` makes the changes of each call distinct.
 pub(crate) fn change(client: &mut Client, name: &str) {
     let fresh = format!("fresh:{name}");
-    for words in [
+    for args in [
         &["APPEND", "text", name][..],
         &["INCRBYFLOAT", "float", "1.25"],
         &["SETRANGE", "bits", "77", name],
@@ -54,23 +54,31 @@ pub(crate) fn change(client: &mut Client, name: &str) {
         &["SET", "elsewhere", name],
         &["SELECT", "0"],
     ] {
-        ok(client, words);
+        ok(client, args);
     }
 }
 
-const FAR: &str = "4102444800000";
+const FAR_FUTURE_MS: &str = "4102444800000";
 
-/// Adds hashes whose fields have times to live, if the server knows such.
-pub(crate) fn fill_timed(client: &mut Client) {
-    let words = ["HPEXPIREAT", "hash:many", FAR, "FIELDS", "2", "1", "2999"];
-    if client.ask(&words).as_error().is_some() {
+/// Adds hashes with field TTLs, if the server supports them.
+pub(crate) fn fill_field_ttls(client: &mut Client) {
+    let args = [
+        "HPEXPIREAT",
+        "hash:many",
+        FAR_FUTURE_MS,
+        "FIELDS",
+        "2",
+        "1",
+        "2999",
+    ];
+    if client.ask(&args).as_error().is_some() {
         return;
     }
     let fields = ["FIELDS", "4", "a", "1", "b", "2", "c", "3", "d", "4"];
     for key in ["timed", "timed:emptied"] {
         ok(
             client,
-            &[&["HSETEX", key, "PXAT", FAR][..], &fields].concat(),
+            &[&["HSETEX", key, "PXAT", FAR_FUTURE_MS][..], &fields].concat(),
         );
     }
     ok(client, &["HSET", "timed", "lasting", "1"]);
@@ -80,10 +88,10 @@ pub(crate) fn fill_timed(client: &mut Client) {
     );
 }
 
-/// Changes them in every way, if there are any, and other things by what came after 7.2.
-pub(crate) fn change_timed(client: &mut Client, name: &str) {
-    // Those that the server knows.
-    for words in [
+/// Runs write commands that are newer than Redis 7.2, including all that change field TTLs.
+pub(crate) fn change_field_ttls(client: &mut Client, name: &str) {
+    // Errors are ignored, because each server supports only some of these.
+    for args in [
         &["SET", "text", "other", "IFEQ", "x"][..],
         &["SET", "small-number", "8", "IFEQ", "7"],
         &["DELIFEQ", "small-number", "8"],
@@ -91,12 +99,12 @@ pub(crate) fn change_timed(client: &mut Client, name: &str) {
         &["XDELEX", "stream", "KEEPREF", "IDS", "2", "7-1", "8-1"],
         &["XACKDEL", "stream", "group", "IDS", "1", "9-1"],
     ] {
-        client.ask(words);
+        client.ask(args);
     }
     if client.text(&["EXISTS", "timed"]) != "1" {
         return;
     }
-    for words in [
+    for args in [
         &["HSET", "timed", "fresh", name, "late", name][..],
         &[
             "HPEXPIRE", "timed", "99999999", "FIELDS", "2", "fresh", "no",
@@ -132,7 +140,7 @@ pub(crate) fn change_timed(client: &mut Client, name: &str) {
         &["HGETDEL", "timed", "FIELDS", "2", "y", "no"],
         &["COPY", "timed", "timed:copied", "REPLACE"],
         &["HEXPIRE", "timed:copied", "0", "FIELDS", "1", "a"],
-        // The first removes fields soon, the second a key.
+        // The first command expires two fields, and the second expires a whole hash.
         &["HPEXPIRE", "timed:copied", "1", "FIELDS", "2", "x", "d"],
         &[
             "HPEXPIRE",
@@ -149,29 +157,30 @@ pub(crate) fn change_timed(client: &mut Client, name: &str) {
             "HSETEX",
             "timed:emptied",
             "PXAT",
-            FAR,
+            FAR_FUTURE_MS,
             "FIELDS",
             "1",
             name,
             "1",
         ],
     ] {
-        ok(client, words);
+        ok(client, args);
     }
 }
 
-/// What a server holds; two with the same data say the same.
+/// Returns `DEBUG DIGEST`, which is equal on servers with the same data.
 pub(crate) fn digest(client: &mut Client) -> String {
     client.text(&["DEBUG", "DIGEST"])
 }
 
-/// The same for few keys, with the times to live of fields: Redis 8 and Valkey 9 do not agree on their part in a digest.
+/// Describes every key of a small dataset, including field TTLs. Redis 8 and Valkey 9 digest those
+/// differently, so [`digest`] cannot compare them.
 pub(crate) fn contents(client: &mut Client) -> Vec<String> {
-    // So that replicas of a cluster answer.
+    // Cluster replicas redirect reads without this.
     client.text(&["READONLY"]);
     let mut all = Vec::new();
     for db in ["3", "0"] {
-        // A cluster may have but one.
+        // A cluster node may have only database 0.
         if client.text(&["SELECT", db]) != "OK" {
             continue;
         }
@@ -180,7 +189,7 @@ pub(crate) fn contents(client: &mut Client) -> Vec<String> {
                 "hash" => fields(client, &key),
                 _ => client.text(&["DEBUG", "DIGEST-VALUE", &key]),
             };
-            // Redis' MIGRATE moves the time a little.
+            // Compare only whether a TTL exists, because Redis' MIGRATE shifts it slightly.
             let expires = client.text(&["PTTL", &key]) != "-1";
             all.push(format!("{db} {key} {expires} {value}"));
         }
@@ -193,9 +202,9 @@ fn fields(client: &mut Client, key: &str) -> String {
     let all = texts(client, &["HGETALL", key]);
     let names: Vec<&str> = all.iter().step_by(2).map(String::as_str).collect();
     let count = names.len().to_string();
-    let words = [&["HPEXPIRETIME", key, "FIELDS", &count][..], &names].concat();
-    // Redis 7 has no such command, and no such times.
-    let times = texts(client, &words);
+    let args = [&["HPEXPIRETIME", key, "FIELDS", &count][..], &names].concat();
+    // Redis 7.0 has no field TTLs, so its error reply yields an empty list.
+    let times = texts(client, &args);
     let mut pairs: Vec<String> = all.chunks(2).map(|pair| pair.join("=")).collect();
     for (pair, time) in pairs.iter_mut().zip(times) {
         if time != "-1" {
@@ -206,15 +215,15 @@ fn fields(client: &mut Client, key: &str) -> String {
     pairs.join(", ")
 }
 
-fn texts(client: &mut Client, words: &[&str]) -> Vec<String> {
-    let reply = client.ask(words);
+fn texts(client: &mut Client, args: &[&str]) -> Vec<String> {
+    let reply = client.ask(args);
     let items = reply.as_items().unwrap_or_default();
     items.iter().map(text_of).collect()
 }
 
-fn ok(client: &mut Client, words: &[&str]) {
-    let reply = client.ask(words);
-    assert!(reply.as_error().is_none(), "{words:?}: {reply:?}");
+fn ok(client: &mut Client, args: &[&str]) {
+    let reply = client.ask(args);
+    assert!(reply.as_error().is_none(), "{args:?}: {reply:?}");
 }
 
 fn strings(client: &mut Client) {
@@ -248,7 +257,7 @@ fn collections(client: &mut Client) {
             ];
             client.send(&commands.map(request).concat());
         }
-        // The replies are short: they wait in the buffers of the connection.
+        // Pipelining cannot deadlock here, because the short replies fit in the socket buffers.
         for _ in 0..5 * count {
             let reply = client.receive();
             assert!(reply.as_error().is_none(), "{reply:?}");
@@ -270,16 +279,16 @@ fn streams(client: &mut Client) {
     ok(client, &["XDEL", "stream", "5-1", "6-1"]);
     ok(client, &["XGROUP", "CREATE", "stream", "group", "0"]);
     for consumer in ["alice", "bob"] {
-        let words = ["XREADGROUP", "GROUP", "group", consumer];
+        let args = ["XREADGROUP", "GROUP", "group", consumer];
         let what = ["COUNT", "20", "STREAMS", "stream", ">"];
-        ok(client, &[&words[..], &what].concat());
+        ok(client, &[&args[..], &what].concat());
     }
     ok(client, &["XACK", "stream", "group", "1-1"]);
     ok(client, &["XADD", "emptied", "1-1", "a", "b"]);
     ok(client, &["XDEL", "emptied", "1-1"]);
 }
 
-/// Letters that do not compress.
+/// Returns `len` incompressible ASCII characters.
 fn noise(len: usize) -> String {
     let mut state = 0x9e37_79b9_u32;
     let mut letter = || {

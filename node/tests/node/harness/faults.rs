@@ -1,20 +1,20 @@
-//! Systems that lack something: our binary runs there with calls of the C library that fail or hang (`faults.c`).
+//! Runs Shoal with C library calls that fail or hang, by preloading `faults.c`.
 
 use std::path::Path;
 use std::process::Command;
 
 use super::{Server, shoal, tool};
 
-/// Starts a server with one of the faults, and without waiting for it. The words come after those of every server, so that they
-/// decide. `None`: there is no C compiler.
-pub(crate) fn start_with(fault: &str, words: &[&str]) -> Option<Server> {
+/// Starts a server with `fault` injected, without waiting for it. `args` come last, so they
+/// override the default options. Returns `None` if there is no C compiler.
+pub(crate) fn start_with(fault: &str, args: &[&str]) -> Option<Server> {
     let library = build(fault)?;
     let line = format!(
         "LD_PRELOAD='{library}' exec '{}' \"$@\" {}",
         shoal().display(),
-        words.join(" ")
+        args.join(" ")
     );
-    Some(Server::start_silently(
+    Some(Server::start_without_waiting(
         Path::new("/bin/sh"),
         &["-c", &line, "sh"],
     ))
@@ -23,14 +23,14 @@ pub(crate) fn start_with(fault: &str, words: &[&str]) -> Option<Server> {
 fn build(fault: &str) -> Option<String> {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/node/harness/faults.c");
     let library = format!("{}/{fault}.so", env!("CARGO_TARGET_TMPDIR"));
-    // Several tests may build it at once.
-    let aside = format!("{library}.{}", std::process::id());
+    // Build under a temporary name, because several tests may build the library at once.
+    let temporary = format!("{library}.{}", std::process::id());
     let built = Command::new(tool("cc")?)
-        .args(["-shared", "-fPIC", "-D", fault, "-o", &aside, source])
+        .args(["-shared", "-fPIC", "-D", fault, "-o", &temporary, source])
         .args(["-ldl"])
         .status()
         .unwrap();
     assert!(built.success());
-    std::fs::rename(aside, &library).unwrap();
+    std::fs::rename(temporary, &library).unwrap();
     Some(library)
 }

@@ -1,12 +1,12 @@
-//! Programs in JavaScript, whose packages live outside of the tree.
+//! Runs JavaScript clients, whose packages are installed outside the repository.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{skip, tool};
 
-/// Node.js with a script of `tests/clients`. `None`, after saying that the test is skipped, if it or the package that the script
-/// needs is not there.
+/// Returns a command that runs a script from `tests/clients` with Node.js. If Node.js or `package`
+/// is missing, calls [`skip`] and returns `None`.
 pub(crate) fn javascript(script: &str, package: &str) -> Option<Command> {
     let mut command = Command::new(tool("node")?);
     let home = std::env::var("HOME").unwrap_or_default();

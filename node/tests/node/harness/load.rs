@@ -1,4 +1,4 @@
-//! A client that writes without pause, follows redirections, and remembers everything it was told.
+//! A load generator that writes continuously, follows redirections and records the results.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,55 +9,55 @@ use std::time::Duration;
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
-use super::netns::Place;
+use super::netns::Host;
 use super::{Client, text_of};
 
-/// How long a reply may take before the client gives the connection up.
-const REPLY_MAX: Duration = Duration::from_secs(2);
-/// The same where nobody dies: a primary may hold writes back for as long as a manual failover takes.
-const PAUSE_MAX: Duration = Duration::from_secs(15);
-/// How many redirections one command may meet.
+/// Time to wait for a reply before dropping the connection.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The reply timeout when no node fails. A manual failover may pause writes for this long.
+const PAUSED_REPLY_TIMEOUT: Duration = Duration::from_secs(15);
+/// Maximum number of attempts for a command that is redirected.
 const REDIRECTIONS_MAX: usize = 5;
-/// Pause after a refusal: a client that retries at once would only measure itself.
+/// Delay after a failed command, which avoids a busy retry loop.
 const RETRY: Duration = Duration::from_millis(5);
 
-/// What became of a command.
+/// The result of a command.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// Answered, and by whom.
-    Answer(Frame, String),
+    /// A successful reply, and the address of the node that sent it.
+    Reply(Frame, String),
     /// An error reply that is not a redirection.
     Refused(String),
     /// The connection failed; the command may have been executed.
     Lost,
 }
 
-/// A client of the whole cluster.
+/// A cluster client that follows MOVED and ASK redirections.
 pub(crate) struct ClusterClient {
     seeds: Vec<String>,
-    reply_max: Duration,
+    reply_timeout: Duration,
     next_seed: usize,
     owners: BTreeMap<Slot, String>,
     connections: BTreeMap<String, Client>,
-    /// Who failed last, and is not asked for the way again.
-    silent: Option<String>,
+    /// The address that failed most recently, which is skipped when choosing a seed.
+    last_failed: Option<String>,
 }
 
 impl ClusterClient {
-    /// Knows these nodes; learns the rest from redirections.
+    /// Creates a client that starts from `seeds` and learns slot owners from redirections.
     pub(crate) fn new(seeds: Vec<String>) -> Self {
         Self {
             seeds,
-            reply_max: REPLY_MAX,
+            reply_timeout: REPLY_TIMEOUT,
             next_seed: 0,
             owners: BTreeMap::new(),
             connections: BTreeMap::new(),
-            silent: None,
+            last_failed: None,
         }
     }
 
-    /// Sends a command about one key to wherever the key lives.
-    pub(crate) fn ask(&mut self, key: &str, words: &[&str]) -> Outcome {
+    /// Sends a command to the node that owns `key`.
+    pub(crate) fn ask(&mut self, key: &str, args: &[&str]) -> Outcome {
         let slot = Slot::of_key(key.as_bytes());
         let mut asking = None;
         for _ in 0..REDIRECTIONS_MAX {
@@ -65,8 +65,8 @@ impl ClusterClient {
                 Some(address) => address,
                 None => self.some_seed(),
             };
-            let Some(answer) = self.exchange(&address, asking.is_some(), words) else {
-                self.give_up(address);
+            let Some(answer) = self.exchange(&address, asking.is_some(), args) else {
+                self.forget_node(address);
                 return Outcome::Lost;
             };
             asking = None;
@@ -76,77 +76,80 @@ impl ClusterClient {
             } else if let Some(target) = text.strip_prefix("-ASK ") {
                 asking = Some(address_in(target));
             } else if answer.as_error().is_some() {
-                // Somebody else may know better.
+                // Forget the owner, so that the next attempt asks a seed node.
                 self.owners.remove(&slot);
                 return Outcome::Refused(text);
             } else {
                 self.owners.insert(slot, address.clone());
-                return Outcome::Answer(answer, address);
+                return Outcome::Reply(answer, address);
             }
         }
         Outcome::Refused("-too many redirections".into())
     }
 
     /// Sends a command whose first argument is its key, and returns the reply. Panics on an error.
-    pub(crate) fn text(&mut self, words: &[impl AsRef<str>]) -> String {
-        let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
-        match self.ask(words[1], &words) {
-            Outcome::Answer(reply, _) => text_of(&reply),
-            other => panic!("{words:?}: {other:?}"),
+    pub(crate) fn text(&mut self, args: &[impl AsRef<str>]) -> String {
+        let args: Vec<&str> = args.iter().map(AsRef::as_ref).collect();
+        match self.ask(args[1], &args) {
+            Outcome::Reply(reply, _) => text_of(&reply),
+            other => panic!("{args:?}: {other:?}"),
         }
     }
 
-    /// What this node owned may be somebody else's now.
-    fn give_up(&mut self, address: String) {
+    /// Drops the connection to a failed node and forgets its slots, which may fail over.
+    fn forget_node(&mut self, address: String) {
         self.connections.remove(&address);
         self.owners.retain(|_, owner| *owner != address);
-        self.silent = Some(address);
+        self.last_failed = Some(address);
     }
 
     fn some_seed(&mut self) -> String {
         self.next_seed = (self.next_seed + 1) % self.seeds.len();
-        if self.silent.as_ref() == Some(&self.seeds[self.next_seed]) {
+        if self.last_failed.as_ref() == Some(&self.seeds[self.next_seed]) {
             self.next_seed = (self.next_seed + 1) % self.seeds.len();
         }
         self.seeds[self.next_seed].clone()
     }
 
-    fn exchange(&mut self, address: &str, asking: bool, words: &[&str]) -> Option<Frame> {
+    fn exchange(&mut self, address: &str, asking: bool, args: &[&str]) -> Option<Frame> {
         if !self.connections.contains_key(address) {
-            let client = Place::here().connect(address)?;
-            client.stream.set_read_timeout(Some(self.reply_max)).ok()?;
+            let client = Host::local().connect(address)?;
+            client
+                .stream
+                .set_read_timeout(Some(self.reply_timeout))
+                .ok()?;
             self.connections.insert(address.to_owned(), client);
         }
         let client = self.connections.get_mut(address)?;
         if asking {
             client.try_ask(&["ASKING"])?;
         }
-        client.try_ask(words)
+        client.try_ask(args)
     }
 }
 
-/// `<slot> <address>` as in a redirection.
+/// Extracts the address from the `<slot> <address>` part of a redirection.
 fn address_in(target: &str) -> String {
     target.split(' ').next_back().unwrap_or_default().to_owned()
 }
 
-/// What the load has seen so far.
+/// The results that a [`Load`] has recorded.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seen {
-    /// The number last acknowledged for each key, and the last one that was sent.
+pub(crate) struct LoadReport {
+    /// The last values sent and acknowledged for each key.
     pub(crate) keys: BTreeMap<String, Written>,
-    /// Acknowledged writes by the node that acknowledged them.
+    /// Number of acknowledged writes, by node address.
     pub(crate) acknowledged: BTreeMap<String, u64>,
-    /// Error replies that are neither redirections nor the cluster's being down.
-    pub(crate) strange: Vec<String>,
-    /// Reads that gave what nobody wrote.
+    /// Error replies other than redirections and CLUSTERDOWN.
+    pub(crate) unexpected_errors: Vec<String>,
+    /// Descriptions of replies with an impossible value.
     pub(crate) wrong: Vec<String>,
-    /// Refusals with CLUSTERDOWN, and connections lost.
+    /// Numbers of CLUSTERDOWN replies (`refused`) and of connection failures (`lost`).
     pub(crate) refused: u64,
     pub(crate) lost: u64,
 }
 
-/// One key's history, as numbers that only grow.
+/// The write history of one key, whose values only increase.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Written {
     pub(crate) sent: u64,
@@ -154,7 +157,8 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// Nobody may read what was never written; and where every acknowledged write is kept, nothing older.
+    /// Returns `true` if `read` is a legal value: never above the last one sent and, with
+    /// [`Kept::All`], never below the last one acknowledged.
     fn may_be_read(self, read: u64, kept: Kept) -> bool {
         let least = match kept {
             Kept::All => self.acknowledged,
@@ -164,30 +168,32 @@ impl Written {
     }
 }
 
-/// What becomes of acknowledged writes. Replication is asynchronous: a failover that nobody planned may take
-/// the last ones back.
+/// The acknowledged writes that must survive. Replication is asynchronous, so an unplanned failover
+/// may lose the latest ones.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Kept {
     All,
     Most,
 }
 
-/// A thread that reads what it wrote and writes anew, until it is stopped.
+/// A thread that reads, checks and rewrites each key in turn until it is stopped.
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
-    seen: Arc<Mutex<Seen>>,
+    report: Arc<Mutex<LoadReport>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Load {
-    /// Starts writing to these keys.
     pub(crate) fn start(seeds: Vec<String>, keys: Vec<String>, kept: Kept) -> Self {
-        let (stop, seen) = (Arc::<AtomicBool>::default(), Arc::<Mutex<Seen>>::default());
-        let (stopped, shared) = (stop.clone(), seen.clone());
+        let (stop, report) = (
+            Arc::<AtomicBool>::default(),
+            Arc::<Mutex<LoadReport>>::default(),
+        );
+        let (stopped, shared) = (stop.clone(), report.clone());
         let thread = std::thread::spawn(move || {
             let mut client = ClusterClient::new(seeds);
             if kept == Kept::All {
-                client.reply_max = PAUSE_MAX;
+                client.reply_timeout = PAUSED_REPLY_TIMEOUT;
             }
             for key in keys.iter().cycle() {
                 if stopped.load(Ordering::Relaxed) {
@@ -198,29 +204,29 @@ impl Load {
         });
         Self {
             stop,
-            seen,
+            report,
             thread: Some(thread),
         }
     }
 
-    /// A copy of what was seen up to now.
-    pub(crate) fn seen(&self) -> Seen {
-        self.seen
+    /// Returns a copy of the results so far.
+    pub(crate) fn report(&self) -> LoadReport {
+        self.report
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
     }
 
-    /// How many writes a node has acknowledged.
+    /// Returns the number of writes that the node at `address` has acknowledged.
     pub(crate) fn acknowledged_by(&self, address: &str) -> u64 {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.acknowledged.get(address).copied().unwrap_or(0)
+        let report = self.report.lock().unwrap_or_else(PoisonError::into_inner);
+        report.acknowledged.get(address).copied().unwrap_or(0)
     }
 
-    /// Ends the load and returns all it saw.
-    pub(crate) fn stop(mut self) -> Seen {
+    /// Stops the load and returns its results.
+    pub(crate) fn stop(mut self) -> LoadReport {
         self.end();
-        self.seen()
+        self.report()
     }
 
     fn end(&mut self) {
@@ -237,53 +243,53 @@ impl Drop for Load {
     }
 }
 
-fn read_and_write(client: &mut ClusterClient, seen: &Mutex<Seen>, kept: Kept, key: &str) {
-    let lock = || seen.lock().unwrap_or_else(PoisonError::into_inner);
+fn read_and_write(client: &mut ClusterClient, report: &Mutex<LoadReport>, kept: Kept, key: &str) {
+    let lock = || report.lock().unwrap_or_else(PoisonError::into_inner);
     match client.ask(key, &["GET", key]) {
-        Outcome::Answer(answer, address) => {
-            let mut seen = lock();
-            let written = seen.keys.get(key).copied().unwrap_or_default();
+        Outcome::Reply(answer, address) => {
+            let mut report = lock();
+            let written = report.keys.get(key).copied().unwrap_or_default();
             let read = match text_of(&answer).as_str() {
                 "(nil)" => Some(0),
                 text => text.parse().ok(),
             };
             if !read.is_some_and(|read| written.may_be_read(read, kept)) {
                 let text = format!("GET {key} at {address}: {answer:?}, {written:?}");
-                seen.wrong.push(text);
+                report.wrong.push(text);
             }
         }
         other => note_failure(&mut lock(), other),
     }
     let number = {
-        let mut seen = lock();
-        let written = seen.keys.entry(key.to_owned()).or_default();
+        let mut report = lock();
+        let written = report.keys.entry(key.to_owned()).or_default();
         written.sent += 1;
         written.sent
     };
     match client.ask(key, &["SET", key, &number.to_string()]) {
-        Outcome::Answer(answer, address) => {
-            let mut seen = lock();
+        Outcome::Reply(answer, address) => {
+            let mut report = lock();
             if text_of(&answer) != "OK" {
-                seen.wrong.push(format!("SET {key}: {answer:?}"));
+                report.wrong.push(format!("SET {key}: {answer:?}"));
             }
-            seen.keys.entry(key.to_owned()).or_default().acknowledged = number;
-            *seen.acknowledged.entry(address).or_default() += 1;
+            report.keys.entry(key.to_owned()).or_default().acknowledged = number;
+            *report.acknowledged.entry(address).or_default() += 1;
         }
         other => note_failure(&mut lock(), other),
     }
 }
 
-fn note_failure(seen: &mut Seen, outcome: Outcome) {
+fn note_failure(report: &mut LoadReport, outcome: Outcome) {
     match outcome {
-        Outcome::Refused(text) if text.starts_with("-CLUSTERDOWN ") => seen.refused += 1,
-        Outcome::Refused(text) => seen.strange.push(text),
-        Outcome::Lost => seen.lost += 1,
-        Outcome::Answer(..) => {}
+        Outcome::Refused(text) if text.starts_with("-CLUSTERDOWN ") => report.refused += 1,
+        Outcome::Refused(text) => report.unexpected_errors.push(text),
+        Outcome::Lost => report.lost += 1,
+        Outcome::Reply(..) => {}
     }
     std::thread::sleep(RETRY);
 }
 
-/// The first keys `prefix:<n>` whose slots are in a range.
+/// Returns the first `count` keys of the form `prefix:<n>` that hash to one of `slots`.
 pub(crate) fn keys_in(
     prefix: &str,
     slots: std::ops::RangeInclusive<u16>,

@@ -1,7 +1,7 @@
-//! Real processes for tests: started on free ports in directories of their own, waited for with deadlines,
-//! and killed by handle whatever happens.
+//! Runs real server processes for tests, each on a free port and in its own directory. Waits have
+//! deadlines, and processes are killed on drop.
 //!
-//! Tests that need a tool which is not installed say so and pass; with `SHOAL_REQUIRE_REAL=1` they fail.
+//! A test that needs a missing tool prints a notice and passes, or fails if `SHOAL_REQUIRE_REAL=1`.
 #![allow(dead_code, reason = "every test file uses another part")]
 #![allow(clippy::print_stderr, reason = "reports skipped tests")]
 
@@ -26,9 +26,9 @@ use shoal_observer::Info;
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 use tempfile::TempDir;
 
-/// How long a condition may take to come true; generous, since machines are slow at times.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
-/// How often it is looked at.
+/// Default timeout for conditions and replies, long enough for a slow machine.
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
+/// Interval between checks of a condition.
 const POLL: Duration = Duration::from_millis(10);
 
 /// The result of polling a condition: a `bool`, or an `Option` with the awaited value.
@@ -50,12 +50,12 @@ impl<T> Polled<T> for Option<T> {
 
 /// Waits until a condition is true or returns a value.
 pub(crate) fn wait_for<T, P: Polled<T>>(what: &str, condition: impl FnMut() -> P) -> T {
-    wait_up_to(PATIENCE, what, condition)
+    wait_up_to(WAIT_TIMEOUT, what, condition)
 }
 
-/// As [`wait_for`], for what moves a whole dataset.
+/// Like [`wait_for`], with a timeout long enough to transfer a whole dataset.
 pub(crate) fn wait_for_long<T, P: Polled<T>>(what: &str, condition: impl FnMut() -> P) -> T {
-    wait_up_to(PATIENCE * 10, what, condition)
+    wait_up_to(WAIT_TIMEOUT * 10, what, condition)
 }
 
 fn wait_up_to<T, P: Polled<T>>(limit: Duration, what: &str, mut poll: impl FnMut() -> P) -> T {
@@ -69,23 +69,23 @@ fn wait_up_to<T, P: Polled<T>>(limit: Duration, what: &str, mut poll: impl FnMut
     }
 }
 
-/// A port that is free now, and whose bus port is too.
+/// Returns a free port whose cluster bus port is also free.
 pub(crate) fn free_port() -> u16 {
     free_ports(1)
 }
 
-/// The first of some ports in a row that are free now, with their bus ports.
+/// Returns the first of `count` consecutive free ports whose cluster bus ports are also free.
 ///
-/// No two calls of a process get the same, and neither they nor their bus ports are among those that the system gives
-/// to outgoing connections (from 32,768 on). It connects instead of listening: a socket that listens, even for an
-/// instant, lives on in any process that another thread starts in that instant, until that process runs its program.
+/// Each call in a process gets different ports, all below the ephemeral range (32768 and up). Ports
+/// are probed by connecting, because a listening socket would be inherited by any child that
+/// another thread forks, and stay open until that child calls `exec`.
 pub(crate) fn free_ports(count: u16) -> u16 {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
+    static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
     const PORTS: u16 = 10_000;
     let started_at = u16::try_from(std::process::id() % u32::from(PORTS)).unwrap();
     let free = |port: u16| TcpStream::connect(("127.0.0.1", port)).is_err();
     wait_for("free ports", || {
-        let offset = started_at.wrapping_add(TAKEN.fetch_add(count, Ordering::Relaxed));
+        let offset = started_at.wrapping_add(NEXT_OFFSET.fetch_add(count, Ordering::Relaxed));
         let first = 10_000 + offset % (PORTS - count);
         let mut row = first..first + count;
         row.all(|port| free(port) && free(port + 10_000))
@@ -93,7 +93,7 @@ pub(crate) fn free_ports(count: u16) -> u16 {
     })
 }
 
-/// Where a program is, or `None` after saying that the test is skipped.
+/// Finds a program on `PATH`. If it is missing, calls [`skip`] and returns `None`.
 pub(crate) fn tool(name: &str) -> Option<PathBuf> {
     let found = tool_on_path(name);
     if found.is_none() {
@@ -109,7 +109,7 @@ fn tool_on_path(name: &str) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
-/// Says that a test is skipped because something is not installed; with `SHOAL_REQUIRE_REAL=1` it fails instead.
+/// Reports a test as skipped because `name` is missing. Panics if `SHOAL_REQUIRE_REAL=1`.
 pub(crate) fn skip(name: &str) {
     assert!(
         std::env::var("SHOAL_REQUIRE_REAL").as_deref() != Ok("1"),
@@ -129,12 +129,12 @@ pub(crate) fn python(modules: &str) -> Option<PathBuf> {
     Some(python)
 }
 
-/// Our binary.
+/// Returns the path of the `shoal` binary.
 pub(crate) fn shoal() -> PathBuf {
     env!("CARGO_BIN_EXE_shoal").into()
 }
 
-/// The options with which all tests can be run on I/O threads, if `SHOAL_IO_THREADS` asks for that.
+/// Returns the options that enable I/O threads if `SHOAL_IO_THREADS` is set and `program` is Shoal.
 fn thread_options(program: &Path) -> Vec<String> {
     let count = std::env::var("SHOAL_IO_THREADS").ok();
     let options = count.filter(|_| program == shoal()).map(|count| {
@@ -143,10 +143,10 @@ fn thread_options(program: &Path) -> Vec<String> {
     options.into_iter().flatten().collect()
 }
 
-/// Runs a program to its end.
-pub(crate) fn run(program: &Path, words: &[&str]) -> Output {
+/// Runs a program to completion.
+pub(crate) fn run(program: &Path, args: &[&str]) -> Output {
     Command::new(program)
-        .args(words)
+        .args(args)
         .stdin(Stdio::null())
         .output()
         .unwrap()
@@ -156,42 +156,41 @@ pub(crate) fn run(program: &Path, words: &[&str]) -> Output {
 pub(crate) const NODE_OPTIONS: [&str; 4] =
     ["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"];
 
-/// A running server, ours or the real one.
+/// A Shoal, Redis or Valkey server process.
 pub(crate) struct Server {
     pub(crate) port: u16,
     pub(crate) home: TempDir,
     child: Child,
     program: PathBuf,
-    words: Vec<String>,
+    args: Vec<String>,
 }
 
 impl Server {
-    /// Starts our binary on a free port.
-    pub(crate) fn start(words: &[&str]) -> Self {
-        Self::start_program(&shoal(), words)
+    /// Starts Shoal on a free port.
+    pub(crate) fn start(args: &[&str]) -> Self {
+        Self::start_program(&shoal(), args)
     }
 
-    /// Starts a node of a cluster.
-    pub(crate) fn start_node(words: &[&str]) -> Self {
-        Self::start(&[&NODE_OPTIONS, words].concat())
+    /// Starts Shoal in cluster mode.
+    pub(crate) fn start_node(args: &[&str]) -> Self {
+        Self::start(&[&NODE_OPTIONS, args].concat())
     }
 
     /// Starts a server and waits until it accepts commands.
-    pub(crate) fn start_program(program: &Path, words: &[&str]) -> Self {
-        let mut server = Self::start_silently(program, words);
+    pub(crate) fn start_program(program: &Path, args: &[&str]) -> Self {
+        let mut server = Self::start_without_waiting(program, args);
         server.wait_until_ready();
         server
     }
 
-    /// Starts a server on a copy of another one's files, and waits until it accepts commands.
-    pub(crate) fn start_on(program: &Path, words: &[&str], files: &Path) -> Self {
-        let mut server = Self::start_silently_on(program, words, files);
+    /// Starts a server in a copy of the directory `files`, and waits until it accepts commands.
+    pub(crate) fn start_on(program: &Path, args: &[&str], files: &Path) -> Self {
+        let mut server = Self::start_on_without_waiting(program, args, files);
         server.wait_until_ready();
         server
     }
 
-    /// As [`Self::start_on`], without waiting.
-    pub(crate) fn start_silently_on(program: &Path, words: &[&str], files: &Path) -> Self {
+    pub(crate) fn start_on_without_waiting(program: &Path, args: &[&str], files: &Path) -> Self {
         let home = tempfile::tempdir().unwrap();
         let copied = Command::new("cp")
             .arg("-r")
@@ -200,18 +199,17 @@ impl Server {
             .status();
         assert!(copied.unwrap().success());
         let _ = std::fs::remove_file(home.path().join("log.txt"));
-        Self::start_in(program, words, home)
+        Self::start_in(program, args, home)
     }
 
-    /// Starts a server without waiting for it.
-    pub(crate) fn start_silently(program: &Path, words: &[&str]) -> Self {
-        Self::start_in(program, words, tempfile::tempdir().unwrap())
+    pub(crate) fn start_without_waiting(program: &Path, args: &[&str]) -> Self {
+        Self::start_in(program, args, tempfile::tempdir().unwrap())
     }
 
-    fn start_in(program: &Path, words: &[&str], home: TempDir) -> Self {
+    fn start_in(program: &Path, args: &[&str], home: TempDir) -> Self {
         let port = free_port();
-        let mut all: Vec<String> = words.iter().map(ToString::to_string).collect();
-        if !words.contains(&"--io-threads") {
+        let mut all: Vec<String> = args.iter().map(ToString::to_string).collect();
+        if !args.contains(&"--io-threads") {
             all.extend(thread_options(program));
         }
         for (name, value) in [
@@ -227,11 +225,11 @@ impl Server {
             home,
             child,
             program: program.into(),
-            words: all,
+            args: all,
         }
     }
 
-    /// Waits until the server answers PING, and has loaded what it found on its disk.
+    /// Waits until the server answers PING and has finished loading its data.
     pub(crate) fn wait_until_ready(&mut self) {
         wait_for_long("the server to answer", || {
             if let Some(status) = self.child.try_wait().unwrap() {
@@ -242,15 +240,14 @@ impl Server {
         });
     }
 
-    /// Starts the server again after it ended, with the same words and files.
+    /// Restarts the server after it has exited, with the same arguments and files.
     pub(crate) fn restart(&mut self) {
-        self.restart_silently();
+        self.restart_without_waiting();
         self.wait_until_ready();
     }
 
-    /// As [`Self::restart`], without waiting.
-    pub(crate) fn restart_silently(&mut self) {
-        self.child = spawn(Command::new(&self.program), &self.words, self.home.path());
+    pub(crate) fn restart_without_waiting(&mut self) {
+        self.child = spawn(Command::new(&self.program), &self.args, self.home.path());
     }
 
     /// Returns the path of a file in the server's directory.
@@ -258,12 +255,10 @@ impl Server {
         self.home.path().join(name)
     }
 
-    /// Waits until the log contains `text`.
     pub(crate) fn wait_for_log(&self, text: &str) {
         wait_for(text, || self.log().contains(text));
     }
 
-    /// What it logged.
     pub(crate) fn log(&self) -> String {
         std::fs::read_to_string(self.file("log.txt")).unwrap_or_default()
     }
@@ -276,12 +271,11 @@ impl Server {
         Client::try_connect(self.port).expect("the server accepts")
     }
 
-    /// Sends a signal to the process.
     pub(crate) fn signal(&self, signal: &str) {
         send_signal(self.pid(), &format!("-{signal}"));
     }
 
-    /// Ends it at once.
+    /// Sends SIGKILL and waits for the process to exit.
     pub(crate) fn kill(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
@@ -290,18 +284,17 @@ impl Server {
     /// Sends SIGTERM, and expects a successful exit.
     pub(crate) fn terminate(&mut self) {
         self.signal("TERM");
-        assert!(self.wait_for_end().success());
+        assert!(self.wait_for_exit().success());
     }
 
-    /// Waits until the process has ended.
-    pub(crate) fn wait_for_end(&mut self) -> ExitStatus {
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
         wait_for("the process to end", || self.child.try_wait().unwrap())
     }
 }
 
-fn spawn(mut command: Command, words: &[String], home: &Path) -> Child {
+fn spawn(mut command: Command, args: &[String], home: &Path) -> Child {
     command
-        .args(words)
+        .args(args)
         .current_dir(home)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -320,7 +313,7 @@ impl Drop for Server {
     }
 }
 
-/// A client that asks and waits.
+/// A blocking RESP client.
 pub(crate) struct Client {
     stream: TcpStream,
     decoder: Decoder,
@@ -330,11 +323,11 @@ pub(crate) struct Client {
 impl Client {
     pub(crate) fn try_connect(port: u16) -> Option<Self> {
         let stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).ok()?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).ok()?;
         Some(Self::over(stream))
     }
 
-    /// A client on a connection that was made elsewhere.
+    /// Wraps an existing connection.
     pub(crate) fn over(stream: TcpStream) -> Self {
         Self {
             stream,
@@ -343,28 +336,30 @@ impl Client {
         }
     }
 
-    /// Sends bytes as they are.
+    /// Sends raw bytes.
     pub(crate) fn send(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).unwrap();
     }
 
-    /// As [`Self::send`]; false if the connection has ended.
+    /// Like [`Self::send`], but returns `false` if the connection is closed.
     pub(crate) fn try_send(&mut self, bytes: &[u8]) -> bool {
         self.stream.write_all(bytes).is_ok()
     }
 
-    /// Replies may take as long as it takes to move a whole dataset.
-    pub(crate) fn patient(self) -> Self {
-        self.stream.set_read_timeout(Some(PATIENCE * 10)).unwrap();
+    /// Extends the read timeout, for commands that process a whole dataset.
+    pub(crate) fn with_long_timeout(self) -> Self {
+        self.stream
+            .set_read_timeout(Some(WAIT_TIMEOUT * 10))
+            .unwrap();
         self
     }
 
-    /// Asks for a number; what is not there is zero.
-    pub(crate) fn number(&mut self, words: &[&str]) -> u64 {
-        self.text(words).parse().unwrap_or(0)
+    /// Sends a command and returns its reply as a number, or 0 if the reply is not one.
+    pub(crate) fn number(&mut self, args: &[&str]) -> u64 {
+        self.text(args).parse().unwrap_or(0)
     }
 
-    /// Reads one reply; `None` if the connection ends first.
+    /// Reads one reply. Returns `None` if the connection closes or times out first.
     pub(crate) fn try_receive(&mut self) -> Option<Frame> {
         let mut chunk = [0; 4096];
         loop {
@@ -378,31 +373,30 @@ impl Client {
         }
     }
 
-    /// Reads one reply.
     pub(crate) fn receive(&mut self) -> Frame {
         self.try_receive().expect("a reply")
     }
 
-    fn try_ask(&mut self, words: &[&str]) -> Option<Frame> {
-        self.stream.write_all(&request(words)).ok()?;
+    fn try_ask(&mut self, args: &[&str]) -> Option<Frame> {
+        self.stream.write_all(&request(args)).ok()?;
         self.try_receive()
     }
 
     /// Sends a command and reads its reply.
-    pub(crate) fn ask(&mut self, words: &[&str]) -> Frame {
-        self.try_ask(words)
-            .unwrap_or_else(|| panic!("a reply to {words:?}"))
+    pub(crate) fn ask(&mut self, args: &[&str]) -> Frame {
+        self.try_ask(args)
+            .unwrap_or_else(|| panic!("a reply to {args:?}"))
     }
 
-    /// As [`Self::ask`], for texts, numbers and errors (with their dash).
-    pub(crate) fn text(&mut self, words: &[&str]) -> String {
-        text_of(&self.ask(words))
+    /// Sends a command and returns its reply, formatted by [`text_of`].
+    pub(crate) fn text(&mut self, args: &[&str]) -> String {
+        text_of(&self.ask(args))
     }
 
     /// Sends a command that must be answered with `OK`.
     #[track_caller]
-    pub(crate) fn ok(&mut self, words: &[&str]) {
-        assert_eq!(self.text(words), "OK");
+    pub(crate) fn ok(&mut self, args: &[&str]) {
+        assert_eq!(self.text(args), "OK");
     }
 
     /// Returns a field of `INFO`, or `""` if it is missing.
@@ -417,23 +411,23 @@ impl Client {
     }
 
     /// Repeats a command until its reply is `expected`.
-    pub(crate) fn wait_for_reply(&mut self, words: &[&str], expected: &str) {
-        self.wait_until(words, |reply| reply == expected);
+    pub(crate) fn wait_for_reply(&mut self, args: &[&str], expected: &str) {
+        self.wait_until(args, |reply| reply == expected);
     }
 
     /// Repeats a command until its reply contains `part`, and returns that reply.
-    pub(crate) fn wait_for_text(&mut self, words: &[&str], part: &str) -> String {
-        self.wait_until(words, |reply| reply.contains(part))
+    pub(crate) fn wait_for_text(&mut self, args: &[&str], part: &str) -> String {
+        self.wait_until(args, |reply| reply.contains(part))
     }
 
-    /// Waits until a command's answer fits.
-    pub(crate) fn wait_until(&mut self, words: &[&str], fits: impl Fn(&str) -> bool) -> String {
-        let what = words.join(" ");
+    /// Repeats a command until `accept` returns `true` for its reply, and returns that reply.
+    pub(crate) fn wait_until(&mut self, args: &[&str], accept: impl Fn(&str) -> bool) -> String {
+        let what = args.join(" ");
         let mut last = String::new();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while Instant::now() < deadline {
-            last = self.text(words);
-            if fits(&last) {
+            last = self.text(args);
+            if accept(&last) {
                 return last;
             }
             std::thread::sleep(POLL);
@@ -454,14 +448,14 @@ pub(crate) fn send_signal(pid: u32, signal: &str) {
 }
 
 /// Encodes one command.
-pub(crate) fn request(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
-    let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+pub(crate) fn request(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
     let mut request = Vec::new();
-    write_command(&mut request, &words);
+    write_command(&mut request, &args);
     request
 }
 
-/// A reply as text: bulks and simple strings as they are, errors with a dash, arrays with blanks.
+/// Formats a reply as text. Errors start with `-`, and array elements are separated by spaces.
 pub(crate) fn text_of(frame: &Frame) -> String {
     if let Some(error) = frame.as_error() {
         return format!("-{}", String::from_utf8_lossy(error));
@@ -478,9 +472,9 @@ pub(crate) fn text_of(frame: &Frame) -> String {
     "(nil)".into()
 }
 
-/// Runs redis-cli; `None` if it is not installed.
-pub(crate) fn redis_cli(port: u16, words: &[&str]) -> Option<String> {
+/// Runs redis-cli and returns its output, or `None` if it is not installed.
+pub(crate) fn redis_cli(port: u16, args: &[&str]) -> Option<String> {
     let cli = tool("redis-cli")?;
-    let output = run(&cli, &[&["-p", &port.to_string()], words].concat());
+    let output = run(&cli, &[&["-p", &port.to_string()], args].concat());
     Some(output_text(&output).trim_end().to_owned())
 }

@@ -1,8 +1,8 @@
-//! Where a process runs: on this machine, or in a network namespace that can be cut off from the others.
+//! Runs processes either locally or in network namespaces that can be partitioned.
 //!
-//! One more namespace is the switch: a bridge with one cable to each node. Cutting a node off takes its cable
-//! out of the bridge, so packets vanish without a word, as they do when a real network fails. Nothing is changed
-//! in the namespace of this machine, and everything ends with the namespaces.
+//! An extra namespace acts as the switch: a bridge with one veth pair per node. Detaching a node's
+//! veth drops its packets silently, as a real network failure does. The host's own namespace is
+//! never modified, so deleting the namespaces cleans up everything.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -10,49 +10,48 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::{Client, PATIENCE};
+use super::{Client, WAIT_TIMEOUT};
 
-/// How long a connection may take to be made.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Where a node runs and how to reach it.
+/// The network location of a node: the loopback interface or a namespace.
 #[derive(Clone)]
-pub(crate) struct Place {
-    space: Option<(Rc<Spaces>, usize)>,
+pub(crate) struct Host {
+    namespace: Option<(Rc<Namespaces>, usize)>,
 }
 
-impl Place {
-    /// This machine's loopback.
-    pub(crate) fn here() -> Self {
-        Self { space: None }
+impl Host {
+    /// Returns the loopback host.
+    pub(crate) fn local() -> Self {
+        Self { namespace: None }
     }
 
     pub(crate) fn ip(&self) -> String {
-        match &self.space {
+        match &self.namespace {
             Some((_, index)) => format!("10.213.0.{}", index + 1),
             None => "127.0.0.1".into(),
         }
     }
 
-    /// A command that will run there.
+    /// Returns a command that runs `program` on this host.
     pub(crate) fn command(&self, program: &Path) -> Command {
-        let Some((spaces, index)) = &self.space else {
+        let Some((namespaces, index)) = &self.namespace else {
             return Command::new(program);
         };
-        // `ip` becomes the program, so the process id is the program's.
+        // `ip` execs the program, so the child's PID is the program's.
         let mut command = Command::new("ip");
-        command.args(["netns", "exec", &spaces.name(*index)]);
+        command.args(["netns", "exec", &namespaces.name(*index)]);
         command.arg(program);
         command
     }
 
-    /// Connects from there, so that a node which is cut off can still be asked.
+    /// Connects from inside this host's namespace, so that a partitioned node is still reachable.
     pub(crate) fn connect(&self, address: &str) -> Option<Client> {
-        let Some((spaces, index)) = &self.space else {
+        let Some((namespaces, index)) = &self.namespace else {
             return connect(address);
         };
-        let (name, address) = (spaces.name(*index), address.to_owned());
-        // Only the thread moves; the socket stays where it was made.
+        let (name, address) = (namespaces.name(*index), address.to_owned());
+        // Only this thread enters the namespace. The socket stays in it after the thread exits.
         std::thread::spawn(move || {
             enter_namespace(&name)?;
             connect(&address)
@@ -69,8 +68,8 @@ fn enter_namespace(name: &str) -> Option<()> {
 
     use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-    let space = std::fs::File::open(format!("/run/netns/{name}")).ok()?;
-    move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network)).ok()
+    let namespace = std::fs::File::open(format!("/run/netns/{name}")).ok()?;
+    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).ok()
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -79,29 +78,29 @@ fn enter_namespace(_name: &str) -> Option<()> {
 }
 
 fn connect(address: &str) -> Option<Client> {
-    let stream = TcpStream::connect_timeout(&address.parse().ok()?, CONNECT_MAX).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+    let stream = TcpStream::connect_timeout(&address.parse().ok()?, CONNECT_TIMEOUT).ok()?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).ok()?;
     stream.set_nodelay(true).ok()?;
     Some(Client::over(stream))
 }
 
-/// Namespaces on one switch.
-pub(crate) struct Spaces {
+/// Network namespaces connected by one bridge.
+pub(crate) struct Namespaces {
     prefix: String,
     count: usize,
 }
 
-impl Spaces {
-    /// Makes the switch and the namespaces; `None` where that is not allowed, after saying so.
+impl Namespaces {
+    /// Creates the bridge and `count` namespaces, or prints a notice and returns `None` on failure.
     pub(crate) fn new(count: usize) -> Option<Rc<Self>> {
         let prefix = format!("shoal-{}", std::process::id());
-        let spaces = Self { prefix, count };
-        if let Err(reason) = spaces.build() {
-            // Namespaces need rights that no package can bring, so this is a skip even where tools are required.
+        let namespaces = Self { prefix, count };
+        if let Err(reason) = namespaces.build() {
+            // No package can grant the privileges, so skip even with `SHOAL_REQUIRE_REAL=1`.
             eprintln!("skipped: no network namespaces here: {reason}");
             return None;
         }
-        Some(Rc::new(spaces))
+        Some(Rc::new(namespaces))
     }
 
     fn build(&self) -> Result<(), String> {
@@ -110,46 +109,45 @@ impl Spaces {
         ip(&["-n", &switch, "link", "add", "bridge", "type", "bridge"])?;
         ip(&["-n", &switch, "link", "set", "bridge", "up"])?;
         for index in 0..self.count {
-            let (name, cable) = (self.name(index), cable(index));
+            let (name, veth) = (self.name(index), veth(index));
             let address = format!("10.213.0.{}/24", index + 1);
             ip(&["netns", "add", &name])?;
             ip(&[
-                "-n", &switch, "link", "add", &cable, "type", "veth", "peer", "name", "net0",
+                "-n", &switch, "link", "add", &veth, "type", "veth", "peer", "name", "net0",
                 "netns", &name,
             ])?;
             ip(&["-n", &name, "address", "add", &address, "dev", "net0"])?;
             ip(&["-n", &name, "link", "set", "net0", "up"])?;
             ip(&["-n", &name, "link", "set", "lo", "up"])?;
-            ip(&["-n", &switch, "link", "set", &cable, "up"])?;
-            ip(&["-n", &switch, "link", "set", &cable, "master", "bridge"])?;
+            ip(&["-n", &switch, "link", "set", &veth, "up"])?;
+            ip(&["-n", &switch, "link", "set", &veth, "master", "bridge"])?;
         }
         Ok(())
     }
 
-    /// One of the namespaces.
-    pub(crate) fn place(self: &Rc<Self>, index: usize) -> Place {
-        Place {
-            space: Some((self.clone(), index)),
+    pub(crate) fn host(self: &Rc<Self>, index: usize) -> Host {
+        Host {
+            namespace: Some((self.clone(), index)),
         }
     }
 
-    /// Takes a node's cable out.
+    /// Partitions a node from all others.
     pub(crate) fn cut(&self, index: usize) {
         ip(&[
             "-n",
             &self.switch(),
             "link",
             "set",
-            &cable(index),
+            &veth(index),
             "nomaster",
         ])
         .unwrap();
     }
 
-    /// Puts it back.
+    /// Reconnects a partitioned node.
     pub(crate) fn heal(&self, index: usize) {
-        let (switch, cable) = (self.switch(), cable(index));
-        ip(&["-n", &switch, "link", "set", &cable, "master", "bridge"]).unwrap();
+        let (switch, veth) = (self.switch(), veth(index));
+        ip(&["-n", &switch, "link", "set", &veth, "master", "bridge"]).unwrap();
     }
 
     fn switch(&self) -> String {
@@ -161,7 +159,7 @@ impl Spaces {
     }
 }
 
-impl Drop for Spaces {
+impl Drop for Namespaces {
     fn drop(&mut self) {
         for index in 0..self.count {
             let _ = ip(&["netns", "del", &self.name(index)]);
@@ -170,16 +168,16 @@ impl Drop for Spaces {
     }
 }
 
-fn cable(index: usize) -> String {
+fn veth(index: usize) -> String {
     format!("cable{index}")
 }
 
-fn ip(words: &[&str]) -> Result<(), String> {
-    let output = Command::new("ip").args(words).output();
+fn ip(args: &[&str]) -> Result<(), String> {
+    let output = Command::new("ip").args(args).output();
     let output = output.map_err(|error| error.to_string())?;
     if output.status.success() {
         return Ok(());
     }
     let reason = String::from_utf8_lossy(&output.stderr);
-    Err(format!("ip {}: {}", words.join(" "), reason.trim()))
+    Err(format!("ip {}: {}", args.join(" "), reason.trim()))
 }

@@ -1,4 +1,4 @@
-//! The servers that ours has to get on with.
+//! Finds the Redis and Valkey servers that Shoal must interoperate with.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -6,14 +6,15 @@ use std::sync::OnceLock;
 
 use super::{skip, tool_on_path};
 
-/// A server that somebody else wrote.
+/// An installed version of Redis or Valkey.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
     pub(crate) name: &'static str,
     pub(crate) program: PathBuf,
 }
 
-/// What they are called, which program on the PATH it is, and how Python says where a package of its own has it.
+/// Each peer's name, its program on `PATH`, and a Python script that prints its path if it was
+/// installed as a Python package.
 const PEERS: [[&str; 3]; 3] = [
     ["Redis 7", "redis-server", ""],
     [
@@ -28,7 +29,7 @@ const PEERS: [[&str; 3]; 3] = [
     ],
 ];
 
-/// All that are installed.
+/// Returns the installed peers.
 pub(crate) fn peers() -> &'static [Peer] {
     static FOUND: OnceLock<Vec<Peer>> = OnceLock::new();
     FOUND.get_or_init(|| {

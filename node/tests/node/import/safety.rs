@@ -30,15 +30,15 @@ impl Setup {
         }
     }
 
-    fn import(&self, words: &[&str]) -> Output {
+    fn import(&self, args: &[&str]) -> Output {
         let address = format!("127.0.0.1:{}", self.source.port);
-        import(&address, &self.cluster, self.home.path(), words)
+        import(&address, &self.cluster, self.home.path(), args)
     }
 
     /// Runs a command on the source.
-    fn run(&self, words: &[&str]) {
-        let reply = self.source.client().text(words);
-        assert!(!reply.starts_with('-'), "{words:?}: {reply}");
+    fn run(&self, args: &[&str]) {
+        let reply = self.source.client().text(args);
+        assert!(!reply.starts_with('-'), "{args:?}: {reply}");
     }
 
     fn write_state(&self, text: &str) {
@@ -85,7 +85,7 @@ fn source_near_maxmemory_evicts_nothing() {
         let mut client = setup.source.client();
         add_values(&mut client, 200, 10);
         add_values(&mut client, 40, 100_000);
-        // Larger than the free memory.
+        // This value is larger than the source's free memory.
         add_values(&mut client, 1, 1_500_000);
         // A new connection, because the old one has a large query buffer.
         client.text(&["QUIT"]);
@@ -96,7 +96,7 @@ fn source_near_maxmemory_evicts_nothing() {
         assert_eq!(client.info_number("evicted_keys"), 0, "{}", peer.name);
         assert_eq!(setup.cluster.size(), 241, "{}", peer.name);
 
-        // Without sizes the import reads one key at a time.
+        // Without `MEMORY USAGE` the import cannot size its batches, so it reads one key at a time.
         setup.run(&["ACL", "SETUSER", "default", "-memory"]);
         succeeded(&setup.import(&["--replace"]));
         assert_eq!(client.info_number("evicted_keys"), 0, "{}", peer.name);
@@ -129,14 +129,14 @@ fn state_file_never_permits_overwriting() {
     setup.run(&["SET", "key", "source"]);
     succeeded(&setup.import(&[]));
     assert_eq!(setup.cluster.text(&["SET", "key", "target"]), "OK");
-    // State files as earlier versions left them.
-    for place in ["end", "scan 0 127.0.0.1:1 gone 0", "done"] {
-        let state = format!("merge false\n1\n{place}\n");
+    // These are state files in the formats of earlier versions.
+    for position in ["end", "scan 0 127.0.0.1:1 gone 0", "done"] {
+        let state = format!("merge false\n1\n{position}\n");
         setup.write_state(&state);
         succeeded(&setup.import(&["--keep"]));
         setup.write_state(&state);
         assert_fails(&setup.import(&[]), "--replace overwrites");
-        assert_eq!(setup.cluster.text(&["GET", "key"]), "target", "{place}");
+        assert_eq!(setup.cluster.text(&["GET", "key"]), "target", "{position}");
     }
     setup.write_state("merge true\n1\nend\n");
     succeeded(&setup.import(&["--replace"]));

@@ -96,8 +96,8 @@ fn run(client: &mut Client, script: &str) {
     }
 }
 
-fn run_binary(client: &mut Client, words: &[&[u8]]) {
-    client.send(&request(words));
+fn run_binary(client: &mut Client, args: &[&[u8]]) {
+    client.send(&request(args));
     assert_eq!(text_of(&client.receive()), "OK");
 }
 
@@ -282,7 +282,7 @@ fn command_table_newer_writes_all_have_cases() {
         for token in tokens(spec.arguments) {
             // Redis 7.0 lists the empty key argument of MIGRATE without quotes.
             let known = docs.contains(&format!(" TOKEN {} ", token.trim_matches('"')));
-            if !known && !own.iter().any(|words| words.contains(&token)) {
+            if !known && !own.iter().any(|args| args.contains(&token)) {
                 missing.push(format!("{} {token}", spec.name));
             }
         }
@@ -306,8 +306,8 @@ fn restore_payloads(field_ttls: bool, script: &str) -> Deployment {
             run_binary(&mut client, &[b"RESTORE", key.as_bytes(), b"0", payload]);
             let key = format!("replaced:{key}");
             run(&mut client, &format!("HSET {key} old 1"));
-            let words = [b"RESTORE", key.as_bytes(), b"900000", payload, b"REPLACE"];
-            run_binary(&mut client, &words);
+            let args = [b"RESTORE", key.as_bytes(), b"900000", payload, b"REPLACE"];
+            run_binary(&mut client, &args);
         }
         let function = format!("redis.register_function('f{db}', function() end)");
         let library = format!("#!lua name=library{db}\n{function}");
