@@ -122,8 +122,7 @@ pub enum DiskOperation {
         /// The path of the file.
         path: String,
     },
-    /// Removes a file that is no longer in use, incrementally if it is large. Succeeds if the file
-    /// does not exist.
+    /// Removes an unused file, incrementally if it is large. Succeeds if the file does not exist.
     Discard {
         /// The path of the file.
         path: String,
@@ -156,8 +155,7 @@ pub enum DiskOperation {
         /// The maximum number of bytes to read.
         len: usize,
     },
-    /// Reads part of a file. Returns [`DiskDone::Read`], which is short only at the end of the
-    /// file.
+    /// Reads part of a file. Returns [`DiskDone::Read`], which is short only at end of file.
     Read {
         /// The path of the file.
         path: String,

@@ -60,8 +60,7 @@ enum Stage {
 }
 
 impl LostData {
-    /// Starts recovery if this node, which found no data file, is a primary with slots and
-    /// replicas.
+    /// Starts recovery if this node has no data file but is a primary with slots and replicas.
     pub(crate) fn note_empty_start(
         &mut self,
         view: &ClusterView,
@@ -90,8 +89,7 @@ impl LostData {
         self.loss.is_some()
     }
 
-    /// Records a replica's `PSYNC`. Returns its node ID if it is chosen for a partial resync and a
-    /// failover.
+    /// Records a replica's `PSYNC`. Returns its node ID if it is chosen to resume and fail over.
     pub(crate) fn handle_psync(
         &mut self,
         replica: ReplicaKey,
@@ -183,8 +181,7 @@ impl LostData {
 }
 
 impl Loss {
-    /// Returns the replica with the highest offset, preferring those that support the failover
-    /// order.
+    /// Returns the most advanced replica, preferring those that support the failover order.
     fn best(&self) -> Option<(&str, Claim)> {
         let with_data = self.claims.iter().filter_map(|(name, claim)| {
             let offset = claim.history?.offset;

@@ -58,8 +58,7 @@ impl DataPlane {
         any
     }
 
-    /// Applies the received commands and forwards them to sub-replicas. Returns whether it
-    /// applied any.
+    /// Applies received commands and forwards them to sub-replicas. Returns `true` if any ran.
     fn apply_stream(&mut self) -> bool {
         let mut any = false;
         let lent = self.upstream.as_mut().and_then(|link| link.lend_received());

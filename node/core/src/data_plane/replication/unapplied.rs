@@ -21,8 +21,7 @@ enum Cause {
     Unknown,
     /// The command conflicts with this node's data, although it originally succeeded.
     Data,
-    /// The original execution may have failed too, because scripts are propagated even if they
-    /// fail.
+    /// The original may have failed too, because scripts are propagated even if they fail.
     Repeated,
     /// The command does not affect the dataset.
     Unrelated,
@@ -127,8 +126,7 @@ impl OnError {
         }
     }
 
-    /// Returns a replica's action for `error`. `has_local_changes` is whether the replica is writable
-    /// or evicts keys itself.
+    /// Returns a replica's action. `has_local_changes` is whether it is writable or evicts keys.
     pub(crate) fn on_replica(self, error: &Unapplied, has_local_changes: bool) -> Consequence {
         match self {
             Self::Ignore => Consequence::Resume,

@@ -71,8 +71,7 @@ pub(super) struct Appender {
     synced_at: Instant,
     ages: Ages,
     stream: StreamMarks,
-    /// The previous observation of `has_synced_more`: whether the AOF was on, and its synced
-    /// position.
+    /// Whether the AOF was on, and its synced position, at the last `has_synced_more` call.
     reported_sync: (bool, u64),
     /// Whether client writes are paused because the disk is too slow.
     slow: bool,

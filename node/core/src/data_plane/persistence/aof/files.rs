@@ -85,7 +85,6 @@ impl Files {
         format!("temp-rewriteaof-bg-{}.aof", self.pid)
     }
 
-    /// Returns the format of new base files.
     pub(super) const fn base_form(&self) -> BaseForm {
         if self.options.rdb_preamble {
             BaseForm::Rdb

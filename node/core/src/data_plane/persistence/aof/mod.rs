@@ -51,7 +51,6 @@ pub(crate) enum AofPurpose {
     Write(FileKey),
     /// Truncating a partial write.
     Truncate(FileKey),
-    /// An fsync.
     Sync {
         file: FileKey,
         /// The AOF position up to which this fsync makes the data durable.
@@ -199,7 +198,6 @@ impl Aof {
         self.files.options().timestamps
     }
 
-    /// Returns the format of new base files.
     pub(crate) const fn base_form(&self) -> BaseForm {
         self.files.base_form()
     }

@@ -69,7 +69,6 @@ impl Output {
         self.file.is_some_and(|current| current.key == file)
     }
 
-    /// Returns the buffer to append to.
     #[inline]
     pub(super) const fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
@@ -182,7 +181,6 @@ impl Output {
         len
     }
 
-    /// Records that the write in progress has failed.
     pub(super) fn note_failed(&mut self) {
         self.failed = self.writing.take().map(|bytes| Failed {
             bytes,
@@ -242,7 +240,6 @@ impl Output {
         self.cut == Some(0) && self.written == self.submitted && self.failed.is_none()
     }
 
-    /// Returns whether all written bytes are synced.
     pub(super) const fn is_synced(&self) -> bool {
         self.synced == self.written
     }

@@ -28,7 +28,6 @@ const RESTORE_DELAY_MIN: Duration = Duration::from_secs(5);
 /// That delay is at least this multiple of the duration of the previous attempt.
 const RESTORE_DELAY_FACTOR: u32 = 4;
 
-/// The phase of a rewrite.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) enum Phase {
     #[default]

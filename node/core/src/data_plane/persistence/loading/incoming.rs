@@ -162,8 +162,7 @@ struct Stored {
     failure: Option<String>,
 }
 
-/// Validates a snapshot while it is stored, before the old RDB file, dataset and replication
-/// history are discarded.
+/// Validates a stored snapshot before the old file, dataset and replication history are discarded.
 #[derive(Debug)]
 enum Validation {
     /// The bytes so far, while the snapshot is still small.
@@ -230,7 +229,6 @@ impl IncomingSnapshot {
         }
     }
 
-    /// Adds received bytes.
     pub(crate) fn push(&mut self, bytes: Bytes) {
         self.received += bytes.len() as u64;
         self.chunks.push(bytes);

@@ -61,7 +61,6 @@ impl Loading {
         core::mem::replace(&mut self.awaits_role, false)
     }
 
-    /// Marks startup as complete.
     pub(crate) const fn end_start(&mut self) {
         self.starting = false;
     }

@@ -241,7 +241,6 @@ impl RdbLoader {
         }
     }
 
-    /// Adds input bytes.
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
         self.reader.feed(bytes);
     }

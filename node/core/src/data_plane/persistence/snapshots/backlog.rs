@@ -58,8 +58,7 @@ impl Backlog {
         }
     }
 
-    /// Records that the keyspace scan has queued bytes, which it only does while the queue is
-    /// short.
+    /// Records that the keyspace scan has queued bytes, which implies that the queue was short.
     pub(super) const fn walk_advanced(&mut self) {
         self.from_writes = 0;
     }

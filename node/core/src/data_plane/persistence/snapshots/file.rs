@@ -157,8 +157,7 @@ impl SnapshotFile {
         }
     }
 
-    /// Formats an error in the Redis wording that operators' tools match. `dir` is the working
-    /// directory.
+    /// Formats an error as Redis does, for operators' tools. `dir` is the working directory.
     pub(super) fn failure(&self, step: SnapshotStep, error: &DiskError, dir: &str) -> String {
         let (temp_path, target) = (&self.temp_path, self.target.as_deref().unwrap_or_default());
         match step {

@@ -48,8 +48,7 @@ impl Header<'_> {
         aux("used-mem", &self.memory.to_string());
         let history = match purpose {
             Purpose::Sync(sync) | Purpose::SyncByFile(sync) => Some(sync.history),
-            // `FLUSHALL` is not in the stream yet, so this offset would not match the empty
-            // dataset.
+            // `FLUSHALL` is not in the stream yet, so the offset does not match the dataset.
             Purpose::Flush => None,
             _ => self.history,
         };

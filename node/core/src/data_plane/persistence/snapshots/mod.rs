@@ -68,7 +68,6 @@ pub(crate) enum Purpose {
     Rewrite,
 }
 
-/// The options of `DEBUG RELOAD`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct ReloadOptions {
     /// Whether to flush the dataset before loading.
@@ -442,8 +441,7 @@ impl Snapshots {
         job.has_room(primary).then(|| job.pace.next(delay))
     }
 
-    /// Serializes a piece if one is due and there is room. Returns the result if the snapshot
-    /// ended.
+    /// Serializes a piece if it is due and there is room. Returns the result once finished.
     pub(crate) fn advance(
         &mut self,
         keyspace: &mut Keyspace,

@@ -33,8 +33,7 @@ impl Pace {
         }
     }
 
-    /// Charges the delay for `keys` keys. `delay` is in microseconds per key or, if negative, keys
-    /// per microsecond.
+    /// Charges for `keys`. `delay` is microseconds per key or, if negative, keys per microsecond.
     pub(crate) fn spend(&mut self, keys: u64, delay: i64) {
         let per = delay.unsigned_abs();
         let micros = match delay {

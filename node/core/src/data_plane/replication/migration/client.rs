@@ -20,8 +20,7 @@ const LINE_MAX: usize = 16 * 1024;
 pub(super) enum Pending {
     /// A handshake command: `AUTH`, `SELECT` or `CLUSTER SLOTIMPORT BEGIN`.
     Handshake,
-    /// `RESTORE` of this key, with the server family (Redis or Valkey) if only one reads the
-    /// payload.
+    /// `RESTORE` of this key, and the server (Redis or Valkey) if only one reads the payload.
     Key(Vec<u8>, Option<Family>),
     /// A command that transfers part of a large value.
     Piece,
@@ -37,7 +36,6 @@ pub(super) enum Reply {
     Ok,
     /// An error, without the leading `-`.
     Error(Vec<u8>),
-    /// An integer.
     Number(i64),
     /// A protocol error.
     Invalid,
@@ -83,8 +81,7 @@ impl Client {
         self.pending.push_back(pending);
     }
 
-    /// Queues a command whose arguments are `head`, `payload` and `rest`, without copying a large
-    /// `payload`.
+    /// Queues the command made of `head`, `payload` and `rest`, without copying a large payload.
     pub(super) fn enqueue_with_payload(
         &mut self,
         pending: Pending,

@@ -252,8 +252,7 @@ impl KeyMigration {
         self.end.is_none().then_some(self.deadline)
     }
 
-    /// Takes the keys migrated since the last call. Returns `None` if there are none, or with
-    /// `COPY`.
+    /// Takes the newly migrated keys. Returns `None` if there are none, or with `COPY`.
     pub(super) fn take_migrated(&mut self) -> Option<Migrated> {
         let keys = core::mem::take(&mut self.migrated);
         let KeyMigrationSpec { client, db, .. } = self.order;

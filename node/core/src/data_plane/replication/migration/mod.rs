@@ -345,8 +345,7 @@ impl Migrations {
         }
     }
 
-    /// Replies to `CLUSTER MIGRATESLOTS` once a target refuses, or all have accepted or let the
-    /// time to refuse pass.
+    /// Replies to `CLUSTER MIGRATESLOTS` once one target refuses, or all accept or time out.
     fn answer_requesters(&mut self, outbox: &mut Outbox) {
         let links: Vec<DataLinkId> = self.slots.keys().copied().collect();
         for link in links {

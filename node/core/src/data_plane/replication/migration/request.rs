@@ -1,5 +1,4 @@
-//! Parses the arguments of `MIGRATE` and `CLUSTER MIGRATESLOTS`, reporting errors in the same order
-//! as Redis and Valkey.
+//! Parses `MIGRATE` and `CLUSTER MIGRATESLOTS`, with the error precedence of Redis and Valkey.
 
 use core::time::Duration;
 

@@ -188,8 +188,7 @@ impl Sender {
         None
     }
 
-    /// Classifies a `RESTORE` error, and switches encodings if the target may be of the other
-    /// family.
+    /// Classifies a `RESTORE` error, and switches between Redis and Valkey encodings if needed.
     fn key_refused(&mut self, family: Option<Family>, mut text: Vec<u8>) -> Outcome {
         let message = String::from_utf8_lossy(&text);
         let unreadable = UNREADABLE.iter().any(|args| message.contains(args));

@@ -118,8 +118,7 @@ impl SlotExport {
         self.requester
     }
 
-    /// Takes the waiting client once the target has accepted or refused, or [`REFUSAL_MAX`] has
-    /// passed.
+    /// Takes the waiting client once the target accepts or refuses, or after [`REFUSAL_MAX`].
     pub(super) fn take_answered(&mut self, now: Now) -> Option<Ticket> {
         let preparing = matches!(self.stage, Stage::Connecting | Stage::Handshake);
         let answered = !preparing || self.refusal_by <= now.instant;
