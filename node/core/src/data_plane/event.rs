@@ -9,7 +9,7 @@ use shoal_resp::{ReplyWriter, Version};
 pub use shoal_script::LogLevel;
 
 use super::ClientId;
-use super::shell_options::ShellOption;
+use super::driver_options::ShellOption;
 use crate::disk::DiskRequest;
 use crate::link::DataLinkId;
 use crate::messages::Ticket;

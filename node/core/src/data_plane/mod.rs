@@ -37,7 +37,7 @@ mod pending_work;
 mod persistence;
 mod replication;
 mod settings;
-mod shell_options;
+mod driver_options;
 mod stats;
 
 use std::sync::Arc;
@@ -61,7 +61,7 @@ pub use event::{
     AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
     MemoryFacts, PeerInfo, PrimaryLinkInput, ProcessFacts, Rejected, ShutdownRequest,
 };
-pub use shell_options::{Concern, NotApplied, ShellOption};
+pub use driver_options::{Concern, NotApplied, ShellOption};
 pub use stats::timing::Stopwatch;
 
 use clients::blocking::Unblocker;
@@ -71,7 +71,7 @@ use clients::{Clients, Notifier, Written};
 use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
 use dataset::expire::Expiry;
 use dataset::memory::MemoryTracker;
-use dataset::{evict, large_payloads, own_keys, scripts};
+use dataset::{evict, large_payloads, replica_ttl_keys, scripts};
 pub(crate) use execution::call::{is_word, parse_i64};
 use execution::names;
 use execution::prefetch::Batch;
@@ -204,7 +204,7 @@ pub struct DataPlane {
     process: ProcessFacts,
     io_threads: usize,
     /// `CONFIG SET` changes that the driver has not applied yet.
-    unsettled_options: shell_options::PendingChanges,
+    unsettled_options: driver_options::PendingChanges,
     rng: Pcg64Mcg,
     run_id: ReplId,
     started: Now,
@@ -224,7 +224,7 @@ pub struct DataPlane {
     evictor: evict::Evictor,
     expiry: Expiry,
     /// Keys that were given a TTL by clients of this writable replica.
-    own_keys: own_keys::OwnKeys,
+    replica_ttl_keys: replica_ttl_keys::OwnKeys,
 }
 
 impl core::fmt::Debug for DataPlane {
@@ -310,7 +310,7 @@ impl DataPlane {
             aof: log,
             process: ProcessFacts::default(),
             io_threads: 1,
-            unsettled_options: shell_options::PendingChanges::new(),
+            unsettled_options: driver_options::PendingChanges::new(),
             rng,
             run_id,
             started: now,
@@ -325,7 +325,7 @@ impl DataPlane {
             memory: MemoryTracker::default(),
             evictor: evict::Evictor::default(),
             expiry: Expiry::default(),
-            own_keys: own_keys::OwnKeys::default(),
+            replica_ttl_keys: replica_ttl_keys::OwnKeys::default(),
         };
         plane.effects.wanted_events = plane.settings.notifications.classes();
         plane.timing.follow(&plane.settings);

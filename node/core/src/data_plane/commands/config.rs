@@ -15,7 +15,7 @@ use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::settings::{self, Settings};
-use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessFacts, shell_options};
+use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessFacts, driver_options};
 use crate::messages::{Ticket, ToControl};
 
 context! {
@@ -58,7 +58,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let changes = plane.config.update(&pairs, context);
     let changes = changes.map_err(|error| error.to_string())?;
     plane.options_changed(&changes);
-    let names = shell_options::names(&changes);
+    let names = driver_options::names(&changes);
     if names.is_empty() {
         return Ok(Reply::Ok);
     }

@@ -7,7 +7,7 @@ pub(crate) mod evict;
 pub(crate) mod expire;
 pub(crate) mod large_payloads;
 pub(crate) mod memory;
-pub(crate) mod own_keys;
+pub(crate) mod replica_ttl_keys;
 pub(crate) mod scripts;
 
 use core::time::Duration;
@@ -29,14 +29,14 @@ impl DataPlane {
         if let ExpireCycle::Slow = cycle {
             self.expiry.end_period();
             // A writable replica expires the keys to which its own clients gave a TTL.
-            if self.own_keys.len() > 0
+            if self.replica_ttl_keys.len() > 0
                 && self.expiry.is_enabled()
                 && !self.pause.is_active()
                 && !self.is_loading()
             {
                 self.effects.clear();
                 let now = self.outbox.now.unix();
-                self.own_keys
+                self.replica_ttl_keys
                     .expire(now, &mut self.keyspace, &mut self.effects);
                 self.propagate_background_effects();
             }

@@ -25,7 +25,7 @@ impl DataPlane {
         self.dirty += self.effects.dirty;
         self.watch_memory();
         if changed && self.slow_path.contains(SlowPath::REPLICA) {
-            self.own_keys
+            self.replica_ttl_keys
                 .remember(db, spec, request.args, &self.keyspace);
         }
         if self.effects.flushed_all {

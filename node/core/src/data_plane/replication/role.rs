@@ -99,7 +99,7 @@ impl DataPlane {
             LogLevel::Notice,
             format!("Setting secondary replication ID to {second}, valid up to offset: {}. New replication ID is {id}", offset.0 + 1),
         );
-        self.own_keys.clear();
+        self.replica_ttl_keys.clear();
         StatusReporter::of(self).report();
     }
 }

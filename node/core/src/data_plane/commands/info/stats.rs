@@ -47,7 +47,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "latest_fork_usec": 0,
         "total_forks": 0,
         "migrate_cached_sockets": plane.migrations.links(),
-        "slave_expires_tracked_keys": plane.own_keys.len(),
+        "slave_expires_tracked_keys": plane.replica_ttl_keys.len(),
         "active_defrag_hits": 0,
         "active_defrag_misses": 0,
         "active_defrag_key_hits": 0,

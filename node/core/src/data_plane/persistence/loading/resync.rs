@@ -10,7 +10,7 @@ use shoal_slots::ReplId;
 use super::incoming::{IncomingSnapshot, ResyncPlan, ResyncStep, log_loading};
 use super::{Accepted, Duplicates, LoadError, LoadFor, Loading, RdbLoader};
 use crate::data_plane::dataset::large_payloads::LargePayloads;
-use crate::data_plane::dataset::{own_keys::OwnKeys, scripts::Scripting};
+use crate::data_plane::dataset::{replica_ttl_keys::OwnKeys, scripts::Scripting};
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::{Aof, AofContext};
 use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
@@ -26,7 +26,7 @@ context! {
     pub(crate) struct FullResync from DataPlane {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
-            own_keys: OwnKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
+            replica_ttl_keys: OwnKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
             // The rest is shared with `Scheduler`, which cancels saves of the old dataset.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
             effects: Effects, clients: Clients, outbox: Outbox,
@@ -140,7 +140,7 @@ impl FullResync<'_> {
         self.keyspace.flush(None);
         self.keyspace.set_replica(true);
         self.scripts.functions.forget();
-        self.own_keys.clear();
+        self.replica_ttl_keys.clear();
     }
 
     /// Replaces the dataset with the loaded payload.
@@ -207,7 +207,7 @@ impl FullResync<'_> {
         let mut old = core::mem::replace(self.keyspace, keyspace);
         self.keyspace.inherit_signals(&mut old);
         self.keyspace.succeed(old);
-        self.own_keys.clear();
+        self.replica_ttl_keys.clear();
     }
 
     /// Adopts the replication history of the primary after its payload is loaded.
