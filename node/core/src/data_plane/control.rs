@@ -40,7 +40,7 @@ impl DataPlane {
             ToData::NameSlots if self.loading.is_starting() => {}
             ToData::NameSlots => {
                 let slots = Box::new(slots_with_keys(&self.keyspace));
-                self.outbox.tell_control(ToControl::Loaded { slots });
+                self.outbox.send_to_control(ToControl::Loaded { slots });
             }
             ToData::BecomeReplicaOf {
                 primary,
@@ -68,7 +68,7 @@ impl DataPlane {
                 self.primary.set_paused(true);
                 // Commands are atomic, so none is in progress and this is the final offset.
                 let offset = offset(&self.primary, self.upstream.as_deref());
-                self.outbox.tell_control(ToControl::PausedAt { offset });
+                self.outbox.send_to_control(ToControl::PausedAt { offset });
             }
             ToData::ResumeWrites => {
                 self.pause.end_by_failover();

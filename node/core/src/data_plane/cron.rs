@@ -141,20 +141,20 @@ impl DataPlane {
         Notifier::of(self).limit_tracking_table();
         self.tracking.forget_gone_readers(&mut self.keyspace);
         LargePayloads::end_offers(&mut self.keyspace);
-        let books = MemoryUsers::of(self).books();
-        self.memory.note_peak(&books);
+        let usage = MemoryUsers::of(self).usage();
+        self.memory.note_peak(&usage);
         self.migrations.close_idle_links(&mut self.outbox);
         let around = AofContext::new(&self.snapshots, self.is_replica());
         self.aof.cron(self.is_loading(), around, &mut self.outbox);
         self.snapshots.poll_held(&self.keyspace, &mut self.outbox);
-        let timeout = self.settings.lost_data_patience;
+        let timeout = self.settings.lost_data_timeout;
         let (primary, outbox) = (&mut self.primary, &mut self.outbox);
         self.lost_data.poll(&self.view, timeout, primary, outbox);
         Scheduler::of(self).begin_due_snapshots();
         if self.settings.cluster_enabled {
             SlotReplicator::of(self).poll();
             StatusReporter::of(self).report_if_changed();
-            self.outbox.tell_control(ToControl::Heartbeat);
+            self.outbox.send_to_control(ToControl::Heartbeat);
         }
     }
 }

@@ -109,8 +109,8 @@ impl DataPlane {
     /// Reports the result of [`DataEvent::OptionsChanged`](super::DataEvent::OptionsChanged). After
     /// an error, the driver must have left its own state unchanged; the options are reverted.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
-        self.turn(now, |plane| {
-            let changes = plane.unsettled_options.remove(&ticket).unwrap_or_default();
+        self.run_call(now, |plane| {
+            let changes = plane.pending_options.remove(&ticket).unwrap_or_default();
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
             match result {

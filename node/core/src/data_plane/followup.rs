@@ -48,7 +48,7 @@ impl DataPlane {
                 }
                 Followup::BeginRewriteSnapshot => Scheduler::of(self).begin_queued_rewrite(),
                 Followup::DropRewriteSnapshot => Scheduler::of(self).drop_rewrite_snapshot(),
-                Followup::LoadLogFile { path, old, part } => {
+                Followup::LoadAofFile { path, old, part } => {
                     let accepted = Accepted::new(&self.keyspace, &self.settings, &self.config);
                     let loader = AofLoader::new(accepted, self.settings.databases, old);
                     let content = Content::Aof(Box::new(loader));
@@ -71,25 +71,25 @@ impl DataPlane {
                     self.run_shutdown_step(step);
                     Scheduler::of(self).begin_next_job();
                 }
-                Followup::OpenLog => {
+                Followup::OpenAof => {
                     let empty = Scheduler::of(self).rdb_writer(Purpose::Rewrite).finish();
                     self.aof.open(empty, &mut self.outbox);
                 }
                 Followup::BeginService { empty } => {
                     if empty {
-                        let timeout = self.settings.lost_data_patience;
+                        let timeout = self.settings.lost_data_timeout;
                         self.lost_data
                             .note_empty_start(&self.view, timeout, &mut self.outbox);
                     }
                     self.begin_service(None);
                     self.aof.remove_history(&mut self.outbox);
                 }
-                Followup::ReloadLog => {
+                Followup::ReloadAof => {
                     self.keyspace.flush(None);
                     self.scripts.functions.forget();
                     self.aof.begin_reload(&mut self.outbox);
                 }
-                Followup::LogReloaded { loaded } => {
+                Followup::AofReloaded { loaded } => {
                     if loaded {
                         self.dirty = 0;
                     }

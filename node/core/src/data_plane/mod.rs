@@ -29,6 +29,7 @@ mod commands;
 mod control;
 mod cron;
 mod dataset;
+mod driver_options;
 mod event;
 mod execution;
 mod followup;
@@ -37,7 +38,6 @@ mod pending_work;
 mod persistence;
 mod replication;
 mod settings;
-mod driver_options;
 mod stats;
 
 use std::sync::Arc;
@@ -57,11 +57,11 @@ use crate::link::{DataLinkId, LinkInput};
 use crate::messages::{ToControl, ToData};
 
 pub use clients::ClientId;
+pub use driver_options::{Concern, NotApplied, ShellOption};
 pub use event::{
     AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
     MemoryFacts, PeerInfo, PrimaryLinkInput, ProcessFacts, Rejected, ShutdownRequest,
 };
-pub use driver_options::{Concern, NotApplied, ShellOption};
 pub use stats::timing::Stopwatch;
 
 use clients::blocking::Unblocker;
@@ -204,7 +204,7 @@ pub struct DataPlane {
     process: ProcessFacts,
     io_threads: usize,
     /// `CONFIG SET` changes that the driver has not applied yet.
-    unsettled_options: driver_options::PendingChanges,
+    pending_options: driver_options::PendingChanges,
     rng: Pcg64Mcg,
     run_id: ReplId,
     started: Now,
@@ -224,7 +224,7 @@ pub struct DataPlane {
     evictor: evict::Evictor,
     expiry: Expiry,
     /// Keys that were given a TTL by clients of this writable replica.
-    replica_ttl_keys: replica_ttl_keys::OwnKeys,
+    replica_ttl_keys: replica_ttl_keys::ReplicaTtlKeys,
 }
 
 impl core::fmt::Debug for DataPlane {
@@ -250,7 +250,7 @@ impl DataPlane {
         let mut plane = Self::make(config, seed, now, true);
         if plane.settings.cluster_enabled {
             // Loading depends on this node's role, which the control plane must report first.
-            plane.outbox.tell_control(ToControl::Starting);
+            plane.outbox.send_to_control(ToControl::Starting);
         } else {
             plane.aof.find(&mut plane.outbox);
         }
@@ -310,7 +310,7 @@ impl DataPlane {
             aof: log,
             process: ProcessFacts::default(),
             io_threads: 1,
-            unsettled_options: driver_options::PendingChanges::new(),
+            pending_options: driver_options::PendingChanges::new(),
             rng,
             run_id,
             started: now,
@@ -325,11 +325,11 @@ impl DataPlane {
             memory: MemoryTracker::default(),
             evictor: evict::Evictor::default(),
             expiry: Expiry::default(),
-            replica_ttl_keys: replica_ttl_keys::OwnKeys::default(),
+            replica_ttl_keys: replica_ttl_keys::ReplicaTtlKeys::default(),
         };
         plane.effects.wanted_events = plane.settings.notifications.classes();
         plane.timing.follow(&plane.settings);
-        plane.clients.follow(&plane.settings);
+        plane.clients.reconfigure(&plane.settings);
         plane.slot_stats.switch(plane.settings.slot_stats);
         let in_cluster = plane.settings.cluster_enabled;
         if from_disk {
@@ -543,7 +543,7 @@ impl DataPlane {
     /// Reports that the driver is buffering `len` bytes from [`Self::take_output`] because the
     /// client is not reading. These bytes count toward the client's output limits.
     pub fn output_waits(&mut self, now: Now, client: ClientId, len: usize) {
-        self.turn(now, |plane| {
+        self.run_call(now, |plane| {
             plane.clients.output_waits(client, len, &mut plane.outbox)
         });
     }
@@ -573,7 +573,7 @@ impl DataPlane {
 
     /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
-        self.turn(now, |plane| {
+        self.run_call(now, |plane| {
             if let Some(session) = plane.clients.disconnect(client) {
                 plane.tracking.forget_reader(client);
                 if plane
@@ -611,7 +611,7 @@ impl DataPlane {
 
     /// Handles an event on a connection requested by [`DataEvent::LinkConnect`].
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
-        self.turn(now, |plane| {
+        self.run_call(now, |plane| {
             plane.migrations.handle_link(link, input, &mut plane.outbox);
             plane.advance_migrations();
         });
@@ -619,7 +619,7 @@ impl DataPlane {
 
     /// Handles a message from the control plane.
     pub fn handle_control(&mut self, now: Now, message: ToData) {
-        self.turn(now, |plane| plane.apply_control(message));
+        self.run_call(now, |plane| plane.apply_control(message));
     }
 
     /// Returns the next message for the control plane.
@@ -679,7 +679,7 @@ impl DataPlane {
     /// Starts a shutdown on a signal. Acts like `SHUTDOWN` without a client to reply to. The
     /// shutdown is deferred while `DEBUG PAUSE-CRON` is on.
     pub fn request_shutdown(&mut self, now: Now, request: ShutdownRequest) {
-        self.turn(now, |plane| {
+        self.run_call(now, |plane| {
             if plane.cron_paused {
                 plane.shutdown.want(request);
             } else {

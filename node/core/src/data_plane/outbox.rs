@@ -43,7 +43,7 @@ pub(crate) enum Followup {
     /// Cancel the base snapshot of an AOF rewrite.
     DropRewriteSnapshot,
     /// Load one file of the AOF.
-    LoadLogFile {
+    LoadAofFile {
         path: String,
         /// Whether the file is a single-file AOF from before Redis 7.
         old: bool,
@@ -52,15 +52,15 @@ pub(crate) enum Followup {
     /// Load `dbfilename`, because there is no AOF.
     LoadSavedSnapshot,
     /// Open the loaded AOF for writing.
-    OpenLog,
+    OpenAof,
     /// Start serving clients after loading. `empty` is set if there was no data to load.
     BeginService {
         empty: bool,
     },
     /// `DEBUG LOADAOF`: delete all keys and reload them from the AOF.
-    ReloadLog,
+    ReloadAof,
     /// `DEBUG LOADAOF` has succeeded or failed.
-    LogReloaded {
+    AofReloaded {
         loaded: bool,
     },
     /// Load the snapshot that `DEBUG RELOAD` has saved.
@@ -119,11 +119,11 @@ impl Outbox {
     }
 
     /// Requests that the process exit with an unrecoverable error.
-    pub(crate) fn give_up(&mut self, reason: String) {
+    pub(crate) fn fatal(&mut self, reason: String) {
         self.push(DataEvent::Fatal { reason });
     }
 
-    pub(crate) fn tell_control(&mut self, message: ToControl) {
+    pub(crate) fn send_to_control(&mut self, message: ToControl) {
         self.to_control.push_back(message);
     }
 
@@ -147,7 +147,12 @@ impl Outbox {
     }
 
     /// Queues a disk operation. [`Self::purpose_of`] returns `purpose` when it completes.
-    pub(crate) fn ask_disk(&mut self, lane: Lane, operation: DiskOperation, purpose: DiskPurpose) {
+    pub(crate) fn submit_disk_op(
+        &mut self,
+        lane: Lane,
+        operation: DiskOperation,
+        purpose: DiskPurpose,
+    ) {
         let ticket = DiskTicket(self.next_disk_ticket);
         self.next_disk_ticket += 1;
         self.disk_in_flight.insert(ticket, purpose);
@@ -164,14 +169,14 @@ impl Outbox {
     }
 
     /// Allocates a key for a file that is about to be opened.
-    pub(crate) const fn name_file(&mut self) -> FileKey {
+    pub(crate) const fn new_file_key(&mut self) -> FileKey {
         let key = FileKey(self.next_file);
         self.next_file += 1;
         key
     }
 
     /// Allocates a ticket, which matches an asynchronous result with the client blocked on it.
-    pub(crate) const fn draw_ticket(&mut self) -> Ticket {
+    pub(crate) const fn new_ticket(&mut self) -> Ticket {
         let ticket = Ticket(self.next_ticket);
         self.next_ticket += 1;
         ticket

@@ -147,7 +147,7 @@ impl DataPlane {
     }
 
     /// Runs `work` as one call into the data plane on the data thread, and then all pending work.
-    pub(crate) fn turn(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
+    pub(crate) fn run_call(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
         if self.deferred == PendingWork::Execute {
             self.catch_up(now);
         }
@@ -157,9 +157,9 @@ impl DataPlane {
         self.finish_call();
     }
 
-    /// Like [`Self::turn`], and counts the call in the event-loop statistics.
+    /// Like [`Self::run_call`], and counts the call in the event-loop statistics.
     pub(crate) fn run_timed_call(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
-        self.turn(now, |plane| {
+        self.run_call(now, |plane| {
             plane.timing.begin_iteration(plane.stats.commands);
             work(plane);
         });

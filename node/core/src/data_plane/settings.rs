@@ -65,7 +65,7 @@ pub(crate) struct Settings {
     /// `latency-tracking-info-percentiles`
     pub(crate) percentiles: Vec<f64>,
     /// How long a node that has lost its data waits for a replica with a copy. Zero disables this.
-    pub(crate) lost_data_patience: Duration,
+    pub(crate) lost_data_timeout: Duration,
 }
 
 impl Settings {
@@ -122,7 +122,7 @@ impl Settings {
             thresholds: Thresholds::of(config),
             hot_keys: hot_keys::HotKeyOptions::of(config),
             percentiles: config.percentiles(),
-            lost_data_patience: config.cluster_lost_data_patience(),
+            lost_data_timeout: config.cluster_lost_data_patience(),
         }
     }
 }
@@ -137,12 +137,12 @@ pub(crate) struct Saving {
     pub(crate) checksum: bool,
     pub(crate) incremental_fsync: bool,
     /// `aof-rewrite-incremental-fsync`
-    pub(crate) incremental_fsync_of_log: bool,
+    pub(crate) aof_incremental_fsync: bool,
     pub(crate) delete_sync_files: bool,
     /// `rdb-key-save-delay`
     pub(crate) key_delay: i64,
     /// The number of bytes to load from a file before serving clients again.
-    pub(crate) load_piece: u64,
+    pub(crate) load_interval_bytes: u64,
     /// `key-load-delay`
     pub(crate) load_delay: i64,
     pub(crate) shutdown_timeout: Duration,
@@ -156,10 +156,10 @@ impl Saving {
             compress: config.read(options::RDBCOMPRESSION),
             checksum: config.read(options::RDBCHECKSUM),
             incremental_fsync: config.read(options::RDB_SAVE_INCREMENTAL_FSYNC),
-            incremental_fsync_of_log: config.read(options::AOF_REWRITE_INCREMENTAL_FSYNC),
+            aof_incremental_fsync: config.read(options::AOF_REWRITE_INCREMENTAL_FSYNC),
             delete_sync_files: config.read(options::RDB_DEL_SYNC_FILES),
             key_delay: config.read(options::RDB_KEY_SAVE_DELAY),
-            load_piece: config.read(options::LOADING_PROCESS_EVENTS_INTERVAL_BYTES),
+            load_interval_bytes: config.read(options::LOADING_PROCESS_EVENTS_INTERVAL_BYTES),
             load_delay: config.read(options::KEY_LOAD_DELAY),
             shutdown_timeout: config.read(options::SHUTDOWN_TIMEOUT),
         }

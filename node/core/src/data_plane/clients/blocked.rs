@@ -17,7 +17,7 @@ pub(crate) enum Blocked {
     /// The control plane's reply to a `CLUSTER` subcommand.
     Admin(Ticket),
     /// A result from the driver, such as a rewritten configuration file or allocator statistics.
-    Shell(Ticket),
+    Driver(Ticket),
     /// The target's reply to `MIGRATE`.
     Migrate(Ticket),
     /// The completion of a snapshot (`SAVE`, `DEBUG RELOAD`).
@@ -47,7 +47,7 @@ impl Blocked {
     pub(crate) const fn is_shown(&self) -> bool {
         !matches!(
             self,
-            Self::Admin(_) | Self::Shell(_) | Self::Migrate(_) | Self::Job(_)
+            Self::Admin(_) | Self::Driver(_) | Self::Migrate(_) | Self::Job(_)
         )
     }
 
@@ -77,7 +77,7 @@ impl Waiting {
         match blocked {
             Blocked::Wait(_) => self.for_acks.push(client),
             Blocked::Admin(ticket)
-            | Blocked::Shell(ticket)
+            | Blocked::Driver(ticket)
             | Blocked::Migrate(ticket)
             | Blocked::Job(ticket) => {
                 self.tickets.insert(*ticket, client);
@@ -93,7 +93,7 @@ impl Waiting {
         match blocked {
             Blocked::Wait(_) => self.for_acks.retain(|waiting| *waiting != client),
             Blocked::Admin(ticket)
-            | Blocked::Shell(ticket)
+            | Blocked::Driver(ticket)
             | Blocked::Migrate(ticket)
             | Blocked::Job(ticket) => {
                 self.tickets.remove(ticket);

@@ -60,7 +60,7 @@ impl Attribute {
             Self::Address(address) => *address == about.peer.addr,
             Self::Age(seconds) => now.since(about.created).as_secs() >= *seconds,
             Self::Capabilities(letters) => {
-                letters.is_empty() || session.flags.contains(Flags::FOLLOWS)
+                letters.is_empty() || session.flags.contains(Flags::CAPA_REDIRECT)
             }
             Self::Db(db) => session.db == *db,
             Self::Flags(letters) => {

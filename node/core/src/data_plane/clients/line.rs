@@ -65,7 +65,7 @@ pub(crate) fn client_line(session: &Session, now: Instant, running: usize) -> St
         now.since(about.created).as_secs(),
         now.since(session.last_active).as_secs(),
         flag_letters(session),
-        if session.flags.contains(Flags::FOLLOWS) {
+        if session.flags.contains(Flags::CAPA_REDIRECT) {
             " capa=r"
         } else {
             ""

@@ -114,14 +114,14 @@ pub(crate) struct Closes {
 
 impl Clients {
     /// Applies changed settings.
-    pub(crate) fn follow(&mut self, settings: &Settings) {
+    pub(crate) fn reconfigure(&mut self, settings: &Settings) {
         self.output_limits = settings.output_limits;
         self.memory_max = settings.clients_memory_max;
         self.enable_barrier(settings.syncs_always);
     }
 
     pub(crate) fn connect(&mut self, peer: PeerInfo, user: &Arc<User>, now: Now) -> ClientId {
-        let number = self.draw_number();
+        let number = self.new_client_number();
         self.sessions.insert(|id| {
             let mut session = Session::new(id, number, peer, user, now);
             session.flags.set(Flags::UNAUTHENTICATED, !user.is_open());
@@ -130,7 +130,7 @@ impl Clients {
     }
 
     /// Allocates the next `CLIENT ID`.
-    pub(crate) const fn draw_number(&mut self) -> u64 {
+    pub(crate) const fn new_client_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
     }
@@ -141,7 +141,7 @@ impl Clients {
         let mut session = self.sessions.remove(client)?;
         self.pushes.take(client);
         self.memory.forget(&session);
-        self.eviction_output.follow(client, 0, 0);
+        self.eviction_output.update(client, 0, 0);
         self.buffers.give_back(core::mem::take(&mut session.output));
         Some(session)
     }
@@ -642,7 +642,7 @@ impl Clients {
             if count != session.counted {
                 let grown = self.memory.change(&mut session.counted, count);
                 let output = session.output_memory() as u64;
-                let read = self.eviction_output.follow(client, grown, output);
+                let read = self.eviction_output.update(client, grown, output);
                 if read > 0 {
                     self.eviction_output.keep(read, self.buffers.memory());
                 }

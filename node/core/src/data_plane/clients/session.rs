@@ -69,7 +69,7 @@ bitflags! {
         /// The client has selected a database or queried the number of cluster databases.
         const KNOWS_DATABASES = 1 << 19;
         /// `CLIENT CAPA redirect`: the client follows a `REDIRECT` from a replica to its primary.
-        const FOLLOWS = 1 << 20;
+        const CAPA_REDIRECT = 1 << 20;
         /// The client is being closed, and its unsent output is discarded.
         const CUT_OFF = 1 << 21;
         /// The node opened this session itself, for metrics or a probe (`own_queries.rs`).
@@ -92,7 +92,7 @@ impl Flags {
     pub(crate) const SPECIAL: Self = Self::SLOW_PATH
         .union(Self::TRACKING)
         .union(Self::LIMITED)
-        .union(Self::FOLLOWS);
+        .union(Self::CAPA_REDIRECT);
 
     /// Flags that correspond to a registration in another component.
     pub(crate) const REGISTERED: Self = Self::SUBSCRIBED
@@ -308,8 +308,11 @@ impl Session {
 
     /// Restores the flags, protocol, database and name of a new connection, for `RESET`.
     pub(crate) fn reset(&mut self) {
-        let kept =
-            Flags::LIMITED | Flags::CLOSING | Flags::ANNOUNCED | Flags::RESUMING | Flags::FOLLOWS;
+        let kept = Flags::LIMITED
+            | Flags::CLOSING
+            | Flags::ANNOUNCED
+            | Flags::RESUMING
+            | Flags::CAPA_REDIRECT;
         // After `CLIENT REPLY SKIP`, the reply to `RESET` itself must still be skipped.
         self.flags &= kept | Flags::REPLY_SKIP;
         self.version = Version::Resp2;

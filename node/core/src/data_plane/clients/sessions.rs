@@ -15,13 +15,13 @@ pub struct ClientId {
 
 impl ClientId {
     /// The ID for commands that have no client connection: those from the primary or the AOF.
-    pub(crate) const NOBODY: Self = Self {
+    pub(crate) const REPLAY: Self = Self {
         index: u32::MAX,
         generation: u32::MAX,
     };
 
     pub(crate) fn is_replay(self) -> bool {
-        self == Self::NOBODY
+        self == Self::REPLAY
     }
 
     /// Returns a dense index for the driver's own tables. It is less than the peak number of

@@ -110,7 +110,7 @@ pub(crate) fn setinfo(clients: &mut Clients, call: &Call<'_>) -> Outcome {
 /// `CLIENT CAPA capability [capability ...]`. Unknown capabilities are ignored.
 pub(crate) fn capa(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     if call.args.iter().skip(2).any(|arg| is_word(arg, "REDIRECT")) {
-        clients.set_flag(call.client, Flags::FOLLOWS, true);
+        clients.set_flag(call.client, Flags::CAPA_REDIRECT, true);
     }
     Ok(Reply::Ok)
 }

@@ -73,7 +73,7 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
             let keys = keys.iter().map(Vec::as_slice);
             let args: Vec<&[u8]> = core::iter::once(name).chain(keys).collect();
             let request = OwnedRequest::new(spec, Args::from_slices(&args));
-            plane.run_unanswered(call.client, db, spec, run, request.request());
+            plane.run_without_reply(call.client, db, spec, run, request.request());
         }
     }
     Ok(Reply::Ok)
@@ -174,7 +174,7 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
     };
     let (version, peer) = (session.version, &session.about.peer);
     let (tls, outside) = (peer.tls, peer.outside);
-    let ticket = plane.outbox.draw_ticket();
+    let ticket = plane.outbox.new_ticket();
     if let Some(slot) = slot_to_set(&request) {
         plane.slot_changes.note_asked(ticket, slot);
     }
@@ -187,7 +187,7 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
         keys: plane.keyspace.total_keys() as u64,
         replication: plane.replication_status(),
     };
-    plane.outbox.tell_control(ToControl::Cluster(request));
+    plane.outbox.send_to_control(ToControl::Cluster(request));
     plane.clients.block(call.client, Blocked::Admin(ticket));
     Flow::Stop
 }
@@ -212,7 +212,10 @@ pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disab
 
 fn set_flag(cx: SlotContext<'_>, call: &Call<'_>, flag: Flags, on: bool) -> Outcome {
     // In standalone mode, `READONLY` stops a replica from redirecting a `CAPA REDIRECT` client.
-    let follows = cx.clients.flags_of(call.client).contains(Flags::FOLLOWS);
+    let follows = cx
+        .clients
+        .flags_of(call.client)
+        .contains(Flags::CAPA_REDIRECT);
     if !cx.settings.cluster_enabled && !follows {
         return Err(NO_CLUSTER.into());
     }

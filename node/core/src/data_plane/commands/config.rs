@@ -63,9 +63,9 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         return Ok(Reply::Ok);
     }
     // The driver applies these options. `DataPlane::options_applied` answers the client.
-    let ticket = plane.outbox.draw_ticket();
-    plane.clients.block(call.client, Blocked::Shell(ticket));
-    plane.unsettled_options.insert(ticket, changes);
+    let ticket = plane.outbox.new_ticket();
+    plane.clients.block(call.client, Blocked::Driver(ticket));
+    plane.pending_options.insert(ticket, changes);
     plane
         .outbox
         .push(DataEvent::OptionsChanged { ticket, names });
@@ -90,8 +90,8 @@ pub(crate) fn rewrite(cx: ConfigContext<'_>, call: &Call<'_>) -> Outcome {
     if cx.process.config_file.is_empty() {
         return Err("ERR The server is running without a config file".into());
     }
-    let ticket = cx.outbox.draw_ticket();
-    cx.clients.block(call.client, Blocked::Shell(ticket));
+    let ticket = cx.outbox.new_ticket();
+    cx.clients.block(call.client, Blocked::Driver(ticket));
     cx.outbox.push(DataEvent::RewriteConfig { ticket });
     Flow::Stop.into()
 }
@@ -125,7 +125,7 @@ impl DataPlane {
         ticket: Ticket,
         result: Result<(), String>,
     ) {
-        self.turn(now, |plane| {
+        self.run_call(now, |plane| {
             let (level, line) = match &result {
                 Ok(()) => (
                     LogLevel::Notice,
@@ -157,8 +157,8 @@ impl DataPlane {
         self.timing.follow(&self.settings);
         self.hot_keys
             .follow(self.settings.hot_keys, self.outbox.now.instant);
-        self.clients.follow(&self.settings);
-        self.access.follow(&self.config);
+        self.clients.reconfigure(&self.settings);
+        self.access.reconfigure(&self.config);
         self.effects.wanted_events = self.settings.notifications.classes();
         self.primary
             .set_config(settings::primary_config(&self.config));
@@ -192,7 +192,7 @@ impl DataPlane {
                 self.outbox.log(LogLevel::Warning, text);
             }
             if concerns_control(change.id, spec.name) {
-                self.outbox.tell_control(ToControl::Option {
+                self.outbox.send_to_control(ToControl::Option {
                     name: spec.name,
                     value: String::from_utf8_lossy(&self.config.display(change.id)).into_owned(),
                 });

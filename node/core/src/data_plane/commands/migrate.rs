@@ -48,7 +48,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         replace: request.replace,
         divides: plane.settings.cluster_enabled && is_open && !request.copy && !has_user,
     };
-    let ticket = plane.outbox.draw_ticket();
+    let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Migrate(ticket));
     let order = KeyMigrationSpec {
         client: call.client,
@@ -97,7 +97,7 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
         cx.clients.reply(call.client).ok();
         return Flow::Next;
     }
-    let requester = cx.outbox.draw_ticket();
+    let requester = cx.outbox.new_ticket();
     cx.clients.block(call.client, Blocked::Migrate(requester));
     let credentials = cx.config.masterauth().map(|password| Credentials {
         user: cx.config.masteruser(),

@@ -17,7 +17,7 @@ pub(crate) fn save(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
         return cx.clients.error(call.client, IN_PROGRESS);
     }
     cx.snapshots.count_save();
-    let ticket = cx.outbox.draw_ticket();
+    let ticket = cx.outbox.new_ticket();
     cx.clients.block(call.client, Blocked::Job(ticket));
     cx.want_snapshot(Purpose::Save(ticket));
     Flow::Stop

@@ -122,7 +122,7 @@ impl Evictor {
     }
 
     /// Returns the total time spent over the limit.
-    pub(crate) fn over_in_all(&self, now: Instant) -> Duration {
+    pub(crate) fn total_time_over_limit(&self, now: Instant) -> Duration {
         self.over_for + self.over(now)
     }
 }

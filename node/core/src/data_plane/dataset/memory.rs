@@ -61,7 +61,7 @@ impl MemoryUsage {
 pub(crate) struct MemoryTracker {
     facts: MemoryFacts,
     /// The total usage that components reported at the time of the sample.
-    books: u64,
+    usage: u64,
     /// The allocated bytes at the first sample, before any data was loaded.
     startup: Option<u64>,
     peak: u64,
@@ -69,11 +69,11 @@ pub(crate) struct MemoryTracker {
 
 impl MemoryTracker {
     /// Records an allocator sample.
-    pub(crate) fn set_facts(&mut self, facts: MemoryFacts, books: &MemoryUsage) {
+    pub(crate) fn set_facts(&mut self, facts: MemoryFacts, usage: &MemoryUsage) {
         self.facts = facts;
-        self.books = books.sum();
+        self.usage = usage.sum();
         self.startup.get_or_insert(facts.allocated);
-        self.note_peak(books);
+        self.note_peak(usage);
     }
 
     pub(crate) const fn facts(&self) -> MemoryFacts {
@@ -81,19 +81,19 @@ impl MemoryTracker {
     }
 
     /// Returns `used_memory`, in bytes.
-    pub(crate) fn used(&self, books: &MemoryUsage) -> u64 {
-        (self.facts.allocated + books.sum())
-            .saturating_sub(self.books)
-            .max(books.sum())
+    pub(crate) fn used(&self, usage: &MemoryUsage) -> u64 {
+        (self.facts.allocated + usage.sum())
+            .saturating_sub(self.usage)
+            .max(usage.sum())
     }
 
     /// Returns the bytes that count toward `maxmemory`.
-    pub(crate) fn limited(&self, books: &MemoryUsage) -> u64 {
-        self.used(books).saturating_sub(books.not_limited())
+    pub(crate) fn limited(&self, usage: &MemoryUsage) -> u64 {
+        self.used(usage).saturating_sub(usage.not_limited())
     }
 
-    pub(crate) fn note_peak(&mut self, books: &MemoryUsage) {
-        self.peak = self.peak.max(self.used(books));
+    pub(crate) fn note_peak(&mut self, usage: &MemoryUsage) {
+        self.peak = self.peak.max(self.used(usage));
     }
 
     pub(crate) const fn peak(&self) -> u64 {
@@ -118,7 +118,7 @@ context! {
 
 impl MemoryUsers<'_> {
     /// Returns the memory that each component reports.
-    pub(crate) fn books(self) -> MemoryUsage {
+    pub(crate) fn usage(self) -> MemoryUsage {
         let backlog = self.primary.backlog();
         let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
         let kept = backlog.map_or(0, shoal_replication::Backlog::size);
@@ -159,7 +159,7 @@ impl MemoryLimit<'_> {
     #[inline]
     pub(super) fn check(&mut self) -> bool {
         let limit = self.settings.maxmemory;
-        let over = limit > 0 && self.memory.limited(&MemoryUsers::of(self).books()) > limit;
+        let over = limit > 0 && self.memory.limited(&MemoryUsers::of(self).usage()) > limit;
         let may_evict = over && self.may_evict();
         self.evictor.note(over, may_evict, self.outbox.now.instant)
     }

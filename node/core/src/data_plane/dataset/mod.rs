@@ -73,8 +73,8 @@ impl DataPlane {
         facts.allocated = facts
             .allocated
             .saturating_sub(self.clients.memory.reserved());
-        let books = MemoryUsers::of(self).books();
-        self.memory.set_facts(facts, &books);
+        let usage = MemoryUsers::of(self).usage();
+        self.memory.set_facts(facts, &usage);
         self.clients
             .eviction_output
             .keep(0, self.clients.spare_memory());
@@ -124,7 +124,7 @@ impl DataPlane {
             return EvictResult::Done;
         }
         // Fix the target first, so that the output caused by eviction cannot cause more eviction.
-        let excess = self.memory.limited(&MemoryUsers::of(self).books());
+        let excess = self.memory.limited(&MemoryUsers::of(self).usage());
         let excess = excess.saturating_sub(self.settings.maxmemory);
         let (now, tenacity) = (self.outbox.now, self.settings.eviction_tenacity);
         let (keyspace, effects) = (&mut self.keyspace, &mut self.effects);

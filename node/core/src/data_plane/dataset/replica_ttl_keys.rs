@@ -16,14 +16,14 @@ const KEYS_PER_TICK: usize = 100;
 
 /// The keys that a writable replica must expire itself.
 #[derive(Debug, Default)]
-pub(crate) struct OwnKeys {
+pub(crate) struct ReplicaTtlKeys {
     /// Pairs of database index and key name.
     keys: BTreeSet<(usize, Vec<u8>)>,
     /// The scan cursor: the last key that was checked.
     last: Option<(usize, Vec<u8>)>,
 }
 
-impl OwnKeys {
+impl ReplicaTtlKeys {
     pub(crate) fn len(&self) -> usize {
         self.keys.len()
     }
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn cursor_visits_all_keys_then_restarts() {
-        let mut own = OwnKeys::default();
+        let mut own = ReplicaTtlKeys::default();
         for key in [b"a", b"b"] {
             own.keys.insert((0, key.to_vec()));
         }

@@ -119,7 +119,9 @@ impl Refusals<'_> {
     /// Returns whether this node is a replica outside of a cluster and `caller` accepts `REDIRECT`.
     #[inline]
     pub(super) const fn may_redirect(self, caller: Flags) -> bool {
-        caller.contains(Flags::FOLLOWS) && self.upstream.is_some() && !self.settings.cluster_enabled
+        caller.contains(Flags::CAPA_REDIRECT)
+            && self.upstream.is_some()
+            && !self.settings.cluster_enabled
     }
 
     /// Returns the `REDIRECT` error if the command has to go to this node's primary.

@@ -122,7 +122,7 @@ impl DataPlane {
     }
 
     /// Runs a keyspace handler on behalf of a client, and discards the reply.
-    pub(crate) fn run_unanswered(
+    pub(crate) fn run_without_reply(
         &mut self,
         client: ClientId,
         db: usize,

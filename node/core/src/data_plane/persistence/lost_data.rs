@@ -77,7 +77,7 @@ impl LostData {
             claims: BTreeMap::new(),
             stage: Stage::Collecting(outbox.now.instant),
         });
-        outbox.tell_control(ToControl::DataLost(true));
+        outbox.send_to_control(ToControl::DataLost(true));
         let text = format!(
             "This node owns slots and has no data. Its {replicas} replicas may have it: one of them is to take over."
         );
@@ -150,7 +150,7 @@ impl LostData {
                 Some(Claim { id: None, .. }) => {
                     // The replica with the data does not support the failover order.
                     loss.stage = Stage::Silent;
-                    outbox.tell_control(ToControl::Starting);
+                    outbox.send_to_control(ToControl::Starting);
                     let text = "This node falls silent, so that a replica takes over. If none does, tell one: CLUSTER FAILOVER TAKEOVER";
                     return outbox.log(LogLevel::Warning, text);
                 }
@@ -174,9 +174,9 @@ impl LostData {
         primary.adopt_unnamed();
         if loss.stage == Stage::Silent {
             let slots = Box::default();
-            outbox.tell_control(ToControl::Loaded { slots });
+            outbox.send_to_control(ToControl::Loaded { slots });
         }
-        outbox.tell_control(ToControl::DataLost(false));
+        outbox.send_to_control(ToControl::DataLost(false));
     }
 }
 

@@ -50,13 +50,13 @@ impl DataPlane {
         }
         if attributes.contains(Attributes::STARTS_FAILOVER) {
             if is_failover_order(args, self.view.me().id) {
-                self.outbox.tell_control(ToControl::Inherit);
+                self.outbox.send_to_control(ToControl::Inherit);
             }
             return Ok(());
         }
         if attributes.contains(Attributes::SETS_SLOT) {
             let args = args.iter().skip(2).map(Bytes::copy_from_slice).collect();
-            self.outbox.tell_control(ToControl::SlotChange { args });
+            self.outbox.send_to_control(ToControl::SlotChange { args });
             return Ok(());
         }
         if attributes.contains(Attributes::MANAGES_FUNCTIONS) {

@@ -37,7 +37,7 @@ impl DataPlane {
         };
         upstream.pace(&mut self.outbox);
         if upstream.needs_client_id() {
-            upstream.set_client_id(self.clients.draw_number(), self.outbox.now);
+            upstream.set_client_id(self.clients.new_client_number(), self.outbox.now);
         }
         if was_up != upstream.is_up() || upstream.reached_awaited_offset() {
             StatusReporter::of(self).report();

@@ -119,8 +119,8 @@ impl PrimaryLink {
         if let Some(primary) = self.link.unconfirmed_primary()
             && self.confirmation.is_none()
         {
-            let ticket = *self.confirmation.insert(outbox.draw_ticket());
-            outbox.tell_control(ToControl::ConfirmPrimary { ticket, primary });
+            let ticket = *self.confirmation.insert(outbox.new_ticket());
+            outbox.send_to_control(ToControl::ConfirmPrimary { ticket, primary });
         }
     }
 
@@ -249,7 +249,7 @@ impl PrimaryLink {
             ends.addr = self.address();
         }
         let user = Arc::new(User::new(SUPERUSER, Policy::default()));
-        let mut session = Session::new(ClientId::NOBODY, number, ends, &user, since);
+        let mut session = Session::new(ClientId::REPLAY, number, ends, &user, since);
         session.db = self.stream_db() as usize;
         session.last_active = self.link.last_io();
         Some(session)

@@ -28,7 +28,7 @@ impl DataPlane {
         };
         if old.is_none() {
             if !self.handover.is_offered() {
-                Unblocker::of(self).unblock_everybody(&format!("REDIRECT {host}:{port}"));
+                Unblocker::of(self).unblock_all(&format!("REDIRECT {host}:{port}"));
             }
             self.migrations.abandon(ROLE_CHANGED, &mut self.outbox);
             self.primary.become_replica();
@@ -67,7 +67,7 @@ impl DataPlane {
             && let Some(upstream) = &self.upstream
         {
             let text = format!("REDIRECT {}:{}", upstream.host, upstream.port);
-            Unblocker::of(self).unblock_everybody(&text);
+            Unblocker::of(self).unblock_all(&text);
         }
         self.handover.note_answer(true, &mut self.outbox);
     }

@@ -93,7 +93,7 @@ impl SlotChanges {
     pub(crate) fn save(&mut self, outbox: &mut Outbox) {
         if self.on_disk == OnDisk::Unknown {
             self.on_disk = OnDisk::Asked;
-            outbox.tell_control(ToControl::SaveMoves);
+            outbox.send_to_control(ToControl::SaveMoves);
         }
     }
 
@@ -144,7 +144,7 @@ impl SlotChanges {
                 return Some((ticket, args));
             }
             outbox.answer(ticket, NO_REPLICAS);
-            outbox.tell_control(ToControl::ToldInVain { args });
+            outbox.send_to_control(ToControl::ToldInVain { args });
         }
     }
 }
@@ -257,7 +257,7 @@ impl SlotReplicator<'_> {
             replicas_know: true,
             args,
         };
-        self.outbox.tell_control(ToControl::Cluster(ClusterCall {
+        self.outbox.send_to_control(ToControl::Cluster(ClusterCall {
             ticket,
             request,
             // Neither `OK` nor an error depends on how the client is connected.

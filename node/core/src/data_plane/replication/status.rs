@@ -29,7 +29,7 @@ impl StatusReporter<'_> {
         if self.settings.cluster_enabled {
             let status = self.status();
             *self.reported = Some((status, self.outbox.now.instant));
-            self.outbox.tell_control(ToControl::Replication(status));
+            self.outbox.send_to_control(ToControl::Replication(status));
         }
     }
 

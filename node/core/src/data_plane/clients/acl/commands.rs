@@ -37,8 +37,8 @@ pub(crate) fn wait_for_file(
     begin: impl FnOnce(&AclFile, &mut Outbox),
 ) -> Outcome {
     let path = file_path(cx.config).ok_or(NO_FILE)?;
-    let ticket = cx.outbox.draw_ticket();
-    cx.clients.block(call.client, Blocked::Shell(ticket));
+    let ticket = cx.outbox.new_ticket();
+    cx.clients.block(call.client, Blocked::Driver(ticket));
     begin(&AclFile::new(path, cx.process.pid, ticket), cx.outbox);
     Flow::Stop.into()
 }

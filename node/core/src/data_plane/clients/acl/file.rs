@@ -73,7 +73,7 @@ impl AclFile {
     }
 
     pub(crate) fn save(&self, outbox: &mut Outbox) {
-        let file = outbox.name_file();
+        let file = outbox.new_file_key();
         let create = DiskOperation::CreateToReplace {
             file,
             path: self.new_path.clone(),
@@ -84,7 +84,7 @@ impl AclFile {
 
     fn submit(&self, operation: DiskOperation, step: AclStep, outbox: &mut Outbox) {
         let ticket = self.ticket;
-        outbox.ask_disk(Lane::Load, operation, DiskPurpose::Acl { step, ticket });
+        outbox.submit_disk_op(Lane::Load, operation, DiskPurpose::Acl { step, ticket });
     }
 
     /// Handles the result of a disk operation, and starts the next one or replies to the client.
@@ -129,7 +129,7 @@ impl AclFile {
         let issuer = clients
             .waiting()
             .holder(self.ticket)
-            .unwrap_or(ClientId::NOBODY);
+            .unwrap_or(ClientId::REPLAY);
         let replacement = |session: &Session| {
             let name = session.user.name();
             // A closing client of a deleted user must not inherit a later user of the same name.
@@ -169,11 +169,11 @@ impl AclFile {
         outbox.log(LogLevel::Warning, format!("{}: {error}", step.failure()));
         if let AclStep::Write(file) | AclStep::Sync(file) = step {
             let close = DiskOperation::Close { file };
-            outbox.ask_disk(Lane::Load, close, DiskPurpose::Cleanup);
+            outbox.submit_disk_op(Lane::Load, close, DiskPurpose::Cleanup);
         }
         let path = self.new_path.clone();
         let remove = DiskOperation::Remove { path };
-        outbox.ask_disk(Lane::Load, remove, DiskPurpose::Cleanup);
+        outbox.submit_disk_op(Lane::Load, remove, DiskPurpose::Cleanup);
         self.answer(Err(NOT_SAVED), outbox);
     }
 

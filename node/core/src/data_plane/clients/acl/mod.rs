@@ -73,7 +73,7 @@ impl Access {
     }
 
     /// Applies a changed configuration.
-    pub(crate) fn follow(&mut self, config: &Config) {
+    pub(crate) fn reconfigure(&mut self, config: &Config) {
         self.users.set_policy(policy(config));
         self.log_len_max = config.read(options::ACLLOG_MAX_LEN);
     }
@@ -146,7 +146,7 @@ impl Access {
         outbox: &mut Outbox,
     ) {
         let changed = self.users.set_default_password(password);
-        self.user_changed(&changed, ClientId::NOBODY, clients, outbox);
+        self.user_changed(&changed, ClientId::REPLAY, clients, outbox);
     }
 
     /// Applies a changed user to its clients. Returns the same as [`Self::update_sessions`].

@@ -68,7 +68,7 @@ impl Unblocker<'_> {
 
     /// Ends the blocking commands because this node becomes a replica. Clients that follow
     /// redirections receive `redirect`.
-    pub(crate) fn unblock_everybody(&mut self, redirect: &str) {
+    pub(crate) fn unblock_all(&mut self, redirect: &str) {
         let waits = |blocked: &Blocked| blocked.is_blocking_command();
         for client in self.clients.ids() {
             let Some(session) = self.clients.get(client) else {
@@ -77,7 +77,8 @@ impl Unblocker<'_> {
             if !session.blocked.as_ref().is_some_and(waits) {
                 continue;
             }
-            let follows = session.flags.contains(Flags::FOLLOWS) && !self.settings.cluster_enabled;
+            let follows =
+                session.flags.contains(Flags::CAPA_REDIRECT) && !self.settings.cluster_enabled;
             match session.waiter.as_ref().filter(|_| follows) {
                 None => {
                     self.end_wait(client, Some(ROLE_CHANGED));

@@ -53,7 +53,7 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
     let shard = topic == Topic::Shard;
     if cx.settings.cluster_enabled {
         // The cluster bus also reaches the replicas.
-        cx.outbox.tell_control(ToControl::Publish {
+        cx.outbox.send_to_control(ToControl::Publish {
             channel: Bytes::copy_from_slice(channel),
             message: Bytes::copy_from_slice(message),
             shard,

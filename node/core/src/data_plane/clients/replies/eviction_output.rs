@@ -39,7 +39,7 @@ impl EvictionOutput {
     /// Records that a client's memory grew by `grown` bytes, and that its output now uses `output`
     /// bytes. Returns the bytes of notifications that the client has released.
     #[inline]
-    pub(crate) fn follow(&mut self, client: ClientId, grown: u64, output: u64) -> u64 {
+    pub(crate) fn update(&mut self, client: ClientId, grown: u64, output: u64) -> u64 {
         if self.share.is_none() && self.unread.is_empty() {
             return 0;
         }
@@ -71,15 +71,15 @@ mod tests {
     #[test]
     fn eviction_output_is_counted_until_read_and_buffer_freed() {
         let mut eviction_output = EvictionOutput::default();
-        assert_eq!(eviction_output.follow(CLIENT, 1000, 1000), 0);
+        assert_eq!(eviction_output.update(CLIENT, 1000, 1000), 0);
         assert_eq!(eviction_output.memory(), 0, "an ordinary reply");
         eviction_output.set_share(Some((1, 4)));
-        eviction_output.follow(CLIENT, 1000, 2000);
+        eviction_output.update(CLIENT, 1000, 2000);
         assert_eq!(eviction_output.memory(), 250);
         eviction_output.set_share(None);
-        eviction_output.follow(CLIENT, 1000, 3000);
+        eviction_output.update(CLIENT, 1000, 3000);
         assert_eq!(eviction_output.memory(), 250);
-        assert_eq!(eviction_output.follow(CLIENT, 0, 0), 250);
+        assert_eq!(eviction_output.update(CLIENT, 0, 0), 250);
         assert_eq!(eviction_output.memory(), 0);
         eviction_output.keep(250, 10_000);
         assert_eq!(eviction_output.memory(), 250);

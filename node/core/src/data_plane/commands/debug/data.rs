@@ -31,7 +31,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         }
     }
     plane.end_migrations_for_reload();
-    let ticket = plane.outbox.draw_ticket();
+    let ticket = plane.outbox.new_ticket();
     let options = ReloadOptions { flush, merge };
     plane.clients.block(call.client, Blocked::Job(ticket));
     if save {
@@ -45,7 +45,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 /// `DEBUG LOADAOF`: replaces the dataset with the contents of the AOF.
 pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     plane.end_migrations_for_reload();
-    let ticket = plane.outbox.draw_ticket();
+    let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
     plane.aof.reload(ticket, &mut plane.outbox);
     plane.follow_up();

@@ -43,7 +43,7 @@ pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         ..ShutdownRequest::default()
     };
     // The rewrite fails harmlessly if there is no configuration file.
-    let ticket = plane.outbox.draw_ticket();
+    let ticket = plane.outbox.new_ticket();
     plane.outbox.push(DataEvent::RewriteConfig { ticket });
     shut_down(plane, call.client, request).into()
 }

@@ -57,7 +57,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "rss_overhead_bytes": more(facts.rss, facts.resident),
         "mem_fragmentation_ratio": share(facts.rss, overhead.used),
         "mem_fragmentation_bytes": more(facts.rss, overhead.used),
-        "mem_not_counted_for_evict": MemoryUsers::of(plane).books().not_limited(),
+        "mem_not_counted_for_evict": MemoryUsers::of(plane).usage().not_limited(),
         "mem_replication_backlog": overhead.backlog,
         "mem_total_replication_buffers": overhead.backlog + overhead.replicas,
         "mem_clients_slaves": overhead.replicas,

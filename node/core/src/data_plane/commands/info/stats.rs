@@ -37,7 +37,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "evicted_keys": keys.evicted,
         "evicted_clients": plane.clients.memory.evicted,
         "evicted_scripts": stats.evicted_scripts,
-        "total_eviction_exceeded_time": plane.evictor.over_in_all(plane.outbox.now.instant).as_millis(),
+        "total_eviction_exceeded_time": plane.evictor.total_time_over_limit(plane.outbox.now.instant).as_millis(),
         "current_eviction_exceeded_time": plane.evictor.over(plane.outbox.now.instant).as_millis(),
         "keyspace_hits": keys.hits,
         "keyspace_misses": keys.misses,

@@ -31,8 +31,8 @@ pub(crate) fn ask_allocator(
     call: &Call<'_>,
     request: AllocatorRequest,
 ) -> Flow {
-    let ticket = cx.outbox.draw_ticket();
-    cx.clients.block(call.client, Blocked::Shell(ticket));
+    let ticket = cx.outbox.new_ticket();
+    cx.clients.block(call.client, Blocked::Driver(ticket));
     cx.outbox.push(DataEvent::Allocator { ticket, request });
     Flow::Stop
 }
@@ -45,7 +45,7 @@ impl DataPlane {
         ticket: Ticket,
         answer: Result<AllocatorAnswer, String>,
     ) {
-        self.turn(now, |plane| {
+        self.run_call(now, |plane| {
             let client = plane.clients.waiting().holder(ticket);
             let session = client.and_then(|client| plane.clients.get(client));
             let version = session.map(|session| session.version);

@@ -25,7 +25,7 @@ pub(crate) struct Overhead {
 impl Overhead {
     pub(crate) fn of(plane: &DataPlane) -> Self {
         let keyspace = &plane.keyspace;
-        let usage = MemoryUsers::of(plane).books();
+        let usage = MemoryUsers::of(plane).usage();
         let used = plane.memory.used(&usage);
         let clients = plane
             .clients

@@ -24,7 +24,7 @@ pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpe
     plane.scripts.clear_current_sha();
     let call = Call {
         now: plane.outbox.now,
-        client: ClientId::NOBODY,
+        client: ClientId::REPLAY,
         spec,
         args,
     };
@@ -65,7 +65,7 @@ impl Host<'_> {
             let published = self.plane.apply(self.state.db, call.args).is_ok();
             ReplyWriter::new(reply, call.version).integer(i64::from(published));
         } else {
-            self.plane.run_on_node(ClientId::NOBODY, spec, call.args);
+            self.plane.run_on_node(ClientId::REPLAY, spec, call.args);
             reply.extend_from_slice(&self.plane.clients.sink);
         }
     }

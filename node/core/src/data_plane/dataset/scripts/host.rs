@@ -328,7 +328,7 @@ impl<'a> Host<'a> {
         let client = self.state.client;
         let session = self.plane.clients.get(client);
         let now = session.and_then(|session| session.blocked);
-        let Some(Blocked::Admin(ticket) | Blocked::Shell(ticket)) = now.filter(|_| now != before)
+        let Some(Blocked::Admin(ticket) | Blocked::Driver(ticket)) = now.filter(|_| now != before)
         else {
             return;
         };

@@ -259,7 +259,7 @@ impl Appender {
             Lane::Log
         };
         let purpose = DiskPurpose::Aof(AofPurpose::Sync { file, target });
-        outbox.ask_disk(lane, DiskOperation::Sync { file }, purpose);
+        outbox.submit_disk_op(lane, DiskOperation::Sync { file }, purpose);
     }
 
     /// Returns whether `appendfsync always` delays the next write, either until the running fsync
@@ -396,7 +396,7 @@ impl Appender {
         self.output.note_failed();
         if self.fsync == AppendFsync::Always {
             self.fatal_error = true;
-            outbox.give_up(
+            outbox.fatal(
                 "Can't recover from AOF write error when the AOF fsync policy is 'always'. Exiting..."
                     .to_owned(),
             );
@@ -418,7 +418,7 @@ impl Appender {
                     len: file.len,
                 };
                 let purpose = DiskPurpose::Aof(AofPurpose::Truncate(file.key));
-                outbox.ask_disk(Lane::Log, cut, purpose);
+                outbox.submit_disk_op(Lane::Log, cut, purpose);
             }
         }
     }
@@ -478,7 +478,7 @@ impl Appender {
     fn sync_failed(&mut self, error: DiskError, outbox: &mut Outbox) -> bool {
         if self.fsync == AppendFsync::Always {
             self.fatal_error = true;
-            outbox.give_up(format!(
+            outbox.fatal(format!(
                 "Can't persist AOF for fsync error when the AOF fsync policy is 'always': {error}. Exiting..."
             ));
             return true;
@@ -519,7 +519,7 @@ impl Appender {
     pub(super) fn switch_to(&mut self, file: FileKey, outbox: &mut Outbox) {
         if let Some(old) = self.output.switch_to(file, 0) {
             let close = DiskOperation::Close { file: old.key };
-            outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
+            outbox.submit_disk_op(Lane::Log, close, DiskPurpose::Cleanup);
         }
     }
 
@@ -589,7 +589,7 @@ impl Appender {
             DiskOperation::SetLen { file, len },
             DiskOperation::Close { file },
         ] {
-            outbox.ask_disk(Lane::Append, operation, DiskPurpose::Cleanup);
+            outbox.submit_disk_op(Lane::Append, operation, DiskPurpose::Cleanup);
         }
     }
 
@@ -607,9 +607,9 @@ impl Appender {
         let target = self.output.submitted();
         // Using one lane orders these operations after any write in progress.
         let sync = DiskPurpose::Aof(AofPurpose::Sync { file, target });
-        outbox.ask_disk(Lane::Append, DiskOperation::Sync { file }, sync);
+        outbox.submit_disk_op(Lane::Append, DiskOperation::Sync { file }, sync);
         let close = DiskOperation::Close { file };
-        outbox.ask_disk(Lane::Append, close, DiskPurpose::Cleanup);
+        outbox.submit_disk_op(Lane::Append, close, DiskPurpose::Cleanup);
         self.writer.forget_db();
         self.set_slow(false, outbox);
     }
@@ -662,5 +662,5 @@ impl Appender {
 
 fn write_to(file: FileKey, lane: Lane, bytes: Bytes, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Aof(AofPurpose::Write(file));
-    outbox.ask_disk(lane, DiskOperation::Write { file, bytes }, purpose);
+    outbox.submit_disk_op(lane, DiskOperation::Write { file, bytes }, purpose);
 }

@@ -88,7 +88,7 @@ impl Chain {
             && let Some(step) = steps.pop_front()
         {
             let purpose = DiskPurpose::Aof(AofPurpose::Step(self.generation));
-            outbox.ask_disk(Lane::Log, step.operation.clone(), purpose);
+            outbox.submit_disk_op(Lane::Log, step.operation.clone(), purpose);
             self.current = Some(step);
         }
     }
@@ -121,7 +121,7 @@ impl Chain {
                     step.operation
                 {
                     let close = DiskOperation::Close { file };
-                    outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
+                    outbox.submit_disk_op(Lane::Log, close, DiskPurpose::Cleanup);
                 }
             }
         }

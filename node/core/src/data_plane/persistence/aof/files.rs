@@ -110,7 +110,7 @@ impl Files {
 
     /// Returns the steps that create a base file containing `bytes` at startup.
     pub(super) fn base_steps(&self, name: &str, bytes: Vec<u8>, outbox: &mut Outbox) -> Vec<Step> {
-        let file = outbox.name_file();
+        let file = outbox.new_file_key();
         let temp_path = format!("temp-rewriteaof-{}.aof", self.pid);
         let (from, to) = (self.working_path(&temp_path), self.path(name));
         let (path, bytes) = (from.clone(), Bytes::from(bytes));
@@ -128,7 +128,7 @@ impl Files {
 
     /// Returns the steps that atomically replace the manifest file.
     pub(super) fn manifest_steps(&self, manifest: &Manifest, outbox: &mut Outbox) -> Vec<Step> {
-        let file = outbox.name_file();
+        let file = outbox.new_file_key();
         let (name, temporary) = (self.names.manifest(), self.names.temporary_manifest());
         let path = self.path(&temporary);
         let bytes = Bytes::from(manifest.to_string());
@@ -176,7 +176,7 @@ impl Files {
             let discard = DiskOperation::Discard {
                 path: self.path(&file.name),
             };
-            outbox.ask_disk(Lane::Snapshot, discard, DiskPurpose::Cleanup);
+            outbox.submit_disk_op(Lane::Snapshot, discard, DiskPurpose::Cleanup);
         }
         let steps = self.manifest_steps(&self.manifest, outbox);
         self.chain.run(steps, then, outbox);

@@ -557,7 +557,7 @@ impl Aof {
         self.appender.write(outbox);
         match self.appender.has_written_all() {
             Some(false) => {}
-            Some(true) => outbox.then(Followup::ReloadLog),
+            Some(true) => outbox.then(Followup::ReloadAof),
             None => self.end_reload(ticket, false, outbox),
         }
     }
@@ -580,7 +580,7 @@ impl Aof {
         } else {
             writer.error(NOT_LOADED)
         }
-        outbox.then(Followup::LogReloaded { loaded });
+        outbox.then(Followup::AofReloaded { loaded });
         outbox.answer(ticket, reply);
     }
 
@@ -633,7 +633,7 @@ impl Aof {
                 self.appender.set_sizes(base, current);
                 start.report(outbox);
                 match start.reason() {
-                    Reason::Start => outbox.then(Followup::OpenLog),
+                    Reason::Start => outbox.then(Followup::OpenAof),
                     Reason::Reload(ticket) => {
                         let text = "Append Only File loaded by DEBUG LOADAOF";
                         outbox.log(LogLevel::Notice, text);
@@ -652,7 +652,7 @@ impl Aof {
                 outbox.log(LogLevel::Warning, reason);
                 self.end_reload(ticket, false, outbox);
             }
-            _ => outbox.give_up(reason),
+            _ => outbox.fatal(reason),
         }
     }
 
@@ -682,7 +682,7 @@ impl Aof {
             Some(name) => ("Opening", name),
             None => ("Creating", manifest.add_increment(files.names())),
         };
-        let file = outbox.name_file();
+        let file = outbox.new_file_key();
         let path = files.path(&name);
         let failure = format!("Can't open the append-only file {name}");
         let open = Step::new(DiskOperation::OpenAppend { file, path }, failure.clone());

@@ -152,7 +152,7 @@ impl Rewrite {
         self.manifest = files.manifest().clone();
         let mut steps = vec![files.directory_step()];
         if appender.state() != State::Off {
-            let key = outbox.name_file();
+            let key = outbox.new_file_key();
             let name = match appender.state() {
                 State::Waiting => files.names().temporary_increment(),
                 _ => self.manifest.add_increment(files.names()),
@@ -366,7 +366,7 @@ impl Rewrite {
         // Do not delete the file, because the manifest on disk may already list it.
         if let Some(file) = self.next.take() {
             let close = DiskOperation::Close { file };
-            outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
+            outbox.submit_disk_op(Lane::Log, close, DiskPurpose::Cleanup);
         }
         if matches!(self.phase, Phase::Listing | Phase::Finishing) {
             // The new manifest may have reached the disk, so its file names must not be reused.
@@ -382,7 +382,7 @@ impl Rewrite {
                 DiskOperation::Close { file },
                 DiskOperation::Remove { path },
             ] {
-                outbox.ask_disk(Lane::Log, operation, DiskPurpose::Cleanup);
+                outbox.submit_disk_op(Lane::Log, operation, DiskPurpose::Cleanup);
             }
         }
         self.end(outbox);

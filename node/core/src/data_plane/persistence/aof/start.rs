@@ -250,7 +250,7 @@ impl AofLoad {
         };
         self.at = at;
         let len = |(_, len): &(String, u64)| *len;
-        outbox.then(Followup::LoadLogFile {
+        outbox.then(Followup::LoadAofFile {
             path: files.path(name),
             old: name == files.names().file(),
             part: LoadedPart {
@@ -380,7 +380,7 @@ impl AofLoad {
 /// Requests an operation on the AOF's lane, which orders it after earlier writes.
 fn ask(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Aof(AofPurpose::Start(step));
-    outbox.ask_disk(Lane::Log, operation, purpose);
+    outbox.submit_disk_op(Lane::Log, operation, purpose);
 }
 
 /// Moves a pre-7.0 AOF into the AOF directory as the base file.

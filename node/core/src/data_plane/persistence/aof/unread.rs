@@ -29,7 +29,7 @@ impl Unread {
     /// Requests the checks for ignored files. `snapshot` is the path of `dbfilename`.
     pub(super) fn ask(files: &Files, snapshot: String, outbox: &mut Outbox) {
         let mut ask = |operation, what| {
-            outbox.ask_disk(Lane::Log, operation, DiskPurpose::Unread(what));
+            outbox.submit_disk_op(Lane::Log, operation, DiskPurpose::Unread(what));
         };
         if files.options().enabled {
             let (path, offset, len) = (snapshot, 0, START_LEN);

@@ -185,7 +185,7 @@ impl FileLoad {
         part: LoadedPart,
         outbox: &mut Outbox,
     ) -> Self {
-        let key = outbox.name_file();
+        let key = outbox.new_file_key();
         let open = DiskOperation::OpenRead {
             file: key,
             path: path.clone(),
@@ -295,7 +295,7 @@ impl FileLoad {
         self.keys = content.keys();
         let mut bytes = Bytes::new();
         if !self.unfinished {
-            let wanted = usize::try_from(saving.load_piece).unwrap_or(PIECE);
+            let wanted = usize::try_from(saving.load_interval_bytes).unwrap_or(PIECE);
             bytes = self.chunks.take(PIECE.min(wanted));
             self.taken += bytes.len() as u64;
         }
@@ -328,7 +328,7 @@ impl FileLoad {
 
     pub(super) fn close(&self, outbox: &mut Outbox) {
         let close = DiskOperation::Close { file: self.key };
-        outbox.ask_disk(Lane::Load, close, DiskPurpose::Cleanup);
+        outbox.submit_disk_op(Lane::Load, close, DiskPurpose::Cleanup);
     }
 
     /// Closes the file and returns the result of its load.
@@ -345,5 +345,5 @@ impl FileLoad {
 
 fn ask(file: FileKey, operation: DiskOperation, step: LoadStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Load { file, step };
-    outbox.ask_disk(Lane::Load, operation, purpose);
+    outbox.submit_disk_op(Lane::Load, operation, purpose);
 }

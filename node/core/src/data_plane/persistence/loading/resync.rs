@@ -10,7 +10,7 @@ use shoal_slots::ReplId;
 use super::incoming::{IncomingSnapshot, ResyncPlan, ResyncStep, log_loading};
 use super::{Accepted, Duplicates, LoadError, LoadFor, Loading, RdbLoader};
 use crate::data_plane::dataset::large_payloads::LargePayloads;
-use crate::data_plane::dataset::{replica_ttl_keys::OwnKeys, scripts::Scripting};
+use crate::data_plane::dataset::{replica_ttl_keys::ReplicaTtlKeys, scripts::Scripting};
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::{Aof, AofContext};
 use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
@@ -26,7 +26,7 @@ context! {
     pub(crate) struct FullResync from DataPlane {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
-            replica_ttl_keys: OwnKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
+            replica_ttl_keys: ReplicaTtlKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
             // The rest is shared with `Scheduler`, which cancels saves of the old dataset.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
             effects: Effects, clients: Clients, outbox: Outbox,
@@ -239,9 +239,9 @@ impl FullResync<'_> {
         self.primary.adopt(history);
         if self.settings.cluster_enabled {
             // Valkey lists open slots in the RDB file. Other primaries send them in the stream.
-            self.outbox.tell_control(ToControl::Copied);
+            self.outbox.send_to_control(ToControl::Copied);
             for args in open_slots(&core::mem::take(&mut loader.about.open_slots)) {
-                self.outbox.tell_control(ToControl::SlotChange { args });
+                self.outbox.send_to_control(ToControl::SlotChange { args });
             }
         }
         *self.dirty += 1;

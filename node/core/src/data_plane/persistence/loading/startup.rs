@@ -92,7 +92,7 @@ impl DataPlane {
         match (file.purpose, end) {
             (LoadFor::Aof, end) => self.aof.file_ended(end, file.took, &mut self.outbox),
             (LoadFor::Start, LoadEnd::Missing) => {
-                let timeout = self.settings.lost_data_patience;
+                let timeout = self.settings.lost_data_timeout;
                 self.lost_data
                     .note_empty_start(&self.view, timeout, &mut self.outbox);
                 self.begin_service(None);
@@ -105,7 +105,7 @@ impl DataPlane {
             }
             (LoadFor::Start, end) => {
                 end.log_failure(&file.path, &mut self.outbox);
-                self.outbox.give_up(end.fatal_message());
+                self.outbox.fatal(end.fatal_message());
             }
             (LoadFor::Reload(ticket), LoadEnd::Done(_)) => {
                 let text = "DB reloaded by DEBUG RELOAD";
@@ -165,10 +165,10 @@ impl DataPlane {
         }
         if self.settings.cluster_enabled {
             let slots = Box::new(slots_with_keys(&self.keyspace));
-            self.outbox.tell_control(ToControl::Loaded { slots });
+            self.outbox.send_to_control(ToControl::Loaded { slots });
         }
         StatusReporter::of(self).report();
-        self.outbox.tell_control(ToControl::Heartbeat);
+        self.outbox.send_to_control(ToControl::Heartbeat);
         self.loading.accept_clients(&mut self.outbox);
         self.aof
             .check_unread(rdb_path(&self.config), &mut self.outbox);

@@ -50,7 +50,7 @@ impl SnapshotFile {
         saving: &Saving,
         outbox: &mut Outbox,
     ) -> Self {
-        let key = outbox.name_file();
+        let key = outbox.new_file_key();
         let path = temp_path.clone();
         let (incremental, create) = match target.clone() {
             Some(replaced) => (
@@ -62,7 +62,7 @@ impl SnapshotFile {
                 },
             ),
             None => (
-                saving.incremental_fsync_of_log,
+                saving.aof_incremental_fsync,
                 DiskOperation::Create { file: key, path },
             ),
         };
@@ -153,7 +153,7 @@ impl SnapshotFile {
                 path: self.temp_path,
             },
         ] {
-            outbox.ask_disk(Lane::Snapshot, operation, DiskPurpose::Cleanup);
+            outbox.submit_disk_op(Lane::Snapshot, operation, DiskPurpose::Cleanup);
         }
     }
 
@@ -183,6 +183,6 @@ impl SnapshotFile {
             file: self.key,
             step,
         };
-        outbox.ask_disk(Lane::Snapshot, operation, purpose);
+        outbox.submit_disk_op(Lane::Snapshot, operation, purpose);
     }
 }

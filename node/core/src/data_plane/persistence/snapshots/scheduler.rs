@@ -161,7 +161,8 @@ impl Scheduler<'_> {
         if saving.delete_sync_files && saving.points.is_empty() && !self.config.appendonly() {
             self.outbox.log(LogLevel::Notice, text);
             let remove = DiskOperation::Remove { path };
-            self.outbox.ask_disk(lane, remove, DiskPurpose::Cleanup);
+            self.outbox
+                .submit_disk_op(lane, remove, DiskPurpose::Cleanup);
         }
     }
 
@@ -284,6 +285,6 @@ impl Scheduler<'_> {
         let path = path_of(self.config, &self.aof.rewrite_file());
         let remove = DiskOperation::Remove { path };
         self.outbox
-            .ask_disk(Lane::Snapshot, remove, DiskPurpose::Cleanup);
+            .submit_disk_op(Lane::Snapshot, remove, DiskPurpose::Cleanup);
     }
 }

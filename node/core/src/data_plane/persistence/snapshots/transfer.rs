@@ -36,7 +36,7 @@ struct SentFile {
 impl Transfer {
     /// Starts sending the file at `path`.
     pub(crate) fn begin(&mut self, path: String, outbox: &mut Outbox) {
-        let key = outbox.name_file();
+        let key = outbox.new_file_key();
         self.file = Some(SentFile {
             key,
             len: 0,
@@ -109,12 +109,12 @@ impl Transfer {
     pub(crate) fn stop(&mut self, outbox: &mut Outbox) {
         if let Some(file) = self.file.take() {
             let close = DiskOperation::Close { file: file.key };
-            outbox.ask_disk(Lane::Snapshot, close, DiskPurpose::Cleanup);
+            outbox.submit_disk_op(Lane::Snapshot, close, DiskPurpose::Cleanup);
         }
     }
 }
 
 fn ask(file: FileKey, operation: DiskOperation, step: TransferStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Transfer { file, step };
-    outbox.ask_disk(Lane::Snapshot, operation, purpose);
+    outbox.submit_disk_op(Lane::Snapshot, operation, purpose);
 }

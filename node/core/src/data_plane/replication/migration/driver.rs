@@ -23,7 +23,7 @@ impl DataPlane {
             if let Some(spec) = lookup(b"DEL")
                 && let Handler::Keyspace(run) = spec.handler
             {
-                self.run_unanswered(migrated.client, migrated.db, spec, run, request);
+                self.run_without_reply(migrated.client, migrated.db, spec, run, request);
             }
         }
         let may_pause = !self.scripts.is_suspended();

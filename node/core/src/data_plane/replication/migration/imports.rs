@@ -168,7 +168,7 @@ impl Imports {
         for (name, import) in &mut self.running {
             if !import.aborted && select(import) {
                 import.aborted = true;
-                outbox.tell_control(ToControl::AbortImport {
+                outbox.send_to_control(ToControl::AbortImport {
                     name: name.clone(),
                     reason: reason.to_owned(),
                 });
