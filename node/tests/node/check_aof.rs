@@ -146,7 +146,7 @@ fn valid_length_of_damaged_aof_matches_redis_check_aof() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("appendonly.aof");
     // The tools count lines differently, so `ok_up_to_line` is not compared.
-    let valid_length = |text: &str| {
+    let length = |text: &str| {
         let line = text
             .lines()
             .find(|line| line.starts_with("AOF analyzed:"))?;
@@ -167,11 +167,7 @@ fn valid_length_of_damaged_aof_matches_redis_check_aof() {
             let real_text = String::from_utf8_lossy(&real.stdout).into_owned();
             let (ours, text) = check(&[], &path, "");
             assert_eq!(ours, real.status.success(), "{text}\n{real_text}");
-            assert_eq!(
-                valid_length(&text),
-                valid_length(&real_text),
-                "{text}\n{real_text}"
-            );
+            assert_eq!(length(&text), length(&real_text), "{text}\n{real_text}");
         }
     }
 }

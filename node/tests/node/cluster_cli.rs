@@ -9,7 +9,7 @@ use crate::harness::cli::{cluster_command, create, reshard, try_cluster_command}
 use crate::harness::cluster::{Cluster, Node, View, alternating, run_to_end, wait_long};
 use crate::harness::{Server, run, shoal, tool};
 
-const CONFIG: [&str; 3] = [
+const CONF: [&str; 3] = [
     // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
     "cluster-node-timeout 30000",
     "appendonly no",
@@ -38,7 +38,7 @@ fn fix(cli: &Path, address: &str) -> (bool, String) {
 impl Fixture {
     /// Creates a six-node cluster with redis-cli and writes the keys.
     fn create(cli: PathBuf, programs: [PathBuf; 2]) -> Self {
-        let cluster = create(&cli, alternating(programs, &CONFIG));
+        let cluster = create(&cli, alternating(programs, &CONF));
         let view = cluster.wait_until_healthy();
         assert_eq!(view.0.values().filter(|line| line.is_primary()).count(), 3);
         let fixture = Self {
@@ -125,7 +125,7 @@ impl Fixture {
     fn add_and_delete_nodes(&mut self, program: &Path) {
         let first = self.first();
         for _ in 0..2 {
-            let node = Node::start(program.to_owned(), &CONFIG);
+            let node = Node::start(program.to_owned(), &CONF);
             self.cluster.nodes.push(node);
         }
         let (primary, replica) = (self.cluster.nodes[6].id(), self.cluster.nodes[7].id());

@@ -10,7 +10,7 @@ use crate::harness::javascript::javascript;
 use crate::harness::load::keys_in;
 use crate::harness::{python, shoal, tool};
 
-const CONFIG: [&str; 2] = ["cluster-node-timeout 5000", "appendonly no"];
+const CONF: [&str; 2] = ["cluster-node-timeout 5000", "appendonly no"];
 
 fn succeed(command: Command) {
     let (succeeded, text) = run_to_end(command);
@@ -33,7 +33,7 @@ fn redis_py_works_with_cluster_over_resp2_and_resp3() {
     let Some(python) = python("redis") else {
         return;
     };
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     run_in_both_protocols(&python, "redis_py.py", cluster.nodes[0].port);
 }
 
@@ -42,7 +42,7 @@ fn ioredis_works_with_cluster() {
     let Some(mut command) = javascript("ioredis.cjs", "ioredis") else {
         return;
     };
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     command.arg(cluster.nodes[0].port.to_string());
     succeed(command);
 }
@@ -57,7 +57,7 @@ struct Recorder {
 
 impl Recorder {
     fn new(program: &Path) -> Self {
-        let cluster = Cluster::start_program(program, &CONFIG);
+        let cluster = Cluster::start_program(program, &CONF);
         let ids = cluster.nodes.iter().map(Node::id).collect();
         Self {
             cluster,

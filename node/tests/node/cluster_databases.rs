@@ -8,7 +8,7 @@ use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::keys_in;
 use crate::harness::{Client, free_port, shoal, tool};
 
-const CONFIG: [&str; 4] = [
+const CONF: [&str; 4] = [
     "cluster-databases 3",
     "cluster-node-timeout 5000",
     "save \"\"",
@@ -62,7 +62,7 @@ fn contents(node: &Node) -> Vec<(String, u64)> {
 
 #[test]
 fn all_databases_survive_slot_migration_and_failover() {
-    let mut cluster = Cluster::start(&CONFIG);
+    let mut cluster = Cluster::start(&CONF);
     let keys = keys_in("key", 0..=LAST, 3000);
     let value = "x".repeat(500);
     for db in 0..DATABASES {
@@ -132,7 +132,7 @@ fn all_databases_survive_slot_migration_and_failover() {
 #[test]
 fn redis_cli_reshard_with_keys_in_other_databases_fails_without_loss() {
     let Some(cli) = tool("redis-cli") else { return };
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     let keys = keys_in("key", 0..=LAST, 100);
     for key in &keys {
         client(cluster.nodes[0].port, 0).ok(&["SET", key, "x"]);

@@ -9,12 +9,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::harness::cluster::{Cluster, Node, View, wait_for_agreement, wait_long};
-use crate::harness::load::{Kept, Load, LoadReport, keys_in};
+use crate::harness::load::{Kept, Load, Report, keys_in};
 use crate::harness::netns::Host;
 use crate::harness::peers::peers;
 use crate::harness::shoal;
 
-const CONFIG: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
+const CONF: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
 /// Limit on the median failover time: the goal of 3.5 seconds, plus a margin for a busy machine.
 const MEDIAN_MAX: Duration = Duration::from_secs(8);
 const KEYS: usize = 200;
@@ -27,7 +27,7 @@ fn slots_of(shard: usize) -> RangeInclusive<u16> {
     edge(shard)..=edge(shard + 1) - 1
 }
 
-fn assert_only_expected_errors(report: &LoadReport) {
+fn assert_only_expected_errors(report: &Report) {
     assert_eq!(report.wrong, Vec::<String>::new());
     assert_eq!(report.unexpected_errors, Vec::<String>::new());
 }
@@ -50,7 +50,7 @@ fn time_until_acknowledged(load: &Load, node: &Node, since: Instant) -> Duration
 }
 
 /// Returns this node's value of every key that the load wrote.
-fn contents(node: &Node, report: &LoadReport) -> Vec<String> {
+fn contents(node: &Node, report: &Report) -> Vec<String> {
     let mut client = node.client();
     client.ok(&["READONLY"]);
     report
@@ -60,7 +60,7 @@ fn contents(node: &Node, report: &LoadReport) -> Vec<String> {
         .collect()
 }
 
-fn wait_for_equal_contents(primary: &Node, replica: &Node, report: &LoadReport) {
+fn wait_for_equal_contents(primary: &Node, replica: &Node, report: &Report) {
     wait_long("the replica to hold what its primary holds", || {
         contents(primary, report) == contents(replica, report)
     });
@@ -111,7 +111,7 @@ fn agreement_after_failover(survivors: &[&Node], promoted: &Node) -> View {
 fn killed_primary_under_load_fails_over_within_time_limit() {
     let runs = std::env::var("SHOAL_FAILOVER_RUNS");
     let runs: usize = runs.map_or(3, |runs| runs.parse().unwrap());
-    let mut cluster = Cluster::start(&CONFIG);
+    let mut cluster = Cluster::start(&CONF);
     let mut times: Vec<Duration> = (0..runs)
         .map(|run| {
             let took = kill_and_measure(&mut cluster, run % 3, run);
@@ -146,7 +146,7 @@ fn swap_roles(cluster: &Cluster, load: &Load) {
     primary.wait_until_synced();
 }
 
-fn assert_acknowledged_writes_are_kept(cluster: &Cluster, report: &LoadReport) {
+fn assert_acknowledged_writes_are_kept(cluster: &Cluster, report: &Report) {
     let mut client = cluster.client();
     for (key, written) in &report.keys {
         let read: u64 = client.text(&["GET", key]).parse().unwrap_or(0);
@@ -156,7 +156,7 @@ fn assert_acknowledged_writes_are_kept(cluster: &Cluster, report: &LoadReport) {
 
 #[test]
 fn manual_failover_loses_no_acknowledged_write() {
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     let load = start_load(&cluster, 0, "key", Kept::All);
     for _ in 0..5 {
         swap_roles(&cluster, &load);
@@ -188,7 +188,7 @@ fn terminate_and_measure(cluster: &mut Cluster, load: &Load) -> Duration {
 
 #[test]
 fn failover_on_sigterm_loses_no_acknowledged_write() {
-    let lines = [CONFIG[0], CONFIG[1], "shutdown-on-sigterm failover"];
+    let lines = [CONF[0], CONF[1], "shutdown-on-sigterm failover"];
     let mut cluster = Cluster::start(&lines);
     let load = start_load(&cluster, 0, "key", Kept::All);
     for run in 0..4 {
@@ -203,7 +203,7 @@ fn failover_on_sigterm_loses_no_acknowledged_write() {
 
 /// Checks `CLUSTER FAILOVER` with `FORCE` or `TAKEOVER`, which do not coordinate with the primary.
 fn take_over_with(option: &str) {
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     let (primary, replica) = cluster.shard_of(1);
     let node = &cluster.nodes[replica];
     node.ok(&["CLUSTER", "FAILOVER", option]);
@@ -228,7 +228,7 @@ fn failover_takeover_promotes_replica_with_highest_epoch() {
 
 #[test]
 fn failover_takeover_works_without_majority_of_primaries() {
-    let mut cluster = Cluster::start(&CONFIG);
+    let mut cluster = Cluster::start(&CONF);
     let replicas: Vec<usize> = (0..2).map(|shard| cluster.shard_of(shard).1).collect();
     for shard in 0..2 {
         let primary = cluster.shard_of(shard).0;
@@ -250,7 +250,7 @@ fn failover_takeover_works_without_majority_of_primaries() {
 /// Replaces the first primary by a server without files, started with `extra_line`, and checks
 /// that its replica takes over with the data. The primaries run `program`; the replicas run Shoal.
 fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line: &str) {
-    let lines = [&CONFIG, lines, &["repl-diskless-sync-delay 0"]].concat();
+    let lines = [&CONF, lines, &["repl-diskless-sync-delay 0"]].concat();
     let programs = [program.to_owned(), shoal()];
     let nodes = (0..6).map(|n| Node::start(programs[n / 3].clone(), &lines));
     let mut nodes = Cluster::form(nodes.collect()).nodes;

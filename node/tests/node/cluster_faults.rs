@@ -6,7 +6,7 @@ use crate::harness::cluster::{Cluster, Node, wait_for_agreement, wait_long};
 use crate::harness::load::{Kept, Load, keys_in};
 use crate::harness::text_of;
 
-const CONFIG: [&str; 3] = [
+const CONF: [&str; 3] = [
     "cluster-node-timeout 2000",
     "appendonly no",
     "enable-debug-command yes",
@@ -16,7 +16,7 @@ const CONFIG: [&str; 3] = [
 /// answering pings.
 #[test]
 fn command_slightly_longer_than_node_timeout_causes_no_failover() {
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     let before = cluster.wait_until_healthy();
     let (primary, others) = cluster.nodes.split_first().unwrap();
     let mut client = primary.client();
@@ -41,7 +41,7 @@ fn command_slightly_longer_than_node_timeout_causes_no_failover() {
 /// cluster bus, so its peers detect the failure.
 #[test]
 fn command_much_longer_than_node_timeout_causes_failover() {
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     cluster.wait_until_healthy();
     let (primary, replica) = cluster.shard_of(0);
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
@@ -58,7 +58,7 @@ fn command_much_longer_than_node_timeout_causes_failover() {
 
 #[test]
 fn suspended_primary_fails_over_and_rejoins_as_replica() {
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     let (primary, replica) = cluster.shard_of(0);
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
     let seeds = cluster.addresses();
@@ -87,7 +87,7 @@ fn suspended_primary_fails_over_and_rejoins_as_replica() {
 
 #[test]
 fn cluster_recovers_after_all_nodes_are_killed() {
-    let mut cluster = Cluster::start(&CONFIG);
+    let mut cluster = Cluster::start(&CONF);
     let before = cluster.wait_until_healthy();
     for node in &mut cluster.nodes {
         node.kill();

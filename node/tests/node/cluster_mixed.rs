@@ -11,14 +11,14 @@ use crate::harness::cluster::{
 };
 use crate::harness::{shoal, text_of, tool};
 
-const CONFIG: [&str; 3] = ["cluster-node-timeout 5000", "appendonly no", "save \"\""];
+const CONF: [&str; 3] = ["cluster-node-timeout 5000", "appendonly no", "save \"\""];
 const KEYS: usize = 600;
 
 /// Starts three primaries (Shoal, Redis, Shoal) with keys, each with a synced replica of the other
 /// kind. Returns `None` if Redis is not installed.
 fn mixed_cluster() -> Option<Cluster> {
     let (cli, server) = (tool("redis-cli")?, tool("redis-server")?);
-    let cluster = create(&cli, alternating([shoal(), server], &CONFIG));
+    let cluster = create(&cli, alternating([shoal(), server], &CONF));
     cluster.wait_until_healthy();
     write_all(&cluster);
     pair_crosswise(&cluster);
@@ -190,13 +190,8 @@ fn primary_restarted_without_data_fails_over_to_redis_replica() {
 /// offsets are still zero, so they do not show that the replica lacks the data.
 fn fail_over_before_first_sync(primary: PathBuf, replica: PathBuf) {
     const MSET: [&str; 7] = ["MSET", "{t}1", "1", "{t}2", "2", "{t}3", "3"];
-    let lines = [
-        CONFIG[0],
-        CONFIG[1],
-        CONFIG[2],
-        "repl-diskless-sync-delay 1",
-    ];
-    let (old, new) = (Node::start(primary, &lines), Node::start(replica, &CONFIG));
+    let lines = [CONF[0], CONF[1], CONF[2], "repl-diskless-sync-delay 1"];
+    let (old, new) = (Node::start(primary, &lines), Node::start(replica, &CONF));
     old.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     wait_long("the slots to be served", || old.text(&MSET) == "OK");
     let port = old.port.to_string();

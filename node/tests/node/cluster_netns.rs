@@ -19,12 +19,12 @@ fn partitioned_primary_rejects_writes_and_rejoins_as_replica() {
     if tool("ip").is_none() {
         return;
     }
-    let Some(namespaces) = Namespaces::new(6) else {
+    let Some(netns) = Namespaces::new(6) else {
         return;
     };
     let timeout = format!("cluster-node-timeout {}", NODE_TIMEOUT.as_millis());
     let lines = [timeout.as_str(), "appendonly no", "protected-mode no"];
-    let nodes = (0..6).map(|index| Node::start_at(shoal(), namespaces.host(index), 6379, &lines));
+    let nodes = (0..6).map(|index| Node::start_at(shoal(), netns.host(index), 6379, &lines));
     let cluster = Cluster::form(nodes.collect());
     let key = keys_in("cut", 0..=5460, 1).remove(0);
     let (isolated, promoted) = cluster.shard_of(0);
@@ -32,7 +32,7 @@ fn partitioned_primary_rejects_writes_and_rejoins_as_replica() {
     // The client is on the isolated side of the partition, where acknowledged writes would be lost.
     let mut client = cluster.nodes[isolated].client();
     client.ok(&["SET", &key, "before"]);
-    namespaces.cut(isolated);
+    netns.cut(isolated);
     let cut = Instant::now();
     let refusal = wait_long("writes to be refused", || {
         let answer = client.text(&["SET", &key, "during"]);
@@ -55,7 +55,7 @@ fn partitioned_primary_rejects_writes_and_rejoins_as_replica() {
             .starts_with("-CLUSTERDOWN")
     );
 
-    namespaces.heal(isolated);
+    netns.heal(isolated);
     let healed = Instant::now();
     let view = wait_for_agreement(&cluster.all(), HEALING_MAX);
     wait_long("agreement without failures", || {

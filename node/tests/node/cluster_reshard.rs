@@ -5,11 +5,11 @@ use std::path::Path;
 
 use crate::harness::cli::{cluster_command, reshard, try_cluster_command};
 use crate::harness::cluster::{Cluster, alternating, wait_long};
-use crate::harness::load::{Kept, Load, LoadReport, keys_in};
+use crate::harness::load::{Kept, Load, Report, keys_in};
 use crate::harness::{shoal, text_of, tool};
 use shoal_slots::Slot;
 
-const CONFIG: [&str; 4] = [
+const CONF: [&str; 4] = [
     // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
     "cluster-node-timeout 30000",
     "appendonly no",
@@ -79,7 +79,7 @@ fn read_static_keys(cluster: &Cluster) -> Vec<String> {
     report
 }
 
-fn assert_nothing_was_lost(report: &LoadReport) {
+fn assert_nothing_was_lost(report: &Report) {
     assert_eq!(report.wrong, [""; 0]);
     assert_eq!(report.unexpected_errors, [""; 0]);
     assert_eq!((report.refused, report.lost), (0, 0));
@@ -124,7 +124,7 @@ fn move_under_load(cli: &Path, cluster: &Cluster) {
 #[test]
 fn reshard_under_load_loses_no_writes() {
     let Some(cli) = tool("redis-cli") else { return };
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     move_under_load(&cli, &cluster);
     assert_fix_closes_open_slot(&cli, &cluster);
     assert_waiting_clients_are_notified(&cli, &cluster);
@@ -132,7 +132,7 @@ fn reshard_under_load_loses_no_writes() {
 
 #[test]
 fn atomic_migration_under_load_loses_no_writes() {
-    let cluster = Cluster::start(&CONFIG);
+    let cluster = Cluster::start(&CONF);
     let expected = write_static_keys(&cluster);
     let keys = keys_in("load", 0..=SLOTS - 1, 200);
     let load = Load::start(cluster.addresses(), keys, Kept::All);
@@ -158,7 +158,7 @@ fn reshard_between_shoal_and_redis_under_load_loses_no_writes() {
     let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
         return;
     };
-    let cluster = Cluster::form(alternating([shoal(), server], &CONFIG));
+    let cluster = Cluster::form(alternating([shoal(), server], &CONF));
     move_under_load(&cli, &cluster);
     assert_atomic_migration_to_redis_fails(&cluster);
 }

@@ -9,7 +9,6 @@ use crate::harness::peers::peers;
 use crate::harness::{Server, run, shoal, tool};
 use shoal_resp::Frame;
 
-/// Command lines that both Shoal and Redis must reject.
 const INVALID_COMMAND_LINES: &[&str] = &[
     "--port",
     "--port 6379 6380",

@@ -31,8 +31,8 @@ fn start(count: usize, lines: &[&str]) -> Vec<Node> {
 fn create_forms_cluster_and_rerun_adds_new_node() {
     let mut nodes = start(6, &["cluster-node-timeout 2000"]);
     let six = addresses(&nodes);
-    let (succeeded, output) = create(&six, &[]);
-    assert!(succeeded, "{output}");
+    let (ok, output) = create(&six, &[]);
+    assert!(ok, "{output}");
     assert_contains!(output, "6 nodes, 3 of them primaries");
     let cluster = Cluster { nodes };
     let view = cluster.wait_until_healthy();
@@ -41,18 +41,15 @@ fn create_forms_cluster_and_rerun_adds_new_node() {
     assert!(run(&["ping", "--cluster", &six[0], &six[5]]).0);
 
     // The command is idempotent, because scripts run it on every start.
-    let (succeeded, output) = create(&six, &[]);
-    assert!(
-        succeeded && output.contains("one cluster already"),
-        "{output}"
-    );
+    let (ok, output) = create(&six, &[]);
+    assert!(ok && output.contains("one cluster already"), "{output}");
     nodes = cluster.nodes;
     nodes.push(Node::start(shoal(), &["cluster-node-timeout 2000"]));
     // The order of the addresses does not matter.
     let mut seven = addresses(&nodes);
     seven.reverse();
-    let (succeeded, output) = create(&seven, &[]);
-    assert!(succeeded && output.contains("Adding 1 nodes"), "{output}");
+    let (ok, output) = create(&seven, &[]);
+    assert!(ok && output.contains("Adding 1 nodes"), "{output}");
     let view = Cluster { nodes }.wait_until_healthy();
     let replicas = view.0.values().filter(|line| !line.is_primary()).count();
     assert_eq!((view.0.len(), replicas), (7, 4), "{view:#?}");
@@ -73,18 +70,15 @@ fn create_resumes_after_interruption() {
     });
     let slots = |node: &Node, first, last| node.text(&["CLUSTER", "ADDSLOTSRANGE", first, last]);
     assert_eq!(slots(first, "0", "5460"), "OK");
-    let (succeeded, output) = create(&addresses(&nodes[..2]), &[]);
-    assert!(succeeded, "{output}");
+    let (ok, output) = create(&addresses(&nodes[..2]), &[]);
+    assert!(ok, "{output}");
     let owned = |node: &Node| node.view().unwrap().of(node).unwrap().slots.clone();
     assert_eq!(owned(first), ["0-5460"]);
     assert_eq!(owned(second), ["5461-16383"]);
 
     assert_eq!(slots(third, "0", "99"), "OK");
-    let (succeeded, output) = create(&addresses(&nodes), &[]);
-    assert!(
-        !succeeded && output.contains("different clusters"),
-        "{output}"
-    );
+    let (ok, output) = create(&addresses(&nodes), &[]);
+    assert!(!ok && output.contains("different clusters"), "{output}");
 }
 
 #[test]
@@ -123,8 +117,8 @@ fn create_rejects_unsuitable_nodes_with_reason() {
     let locked = protected.address();
     let unbound = format!("127.0.0.1:{}", free_port());
     let refused = |args: &[&str], cause: &str| {
-        let (succeeded, output) = run(args);
-        assert!(!succeeded && output.contains(cause), "{args:?}: {output}");
+        let (ok, output) = run(args);
+        assert!(!ok && output.contains(cause), "{args:?}: {output}");
     };
     refused(&["create", first, &alone], "cluster-enabled yes");
     refused(&["create", first, first], "are one node");
@@ -142,8 +136,8 @@ fn create_rejects_unsuitable_nodes_with_reason() {
     refused(&["create", first, second], "different clusters");
     nodes[1].ok(&["FLUSHALL"]);
     nodes[1].ok(&["CLUSTER", "RESET"]);
-    let (succeeded, output) = run(&["create", first, second]);
-    assert!(succeeded && output.contains("Adding 1 nodes"), "{output}");
+    let (ok, output) = run(&["create", first, second]);
+    assert!(ok && output.contains("Adding 1 nodes"), "{output}");
 }
 
 #[test]

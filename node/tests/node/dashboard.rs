@@ -72,7 +72,6 @@ impl Dashboard {
         stream
     }
 
-    /// Returns the token embedded in the page.
     fn token(&self) -> String {
         let page = self.ask("GET", &self.path, &[], "");
         let (_, rest) = page

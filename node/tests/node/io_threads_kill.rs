@@ -78,7 +78,7 @@ fn kill_with_io_threads_loses_nothing_on_the_promoted_replica() {
         // The primary starts streaming writes only after the replica acknowledges the snapshot.
         let mut writer = primary.client();
         writer.text(&["SET", "round", &round.to_string()]);
-        assert_eq!(writer.with_long_timeout().number(&["WAIT", "1", "0"]), 1);
+        assert_eq!(writer.long_timeout().number(&["WAIT", "1", "0"]), 1);
 
         let acknowledged = kill_under_load(&mut primary, round);
         client.wait_for_text(&["INFO", "replication"], "master_link_status:down");

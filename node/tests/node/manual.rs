@@ -61,7 +61,6 @@ fn code(line: &str) -> impl Iterator<Item = &str> {
     line.split('`').skip(1).step_by(2)
 }
 
-/// Returns the link anchors of all headings.
 fn anchors(text: &str) -> BTreeSet<String> {
     let headings = lines(text, None)
         .into_iter()
@@ -121,12 +120,12 @@ fn calls<'a>(line: &'a str, program: &str) -> Vec<Vec<&'a str>> {
 
 /// Returns the page and arguments of each invocation of `program` in the manual.
 fn documented_calls(program: &str) -> Vec<(String, Vec<String>)> {
-    let mut documented_calls = Vec::new();
+    let mut found = Vec::new();
     for (page, text) in pages() {
         let mut add = |line: &str| {
             for call in calls(line, program) {
                 let args = call.into_iter().map(str::to_owned).collect();
-                documented_calls.push((page.clone(), args));
+                found.push((page.clone(), args));
             }
         };
         lines(&text, Some("sh")).into_iter().for_each(&mut add);
@@ -135,11 +134,8 @@ fn documented_calls(program: &str) -> Vec<(String, Vec<String>)> {
             .filter(|span| span.starts_with(program))
             .for_each(&mut add);
     }
-    assert!(
-        documented_calls.len() > 5,
-        "{program}: {documented_calls:?}"
-    );
-    documented_calls
+    assert!(found.len() > 5, "{program}: {found:?}");
+    found
 }
 
 #[test]

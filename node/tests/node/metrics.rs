@@ -154,10 +154,7 @@ fn loading_node_is_healthy_but_not_ready() {
     assert_eq!(loading.0, 503);
     assert!(loading.1.starts_with("LOADING "), "{}", loading.1);
     assert_eq!(get(port, "/health"), (200, "ok\n".into()));
-    assert_eq!(
-        client.with_long_timeout().receive().as_bytes(),
-        Some(&b"OK"[..])
-    );
+    assert_eq!(client.long_timeout().receive().as_bytes(), Some(&b"OK"[..]));
 
     let mut client = server.client();
     client.ok(&["CONFIG", "SET", "metrics-port", "0"]);

@@ -38,22 +38,19 @@ const TRANSFERS: [(&str, Transfer); 4] = [
 
 /// Waits until both servers have the same data.
 fn assert_equal(from: &Server, to: &Server) {
-    let (mut from, mut to) = (
-        from.client().with_long_timeout(),
-        to.client().with_long_timeout(),
-    );
+    let (mut from, mut to) = (from.client().long_timeout(), to.client().long_timeout());
     // Some hash fields may be about to expire.
     wait_for_long("the same data", || contents(&mut to) == contents(&mut from));
 }
 
 fn by_snapshot(from: &Server, to: &Path) {
-    from.client().with_long_timeout().ok(&["SAVE"]);
+    from.client().long_timeout().ok(&["SAVE"]);
     assert_equal(from, &Server::start_on(to, &OPTIONS, from.home.path()));
 }
 
 /// Transfers an AOF with an RDB base and incremental commands.
 fn by_aof(from: &Server, to: &Path) {
-    let mut client = from.client().with_long_timeout();
+    let mut client = from.client().long_timeout();
     client.ok(&["CONFIG", "SET", "appendonly", "yes"]);
     let idle = [
         "aof_enabled:1",
@@ -74,20 +71,20 @@ fn by_aof(from: &Server, to: &Path) {
 /// Transfers data by a full resync followed by the replication stream.
 fn by_replication(from: &Server, to: &Path) {
     let copy = Server::start_program(to, &OPTIONS);
-    let (mut client, port) = (copy.client().with_long_timeout(), from.port.to_string());
+    let (mut client, port) = (copy.client().long_timeout(), from.port.to_string());
     client.ok(&["REPLICAOF", "127.0.0.1", &port]);
     wait_for_long("the copy", || {
         let info = client.text(&["INFO", "replication"]);
         info.contains("master_link_status:up")
     });
-    change(&mut from.client().with_long_timeout(), "stream");
-    change_field_ttls(&mut from.client().with_long_timeout(), "stream");
+    change(&mut from.client().long_timeout(), "stream");
+    change_field_ttls(&mut from.client().long_timeout(), "stream");
     assert_equal(from, &copy);
 }
 
 fn by_migration(from: &Server, to: &Path) {
     let target = Server::start_program(to, &OPTIONS);
-    let mut client = from.client().with_long_timeout();
+    let mut client = from.client().long_timeout();
     for args in [&["SELECT", "3"][..], &["FLUSHDB"], &["SELECT", "0"]] {
         client.ok(args);
     }
@@ -122,9 +119,9 @@ fn run_transfers(what: &str, from: &Server, to: &Path) {
 fn round_trip(peer: &Peer) {
     let ours = shoal();
     let theirs = Server::start_program(&peer.program, &OPTIONS);
-    fill(&mut theirs.client().with_long_timeout());
-    fill_field_ttls(&mut theirs.client().with_long_timeout());
-    theirs.client().with_long_timeout().ok(&["SAVE"]);
+    fill(&mut theirs.client().long_timeout());
+    fill_field_ttls(&mut theirs.client().long_timeout());
+    theirs.client().long_timeout().ok(&["SAVE"]);
     let copy = Server::start_on(&ours, &OPTIONS, theirs.home.path());
     assert_equal(&theirs, &copy);
     if is_valkey(peer) {
@@ -142,7 +139,7 @@ fn is_valkey(peer: &Peer) -> bool {
     peer.name.starts_with("Valkey")
 }
 
-const CONFIG: [&str; 5] = [
+const CONF: [&str; 5] = [
     // No node fails here, so a long timeout keeps a stalled machine from causing a failover.
     "cluster-node-timeout 30000",
     "appendonly no",
@@ -185,7 +182,7 @@ fn static_keys(peer: &Peer) -> Vec<[Vec<String>; 2]> {
 /// the other implementation.
 fn check_mixed_cluster(peer: &Peer, cli: &Path) {
     let programs = [shoal(), peer.program.clone(), peer.program.clone(), shoal()];
-    let nodes = programs.map(|program: PathBuf| Node::start(program, &CONFIG));
+    let nodes = programs.map(|program: PathBuf| Node::start(program, &CONF));
     let mut cluster = Cluster::form(nodes.into());
     let mut client = cluster.client();
     let keys = static_keys(peer);
@@ -255,10 +252,8 @@ fn check_shutdown_failover(cluster: &mut Cluster, cli: &Path) {
 }
 
 fn assert_replica_matches(primary: &Node, replica: &Node) {
-    let read_all = |node: &Node| contents(&mut node.client());
-    wait_long("the copy to be equal", || {
-        read_all(primary) == read_all(replica)
-    });
+    let data = |node: &Node| contents(&mut node.client());
+    wait_long("the copy to be equal", || data(primary) == data(replica));
 }
 
 #[test]

@@ -149,7 +149,7 @@ fn run(program: &Path, port: u16, mode: &Mode) -> String {
 }
 
 /// Runs redis-cli until it has printed `lines` lines, and returns their comparable part.
-fn first_lines(
+fn head(
     program: &Path,
     server: &Server,
     (mode, lines, trigger): &(Mode, usize, &[&str]),
@@ -224,9 +224,9 @@ fn output_of_every_mode_matches_redis() {
         assert_eq!(run(&program, ours.port, mode), expected, "{:?}", mode.args);
     }
     for endless in ENDLESS.iter().filter(|_| tool("stdbuf").is_some()) {
-        let expected = first_lines(&program, &theirs, endless);
+        let expected = head(&program, &theirs, endless);
         assert_eq!(
-            first_lines(&program, &ours, endless),
+            head(&program, &ours, endless),
             expected,
             "{:?}",
             endless.0.args

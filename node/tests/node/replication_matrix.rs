@@ -51,7 +51,7 @@ const OPTIONS: [&str; 12] = [
 /// Returns a directory with an RDB file, written by `peer`, that has every type and encoding.
 fn files_of(peer: &std::path::Path) -> TempDir {
     let mut server = Server::start_program(peer, &OPTIONS);
-    let mut client = server.client().with_long_timeout();
+    let mut client = server.client().long_timeout();
     fill(&mut client);
     let populate = ["DEBUG", "POPULATE", &keys(), "bulk", "32"];
     client.ok(&populate);
@@ -70,7 +70,7 @@ struct Chain {
 
 impl Chain {
     fn client(&self, index: usize) -> Client {
-        self.servers[index].client().with_long_timeout()
+        self.servers[index].client().long_timeout()
     }
 
     fn follow(&self, index: usize, primary: usize) {

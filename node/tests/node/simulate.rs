@@ -46,7 +46,6 @@ impl Run {
         }
     }
 
-    /// Returns the messages recorded in the page.
     fn messages(&self) -> Vec<Value> {
         let page = std::fs::read_to_string(&self.page).unwrap();
         let (_, rest) = page.split_once(r#"id="recording">"#).unwrap();

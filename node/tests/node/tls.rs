@@ -131,7 +131,7 @@ impl TlsClient {
     }
 
     /// Sends bytes and returns the start of the response, or `None` if the connection is rejected.
-    fn exchange(&self, port: u16, args: &[u8]) -> Option<Vec<u8>> {
+    fn send(&self, port: u16, args: &[u8]) -> Option<Vec<u8>> {
         let mut stream = self.connect(port);
         let mut answer = vec![0; 16];
         stream.write_all(args).ok()?;
@@ -327,13 +327,10 @@ fn bus_requires_certificate_regardless_of_tls_auth_clients() {
         let (_server, port) = authority.start(&shoal(), &args);
         let bus = port + 10_000;
         let untrusted = authority.client(None);
-        let served = untrusted.exchange(port, b"PING\r\n").is_some();
+        let served = untrusted.send(port, b"PING\r\n").is_some();
         assert_eq!(served, option != "yes", "{option}");
-        assert_eq!(untrusted.exchange(bus, &ping()), None, "{option}");
-        let answer = authority
-            .client(Some("node"))
-            .exchange(bus, &ping())
-            .unwrap();
+        assert_eq!(untrusted.send(bus, &ping()), None, "{option}");
+        let answer = authority.client(Some("node")).send(bus, &ping()).unwrap();
         assert_eq!(answer[..4], *b"RCmb", "{option}");
     }
 }

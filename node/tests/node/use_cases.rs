@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use crate::harness::cluster::Cluster;
 use crate::harness::{Server, python};
 
-const CONFIG: [&str; 1] = ["cluster-node-timeout 1000"];
+const CONF: [&str; 1] = ["cluster-node-timeout 1000"];
 /// The text before and after the port number in a program's prompt to kill a node.
 const KILL_PROMPT: (&str, &str) = ("Kill the node on port ", " (kill -9), then press Enter. ");
 
@@ -43,7 +43,7 @@ fn run_example(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(
 /// Runs a program against a cluster, and kills the node that it names.
 fn run_with_failover(modules: &str, program: &str) -> Option<String> {
     let python = python(&format!("redis, {modules}"))?;
-    let mut cluster = Cluster::start(&CONFIG);
+    let mut cluster = Cluster::start(&CONF);
     let port = cluster.nodes[5].port;
     Some(run_example(python, program, &[port], |port| {
         let node = cluster.nodes.iter_mut().find(|node| node.port == port);

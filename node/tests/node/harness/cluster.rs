@@ -29,7 +29,6 @@ impl Node {
         Self::start_at(program, Host::local(), free_port(), lines)
     }
 
-    /// Like [`Self::start`], on the given host and port.
     pub(crate) fn start_at(program: PathBuf, host: Host, port: u16, lines: &[&str]) -> Self {
         let home = tempfile::tempdir().unwrap();
         let text = format!(
@@ -284,7 +283,6 @@ impl Cluster {
         Self::start_program(&shoal(), lines)
     }
 
-    /// As [`Self::start`], with another server program.
     pub(crate) fn start_program(program: &Path, lines: &[&str]) -> Self {
         Self::form(alternating([program.into(), program.into()], lines))
     }

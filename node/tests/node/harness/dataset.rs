@@ -58,19 +58,11 @@ pub(crate) fn change(client: &mut Client, name: &str) {
     }
 }
 
-const FAR_FUTURE_MS: &str = "4102444800000";
+const FAR: &str = "4102444800000";
 
 /// Adds hashes with field TTLs, if the server supports them.
 pub(crate) fn fill_field_ttls(client: &mut Client) {
-    let args = [
-        "HPEXPIREAT",
-        "hash:many",
-        FAR_FUTURE_MS,
-        "FIELDS",
-        "2",
-        "1",
-        "2999",
-    ];
+    let args = ["HPEXPIREAT", "hash:many", FAR, "FIELDS", "2", "1", "2999"];
     if client.ask(&args).as_error().is_some() {
         return;
     }
@@ -78,7 +70,7 @@ pub(crate) fn fill_field_ttls(client: &mut Client) {
     for key in ["timed", "timed:emptied"] {
         ok(
             client,
-            &[&["HSETEX", key, "PXAT", FAR_FUTURE_MS][..], &fields].concat(),
+            &[&["HSETEX", key, "PXAT", FAR][..], &fields].concat(),
         );
     }
     ok(client, &["HSET", "timed", "lasting", "1"]);
@@ -157,7 +149,7 @@ pub(crate) fn change_field_ttls(client: &mut Client, name: &str) {
             "HSETEX",
             "timed:emptied",
             "PXAT",
-            FAR_FUTURE_MS,
+            FAR,
             "FIELDS",
             "1",
             name,

@@ -21,7 +21,6 @@ const REDIRECTIONS_MAX: usize = 5;
 /// Delay after a failed command, which avoids a busy retry loop.
 const RETRY: Duration = Duration::from_millis(5);
 
-/// The result of a command.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     /// A successful reply, and the address of the node that sent it.
@@ -35,7 +34,7 @@ pub(crate) enum Outcome {
 /// A cluster client that follows MOVED and ASK redirections.
 pub(crate) struct ClusterClient {
     seeds: Vec<String>,
-    reply_timeout: Duration,
+    timeout: Duration,
     next_seed: usize,
     owners: BTreeMap<Slot, String>,
     connections: BTreeMap<String, Client>,
@@ -48,7 +47,7 @@ impl ClusterClient {
     pub(crate) fn new(seeds: Vec<String>) -> Self {
         Self {
             seeds,
-            reply_timeout: REPLY_TIMEOUT,
+            timeout: REPLY_TIMEOUT,
             next_seed: 0,
             owners: BTreeMap::new(),
             connections: BTreeMap::new(),
@@ -114,10 +113,7 @@ impl ClusterClient {
     fn exchange(&mut self, address: &str, asking: bool, args: &[&str]) -> Option<Frame> {
         if !self.connections.contains_key(address) {
             let client = Host::local().connect(address)?;
-            client
-                .stream
-                .set_read_timeout(Some(self.reply_timeout))
-                .ok()?;
+            client.stream.set_read_timeout(Some(self.timeout)).ok()?;
             self.connections.insert(address.to_owned(), client);
         }
         let client = self.connections.get_mut(address)?;
@@ -133,9 +129,8 @@ fn address_in(target: &str) -> String {
     target.split(' ').next_back().unwrap_or_default().to_owned()
 }
 
-/// The results that a [`Load`] has recorded.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LoadReport {
+pub(crate) struct Report {
     /// The last values sent and acknowledged for each key.
     pub(crate) keys: BTreeMap<String, Written>,
     /// Number of acknowledged writes, by node address.
@@ -179,7 +174,7 @@ pub(crate) enum Kept {
 /// A thread that reads, checks and rewrites each key in turn until it is stopped.
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
-    report: Arc<Mutex<LoadReport>>,
+    report: Arc<Mutex<Report>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -187,13 +182,13 @@ impl Load {
     pub(crate) fn start(seeds: Vec<String>, keys: Vec<String>, kept: Kept) -> Self {
         let (stop, report) = (
             Arc::<AtomicBool>::default(),
-            Arc::<Mutex<LoadReport>>::default(),
+            Arc::<Mutex<Report>>::default(),
         );
         let (stopped, shared) = (stop.clone(), report.clone());
         let thread = std::thread::spawn(move || {
             let mut client = ClusterClient::new(seeds);
             if kept == Kept::All {
-                client.reply_timeout = PAUSED_REPLY_TIMEOUT;
+                client.timeout = PAUSED_REPLY_TIMEOUT;
             }
             for key in keys.iter().cycle() {
                 if stopped.load(Ordering::Relaxed) {
@@ -210,7 +205,7 @@ impl Load {
     }
 
     /// Returns a copy of the results so far.
-    pub(crate) fn report(&self) -> LoadReport {
+    pub(crate) fn report(&self) -> Report {
         self.report
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -223,8 +218,7 @@ impl Load {
         report.acknowledged.get(address).copied().unwrap_or(0)
     }
 
-    /// Stops the load and returns its results.
-    pub(crate) fn stop(mut self) -> LoadReport {
+    pub(crate) fn stop(mut self) -> Report {
         self.end();
         self.report()
     }
@@ -243,7 +237,7 @@ impl Drop for Load {
     }
 }
 
-fn read_and_write(client: &mut ClusterClient, report: &Mutex<LoadReport>, kept: Kept, key: &str) {
+fn read_and_write(client: &mut ClusterClient, report: &Mutex<Report>, kept: Kept, key: &str) {
     let lock = || report.lock().unwrap_or_else(PoisonError::into_inner);
     match client.ask(key, &["GET", key]) {
         Outcome::Reply(answer, address) => {
@@ -279,7 +273,7 @@ fn read_and_write(client: &mut ClusterClient, report: &Mutex<LoadReport>, kept: 
     }
 }
 
-fn note_failure(report: &mut LoadReport, outcome: Outcome) {
+fn note_failure(report: &mut Report, outcome: Outcome) {
     match outcome {
         Outcome::Refused(text) if text.starts_with("-CLUSTERDOWN ") => report.refused += 1,
         Outcome::Refused(text) => report.unexpected_errors.push(text),

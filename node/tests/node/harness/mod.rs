@@ -129,7 +129,6 @@ pub(crate) fn python(modules: &str) -> Option<PathBuf> {
     Some(python)
 }
 
-/// Returns the path of the `shoal` binary.
 pub(crate) fn shoal() -> PathBuf {
     env!("CARGO_BIN_EXE_shoal").into()
 }
@@ -250,7 +249,6 @@ impl Server {
         self.child = spawn(Command::new(&self.program), &self.args, self.home.path());
     }
 
-    /// Returns the path of a file in the server's directory.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
@@ -336,7 +334,6 @@ impl Client {
         }
     }
 
-    /// Sends raw bytes.
     pub(crate) fn send(&mut self, bytes: &[u8]) {
         self.stream.write_all(bytes).unwrap();
     }
@@ -347,7 +344,7 @@ impl Client {
     }
 
     /// Extends the read timeout, for commands that process a whole dataset.
-    pub(crate) fn with_long_timeout(self) -> Self {
+    pub(crate) fn long_timeout(self) -> Self {
         self.stream
             .set_read_timeout(Some(WAIT_TIMEOUT * 10))
             .unwrap();
@@ -410,7 +407,6 @@ impl Client {
         self.info(name).parse().expect(name)
     }
 
-    /// Repeats a command until its reply is `expected`.
     pub(crate) fn wait_for_reply(&mut self, args: &[&str], expected: &str) {
         self.wait_until(args, |reply| reply == expected);
     }

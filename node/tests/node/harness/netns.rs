@@ -33,7 +33,6 @@ impl Host {
         }
     }
 
-    /// Returns a command that runs `program` on this host.
     pub(crate) fn command(&self, program: &Path) -> Command {
         let Some((namespaces, index)) = &self.namespace else {
             return Command::new(program);
@@ -61,7 +60,6 @@ impl Host {
     }
 }
 
-/// Moves the calling thread into a network namespace.
 #[cfg(target_os = "linux")]
 fn enter_namespace(name: &str) -> Option<()> {
     use std::os::fd::AsFd;

@@ -59,7 +59,6 @@ fn library(name: &str, function: &str, result: u32) -> String {
     )
 }
 
-/// Adds `count` values of `size` bytes.
 fn add_values(client: &mut Client, count: u32, size: usize) {
     let value = "x".repeat(size);
     for number in 0..count {
