@@ -20,7 +20,7 @@ const ROUNDS: u32 = 3;
 const TTL_SLACK_MS: i64 = 2000;
 
 impl Import {
-    /// Compares until a pass finds nothing to copy, at most [`ROUNDS`] times. Returns the last pass.
+    /// Compares until a pass copies nothing, at most [`ROUNDS`] times. Returns the last pass.
     pub(super) async fn converge(&mut self, source: &mut Source) -> Result<Tally, String> {
         let only_db0 = self.databases == Databases::Skip;
         source.rewind(only_db0).await?;
