@@ -2,6 +2,9 @@
 //!
 //! Code that coordinates several components is written against a context, so its declaration
 //! lists all the state that the code can read or change.
+//!
+//! Passing a context to a function that is not inlined stores each of its fields. Methods that run
+//! for every command and usually return at once are therefore `#[inline(always)]`.
 
 use super::DataPlane;
 use super::clients::{Clients, acl::Access, pause::Pause, pubsub::PubSub};

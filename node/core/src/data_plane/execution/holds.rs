@@ -26,6 +26,7 @@ context! {
 impl Holds<'_> {
     /// Returns whether a command must wait until the migrating state of its slot is on disk. The
     /// command could delete a key, or redirect the client to the target.
+    #[inline(always)]
     pub(super) fn awaits_slot_state(
         &mut self,
         client: ClientId,
@@ -47,6 +48,7 @@ impl Holds<'_> {
     }
 
     /// Returns whether a command must wait until the migration of its keys has succeeded or failed.
+    #[inline(always)]
     pub(super) fn awaits_migration(
         &self,
         client: ClientId,
@@ -68,6 +70,7 @@ impl Holds<'_> {
     }
 
     /// Returns whether `RESTORE` or `DUMP` must wait for its own or another client's large payload.
+    #[inline(always)]
     pub(super) fn awaits_payload(
         &mut self,
         client: ClientId,

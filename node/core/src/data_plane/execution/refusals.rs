@@ -125,6 +125,7 @@ impl Refusals<'_> {
     }
 
     /// Returns the `REDIRECT` error if the command has to go to this node's primary.
+    #[inline(always)]
     pub(super) fn redirection(self, caller: Flags, flags: CommandFlags) -> Option<String> {
         let reads = flags.contains(CommandFlags::READONLY) && !caller.contains(Flags::READONLY);
         let upstream = self.upstream.as_ref()?;

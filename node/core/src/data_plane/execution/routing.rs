@@ -28,6 +28,7 @@ context! {
 
 impl<'a> Router<'a> {
     /// Returns the slot in which the request runs on this node, or the redirection.
+    #[inline(always)]
     pub(crate) fn route_request(
         self,
         client: ClientId,

@@ -148,7 +148,7 @@ impl DataPlane {
     }
 
     /// Publishes the keyspace notifications of a handler, and propagates its effects.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn after_handler(
         &mut self,
         client: ClientId,

@@ -19,6 +19,7 @@ context! {
 
 impl Admission<'_> {
     /// Queues a command if its client is in `MULTI`. Returns `None` if it is to be executed now.
+    #[inline(always)]
     pub(crate) fn queue_command(
         self,
         client: ClientId,

@@ -286,6 +286,7 @@ impl BacklogLimiter<'_> {
     }
 
     /// Returns whether a command must wait until the snapshot has saved a key that it changes.
+    #[inline(always)]
     pub(crate) fn waits_for_snapshot(
         &mut self,
         client: ClientId,
