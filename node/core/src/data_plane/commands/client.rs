@@ -14,20 +14,20 @@ use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 use crate::data_plane::settings::Settings;
 
-/// `CLIENT ID`.
+/// Handles `CLIENT ID`.
 pub(crate) fn id(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let session = clients.get(call.client);
     Ok(Reply::count(session.map_or(0, |session| session.number)))
 }
 
-/// `CLIENT INFO`.
+/// Handles `CLIENT INFO`.
 pub(crate) fn info(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let line = clients.line_of(call.client, call.now.instant, encoded_len(call.args));
     Ok(Reply::Text(line + "\n"))
 }
 
 context! {
-    /// The state that `CLIENT LIST` reads.
+    /// The parts of the data plane that `CLIENT LIST` reads.
     pub(crate) struct ListContext from DataPlane {
         ref {
             clients: Clients,
@@ -42,7 +42,7 @@ context! {
 /// `CLIENT LIST [filter value]...`.
 pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
     let filter = ClientFilter::parse(call, cx.access.users(), cx.settings.databases)?;
-    // The primary is listed as a client while its link is up.
+    // On a replica, the connection to the primary is listed as a client while it is up.
     let link = cx.upstream.as_deref().filter(|link| link.is_up());
     let mut primary = link.and_then(PrimaryLink::session);
     if let Some(session) = &mut primary {
@@ -60,7 +60,7 @@ pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Text(text))
 }
 
-/// `CLIENT SETNAME name`.
+/// Handles `CLIENT SETNAME name`.
 pub(crate) fn setname(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     set_name(clients, call, call.arg(2).unwrap_or_default())
 }
@@ -84,7 +84,7 @@ fn check_label(subject: &str, text: &[u8]) -> Result<(), String> {
     ))
 }
 
-/// `CLIENT GETNAME`.
+/// Handles `CLIENT GETNAME`.
 pub(crate) fn getname(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let name = clients.get(call.client).map(|it| it.about.name.clone());
     let name = name.filter(|name| !name.is_empty());

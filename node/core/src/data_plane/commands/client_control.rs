@@ -47,8 +47,8 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     Ok(reply)
 }
 
-/// Returns whether `filter` matches the link to the primary, which counts as a client. The address
-/// given to `REPLICAOF` also matches.
+/// Returns whether a `CLIENT KILL` filter matches this replica's connection to its primary. An
+/// address filter matches either the connection's peer address or the one given to `REPLICAOF`.
 fn includes_primary(filter: &ClientFilter, primary: &PrimaryLink, now: Instant) -> bool {
     let Some(mut session) = primary.session() else {
         return false;
@@ -76,7 +76,7 @@ pub(crate) fn pause(pause: &mut Pause, call: &Call<'_>) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// `CLIENT UNPAUSE`.
+/// Handles `CLIENT UNPAUSE`.
 pub(crate) fn unpause(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.pause.end_by_client();
     plane.pause_changed();

@@ -1,7 +1,8 @@
 //! `CLUSTER`, `ASKING`, `READONLY` and `READWRITE`.
 //!
 //! Subcommands about this node's keys run here. The others are forwarded to the control plane while
-//! the client is blocked. The queues are FIFO, so the reply follows any resulting view.
+//! the client is blocked. Messages from the control plane arrive in order, so if a command changes
+//! the cluster view, the data plane has the new view before the client gets the reply.
 
 use std::sync::Arc;
 
@@ -27,7 +28,8 @@ use crate::messages::ToControl;
 const KEYS_PER_COMMAND: usize = 1000;
 
 context! {
-    /// The state for commands that read the keys of a slot or set a client's routing flags.
+    /// The parts of the data plane for commands that read the keys of a slot, or that set a
+    /// client's `ASKING` or `READONLY` flag.
     pub(crate) struct SlotContext from DataPlane {
         mut { clients: Clients }
         ref { keyspace: Keyspace, view: Arc<ClusterView>, settings: Settings }
@@ -87,8 +89,9 @@ pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     };
     let db = cx.clients.db_of(call.client);
     let flags = cx.clients.flags_of(call.client);
-    // Redis' tools migrate a single database. They then assign the slot to the target, which would
-    // delete the keys that remain in other databases.
+    // Refuse a client that is unaware of multiple databases in cluster mode, such as
+    // `redis-cli --cluster reshard`. It would migrate the keys of one database and then assign the
+    // slot to the target, which would delete the keys that remain in the other databases.
     if cx.settings.has_cluster_databases()
         && cx.view.migrating(slot).is_some()
         && !flags.contains(Flags::KNOWS_DATABASES)
@@ -102,7 +105,7 @@ pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
 const OTHER_DATABASES: &str = "ERR This slot is on the move, and has keys in other databases than this one, too. Move it with \
      CLUSTER MIGRATESLOTS, or SELECT each database";
 
-/// `CLUSTER GETSLOTMIGRATIONS`.
+/// Handles `CLUSTER GETSLOTMIGRATIONS`.
 pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let request = ClusterRequest::GetSlotMigrations(plane.migrations.rows());
     ask_control(plane, call, request)
@@ -129,7 +132,8 @@ pub(crate) fn forward(
     ask_control(plane, call, request).into()
 }
 
-/// Refuses a request that conflicts with an atomic slot migration, and registers a new import.
+/// Returns an error if `request` conflicts with a running atomic slot migration. For
+/// `CLUSTER SLOTIMPORT`, also records the beginning or the commit of the import.
 fn check_migrations(
     request: &ClusterRequest,
     call: &Call<'_>,
@@ -211,7 +215,9 @@ pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
 pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
 fn set_flag(cx: SlotContext<'_>, call: &Call<'_>, flag: Flags, on: bool) -> Outcome {
-    // In standalone mode, `READONLY` stops a replica from redirecting a `CAPA REDIRECT` client.
+    // These commands are allowed in standalone mode for a client that sent `CLIENT CAPA REDIRECT`.
+    // Such a client needs `READONLY` to read from a replica without being redirected to the
+    // primary.
     let follows = cx
         .clients
         .flags_of(call.client)

@@ -1,8 +1,9 @@
 //! `CLUSTERSCAN`, which iterates over all keys of a cluster slot by slot, as in Valkey 9.1.
 //!
-//! A cursor has the form `order-{tag}-position`. The hash tag maps to the next slot, so clients
-//! route the cursor like a key. `order` is a fingerprint of the node's key order. A node with a
-//! different fingerprint ignores the position and restarts the slot.
+//! A cursor has the form `fingerprint-{tag}-position`. The hash tag maps to the slot to scan next,
+//! so clients route the cursor like a key. A position is meaningful only with the hash seed of the
+//! node that issued it, and the fingerprint identifies that seed. A node with a different
+//! fingerprint ignores the position and restarts the slot.
 
 use shoal_keyspace::{Keyspace, glob_matches};
 use shoal_slots::Slot;
@@ -13,7 +14,7 @@ use crate::data_plane::execution::call::{
 };
 use crate::data_plane::execution::reply::{Outcome, ReplyWriterExt};
 
-/// The default of `COUNT`.
+/// The number of keys to examine per call if the `COUNT` option is absent.
 const COUNT: usize = 10;
 
 const KINDS: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"];
@@ -92,7 +93,8 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
                 return Err("ERR Cursor slot mismatch with SLOT argument".into());
             }
             Some(_) if nothing_fits => (None, Vec::new()),
-            // The pattern selects one slot. Skip ahead to it, or finish if it has been passed.
+            // The `MATCH` pattern can match keys of only one slot, and the cursor is at another.
+            // Jump to that slot, or end the scan if the cursor is already past it.
             Some((slot, _)) if only.is_some_and(|only| only != slot) => {
                 let next = only.filter(|only| *only > slot);
                 (next.map(|slot| (slot, 0)), Vec::new())
@@ -133,13 +135,13 @@ fn scan(
         }
         if cx.keyspace.count_keys_of(db, slot) > 0 {
             examined += 1;
-            let mut visit = |key: &[u8], kind: &str| {
+            let mut on_key = |key: &[u8], kind: &str| {
                 examined += 1;
                 if options.want(key, kind) {
                     found.push(key.to_vec());
                 }
             };
-            if let Some(next) = cx.keyspace.scan_slot(db, slot, position, now, &mut visit) {
+            if let Some(next) = cx.keyspace.scan_slot(db, slot, position, now, &mut on_key) {
                 position = next;
                 continue;
             }
@@ -154,12 +156,14 @@ fn scan(
     }
 }
 
-/// Returns a nonzero fingerprint of the hash seed, which determines this node's key order.
+/// Returns a nonzero fingerprint of this node's hash seed. The seed determines the order in which
+/// keys are scanned, so a cursor position is valid only on nodes with the same fingerprint.
 fn order(keyspace: &Keyspace) -> u16 {
     keyspace.know(b"").hash() as u16 | 1
 }
 
-/// Returns a cursor's slot and position. The position is 0 if the fingerprint differs.
+/// Returns the slot of a cursor and its position within that slot. If the cursor was issued by a
+/// node with a different hash seed, the position is 0, which restarts the slot.
 fn parse_cursor(cursor: &[u8], order: u16) -> Option<(Slot, u64)> {
     let text = core::str::from_utf8(cursor).ok()?;
     let (fingerprint, rest) = text.split_once('-')?;
@@ -170,8 +174,10 @@ fn parse_cursor(cursor: &[u8], order: u16) -> Option<(Slot, u64)> {
     Some((Slot::of_key(cursor), if is_ours { position } else { 0 }))
 }
 
-/// Returns a four-character hash tag that maps to `slot`. CRC16 is linear, so each bit of the slot
-/// is flipped by a fixed set of bits in the tag.
+/// Returns a four-character hash tag that maps to `slot`.
+///
+/// No search is needed, because CRC16 is linear. The tag `@@@@` maps to slot `OF_ZEROS`, and
+/// flipping the tag bits in `CHANGES[n]` flips exactly bit `n` of the slot.
 fn tag_of(slot: Slot) -> String {
     const OF_ZEROS: u16 = 13881;
     const CHANGES: [u16; 14] = [
@@ -191,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tag_of_hashes_to_its_slot() {
+    fn hash_tag_generated_for_each_slot_hashes_to_that_slot() {
         for slot in Slot::all() {
             assert_eq!(Slot::of_key(tag_of(slot).as_bytes()), slot);
         }

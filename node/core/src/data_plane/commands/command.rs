@@ -6,7 +6,8 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::execution::call::{Call, Flow};
 
-/// Replies with the output of `write`, within the reply limit of the client.
+/// Replies to a `COMMAND` subcommand with the output of `write`, and enforces the client's output
+/// buffer limit on that reply.
 pub(super) fn describe(
     plane: &mut DataPlane,
     call: &Call<'_>,

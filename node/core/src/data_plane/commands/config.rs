@@ -19,7 +19,7 @@ use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessFacts, 
 use crate::messages::{Ticket, ToControl};
 
 context! {
-    /// The state for reading the configuration and for asking the driver to save it.
+    /// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.
     pub(crate) struct ConfigContext from DataPlane {
         mut { clients: Clients, outbox: Outbox }
         ref { config: Config, process: ProcessFacts }
@@ -62,7 +62,8 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if names.is_empty() {
         return Ok(Reply::Ok);
     }
-    // The driver applies these options. `DataPlane::options_applied` answers the client.
+    // Some options can only be applied by the I/O driver. Block the client until the driver reports
+    // the result through `DataPlane::options_applied`.
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Driver(ticket));
     plane.pending_options.insert(ticket, changes);
@@ -72,7 +73,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     Flow::Stop.into()
 }
 
-/// `CONFIG RESETSTAT`.
+/// Handles `CONFIG RESETSTAT`.
 pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.stats.reset();
     plane.hot_keys.reset_sampling();
@@ -96,7 +97,8 @@ pub(crate) fn rewrite(cx: ConfigContext<'_>, call: &Call<'_>) -> Outcome {
     Flow::Stop.into()
 }
 
-/// Returns whether an option with the values `no`, `yes` and `local` admits the calling client.
+/// Returns whether the calling client is allowed by an option such as `enable-debug-command`, whose
+/// value is `no`, `yes` or `local`.
 pub(super) fn is_allowed(allowed: Allowed, clients: &Clients, call: &Call<'_>) -> bool {
     let peer = clients.get(call.client).map(|session| &session.about.peer);
     match allowed {
@@ -147,7 +149,8 @@ impl DataPlane {
         });
     }
 
-    /// Applies changed options to the components of the plane.
+    /// Applies changed configuration options to the data plane, and forwards those that the control
+    /// plane uses.
     pub(crate) fn options_changed(&mut self, changes: &[Update]) {
         if changes.is_empty() {
             return;
@@ -201,7 +204,8 @@ impl DataPlane {
     }
 }
 
-/// Resolves a new relative `dir` against the previous one.
+/// If `CONFIG SET dir` was given a relative path, resolves it against the previous `dir`, as
+/// `chdir` would.
 fn resolve_dir(config: &mut Config, changes: &[Update]) {
     let before = changes.iter().find(|change| change.id == Id::DIR);
     let Some(Value::Text(Some(before))) = before.map(|change| &change.old) else {

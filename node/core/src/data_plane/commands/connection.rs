@@ -14,7 +14,7 @@ use crate::data_plane::settings::Settings;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
 context! {
-    /// The state for setting up a connection: its user, protocol and database.
+    /// The parts of the data plane that `AUTH`, `HELLO`, `RESET` and `SELECT` use.
     pub(crate) struct ConnectionContext from DataPlane {
         mut { clients: Clients, access: Access }
         ref { settings: Settings, upstream: Option<Box<PrimaryLink>> }
@@ -30,7 +30,7 @@ pub(crate) fn ping(clients: &mut Clients, call: &Call<'_>) -> Flow {
     let is_subscriber = session.is_some_and(|it| it.is_in_subscriber_mode());
     let mut reply = clients.reply(call.client);
     match call.arg(1) {
-        // A RESP2 subscriber expects every reply to have the form of a message.
+        // In RESP2 subscriber mode, the reply to `PING` is an array, like a Pub/Sub message.
         message if is_subscriber => reply.bulks(&[b"pong", message.unwrap_or_default()]),
         Some(message) => reply.bulk(message),
         None => reply.simple("PONG"),
@@ -45,12 +45,13 @@ pub(crate) fn echo(clients: &mut Clients, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `QUIT`.
+/// Handles `QUIT`: replies `OK` and closes the connection.
 pub(crate) fn quit(clients: &mut Clients, call: &Call<'_>) -> Flow {
     clients.respond_and_close(call.client, Reply::Ok)
 }
 
-/// `RESET`: returns the connection to its initial state, which includes authentication.
+/// `RESET`: returns the connection to its initial state, including switching back to the default
+/// user.
 pub(crate) fn reset(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     cx.clients.deregister(call.client);
     if let Some(session) = cx.clients.get_mut(call.client) {

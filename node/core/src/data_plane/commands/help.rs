@@ -3,7 +3,7 @@
 use crate::data_plane::clients::Clients;
 use crate::data_plane::execution::call::{Call, Flow};
 
-/// Usage and effect of each subcommand.
+/// The entries of a `HELP` reply: the syntax and the description of each subcommand.
 pub(crate) type Lines = &'static [(&'static str, &'static str)];
 
 /// Replies with the help text of the command that `call` belongs to.

@@ -35,8 +35,10 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(call.client).simple("NOKEY");
         return Flow::Next;
     }
-    // Large values are sent in chunks only if no client can see them on the target or change them
-    // here meanwhile. A named user may have no other permission than `RESTORE`.
+    // A large value may be sent with several commands only if no client can see it half-built on
+    // the target (the slot is still migrating) or modify it here (keys are locked unless `COPY` is
+    // given). It is also sent whole with `AUTH2`, because that user may be allowed nothing but
+    // `RESTORE`.
     let is_open = plane.view.migrating(Slot::of_key(&keys[0])).is_some();
     let has_user = (request.credentials.as_ref()).is_some_and(|it| it.user.is_some());
     let restore = RestoreOptions {
@@ -64,7 +66,8 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 context! {
-    /// The state of the commands that start and cancel atomic slot migrations.
+    /// The parts of the data plane that `CLUSTER MIGRATESLOTS` and `CLUSTER CANCELSLOTMIGRATIONS`
+    /// use.
     pub(crate) struct SlotMigrationContext from DataPlane {
         mut { migrations: Migrations, clients: Clients, outbox: Outbox, rng: Pcg64Mcg }
         ref { slot_changes: SlotChanges, view: ClusterView, upstream: Option<Box<PrimaryLink>>, config: Config }

@@ -1,7 +1,8 @@
-//! Node commands, which the keyspace does not execute, and their dispatch.
+//! The handlers of the commands that the keyspace crate does not execute, such as `CLIENT`,
+//! `CONFIG` and `INFO` (*node commands*), and their dispatch.
 //!
-//! The row of each node command in the command table names its handler as `module::function`. The
-//! names in a row are resolved in this file.
+//! Each entry of the command table in `shoal-commands` names its handler as `module::function`. The
+//! macros in this file expand those entries, so the names must be in scope here.
 
 mod client;
 mod client_control;
@@ -34,7 +35,8 @@ use super::stats::timing::{command_log, latency};
 use super::{AllocatorRequest, DataPlane};
 use crate::cluster_request::{self, ClusterRequest};
 
-/// Executes a node command that passed every check.
+/// Runs the handler of a command that the keyspace crate does not execute, such as `CLIENT` or
+/// `INFO`. The caller has already checked whether the client may run it.
 pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let number = number_of(call.spec);
     if !plane.settings.cluster_enabled && Attributes::of(number).contains(Attributes::CLUSTER_ONLY)
@@ -43,15 +45,18 @@ pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     match HANDLERS[number] {
         Some(handler) => handler(plane, call),
-        // A container without a subcommand.
+        // A command that requires a subcommand, such as `CLIENT`, was sent without one.
         None => plane.clients.wrong_arity(call),
     }
 }
 
 type NodeHandler = fn(&mut DataPlane, &Call<'_>) -> Flow;
 
-/// Expands to the entry of one row. `into` borrows the context that the handler takes. A node
-/// command without a handler matches no rule.
+/// Expands one command table entry to its element of [`HANDLERS`].
+///
+/// Keyspace commands (`fn`) and commands that only group subcommands (`container`) have no handler
+/// here. For the others, `into` converts the data plane to the parts of it that the handler takes.
+/// An entry that should have a handler but names none matches no rule, and so fails to compile.
 macro_rules! handler {
     (fn) => { None };
     (container) => { None };
@@ -73,7 +78,8 @@ macro_rules! handlers {
     };
 }
 
-/// The handlers of node commands, by command number.
+/// The handler of each command, indexed by its position in the command table. `None` for the
+/// commands that the keyspace crate executes, and for those that only group subcommands.
 #[allow(
     clippy::useless_conversion,
     reason = "some handlers take the whole plane"

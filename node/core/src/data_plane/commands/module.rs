@@ -14,21 +14,21 @@ const CLOSED: &str = "ERR MODULE command not allowed. If the enable-module-comma
      can run it from a local connection, otherwise you need to set this option in the configuration file, and then \
      restart the server.";
 
-/// `MODULE LIST`.
+/// Handles `MODULE LIST`, whose reply is always empty.
 pub(super) fn list(clients: &mut Clients, call: &Call<'_>) -> Flow {
     clients.reply(call.client).array(0);
     Flow::Next
 }
 
 context! {
-    /// The state for refusing to load or unload a module.
+    /// The parts of the data plane that `MODULE LOAD` and `MODULE UNLOAD` use.
     pub(super) struct ModuleContext from DataPlane {
         mut { outbox: Outbox }
         ref { clients: Clients, config: Config }
     }
 }
 
-/// `MODULE LOAD`, `MODULE LOADEX`.
+/// Handles `MODULE LOAD` and `MODULE LOADEX`, which always fail.
 pub(super) fn load(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
     if !is_allowed(cx.config.enable_module_command(), cx.clients, call) {
         return Err(CLOSED.into());
@@ -38,7 +38,7 @@ pub(super) fn load(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
     Err("ERR Error loading the extension. Please check the server logs.".into())
 }
 
-/// `MODULE UNLOAD`.
+/// Handles `MODULE UNLOAD`, which always fails.
 pub(super) fn unload(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
     if !is_allowed(cx.config.enable_module_command(), cx.clients, call) {
         return Err(CLOSED.into());

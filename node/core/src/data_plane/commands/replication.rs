@@ -25,7 +25,8 @@ const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
 
 context! {
-    /// The state of the replication commands that do not change the role of this node.
+    /// The parts of the data plane that `ROLE`, `SYNC`, `PSYNC` and `FAILOVER` use, except for
+    /// changing this node's role.
     pub(crate) struct ReplicationContext from DataPlane {
         mut { primary: Primary, handover: Handover, clients: Clients, stats: Stats, outbox: Outbox }
         ref {
@@ -84,7 +85,7 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.clients.ok(call.client)
 }
 
-/// `ROLE`.
+/// Handles `ROLE`.
 pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     let offset = i64::try_from(offset(cx.primary, cx.upstream.as_deref()).0).unwrap_or(i64::MAX);
     if let Some(upstream) = &cx.upstream {
@@ -203,7 +204,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     flow
 }
 
-/// `SYNC`.
+/// Handles `SYNC`, the predecessor of `PSYNC`, which always starts a full resync.
 pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     if has_pending_output(cx.clients, call) {
         return cx.clients.error(call.client, PENDING_OUTPUT);
@@ -215,11 +216,13 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     attach(cx, call, answer)
 }
 
-/// Returns the state of this node's own data source, which determines whether it can serve a sync.
+/// Returns whether this node is a primary, a replica with its link up or down, or in the middle of
+/// a `FAILOVER`. That determines whether it may serve `SYNC` and `PSYNC`.
 fn source_of(cx: &ReplicationContext<'_>) -> Upstream {
     match &cx.upstream {
         _ if cx.handover.is_active() => Upstream::FailingOver,
-        // A primary that has lost its data must not overwrite its replicas.
+        // A primary that restarted without its data would erase its replicas in a full resync.
+        // Refuse them in the same way as a replica whose link is down.
         None if cx.lost_data.is_lost() => Upstream::Down,
         None => Upstream::None,
         Some(link) if link.is_up() => Upstream::Up,
@@ -313,7 +316,8 @@ pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if let Err(text) = begin_failover(plane.into(), call) {
         return plane.clients.error(call.client, text);
     }
-    // The pause takes effect before a replica that has already caught up is offered the role.
+    // Apply the write pause first. Only then check whether a replica has already caught up, so that
+    // no write can follow that check.
     plane.follow_up();
     plane.handover.advance(
         synced_replicas(&plane.primary, &plane.clients),

@@ -10,14 +10,14 @@ use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::{ClientId, DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 context! {
-    /// The state of `TIME` and `LOLWUT`.
+    /// The parts of the data plane that `TIME` and `LOLWUT` use.
     pub(crate) struct ServerContext from DataPlane {
         mut { clients: Clients, rng: Pcg64Mcg }
         ref { scripts: Scripting }
     }
 }
 
-/// `TIME`: seconds and microseconds, as text.
+/// Handles `TIME`: returns the Unix time as two bulk strings, seconds and microseconds.
 pub(crate) fn time(cx: ServerContext<'_>, call: &Call<'_>) -> Flow {
     let micros = call.now.unix_micros;
     let micros = micros.saturating_add(cx.scripts.waited_micros());

@@ -27,7 +27,7 @@ pub(crate) enum DiskPurpose {
     /// An operation on the ACL file.
     Acl {
         step: AclStep,
-        /// Identifies the waiting client.
+        /// Identifies the client request to answer when the operation completes.
         ticket: Ticket,
     },
     /// A step in writing a snapshot file.

@@ -2,10 +2,10 @@
 //!
 //! If nodes.conf lists slots and replicas but there is no file to load, a full resync would erase
 //! the replicas too. The primary therefore refuses clients and full resyncs at first, and collects
-//! the offsets from its replicas' `PSYNC` requests. The most advanced replica is granted a partial
-//! resync and is then ordered to start a failover, as in `SHUTDOWN FAILOVER`. If it does not
-//! support that order, this node stops responding on the cluster bus to trigger an automatic
-//! failover.
+//! the offsets from its replicas' `PSYNC` requests. The replica with the highest offset is granted
+//! a partial resync, and is then sent `CLUSTER FAILOVER FORCE REPLICAID`, as in
+//! `SHUTDOWN FAILOVER`. If that replica does not support the command, this node stops responding on
+//! the cluster bus to trigger an automatic failover.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -17,9 +17,11 @@ use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::messages::ToControl;
 
-/// How long to collect offsets before choosing a replica. Replicas retry once per second.
+/// How long a primary without data collects its replicas' offsets before it chooses one to promote.
+/// Replicas retry `PSYNC` once per second, so each reports within this period.
 const COLLECTION_PERIOD: Duration = Duration::from_millis(1500);
-/// The age at which a replica's offset is dropped, because it is down or has another primary.
+/// A replica that has not sent `PSYNC` for this long is no longer considered for promotion, because
+/// it is down or follows another primary.
 const CLAIM_AGE_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for the chosen replica to win its election.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
@@ -39,11 +41,12 @@ struct Loss {
     stage: Stage,
 }
 
-/// The replication history that a replica has reported.
+/// The replication ID and offset that a replica has reported in its `PSYNC` request.
 #[derive(Clone, Copy, Debug)]
 struct Claim {
     history: Option<History>,
-    /// Present only for replicas that support the failover order.
+    /// The replica's node ID. Only replicas that support `CLUSTER FAILOVER FORCE REPLICAID`
+    /// announce it.
     id: Option<NodeId>,
     /// When the replica last sent `PSYNC`.
     at: Instant,
@@ -51,16 +54,18 @@ struct Claim {
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Stage {
-    /// Collecting offsets since this time.
+    /// The primary has been collecting its replicas' offsets since this time.
     Collecting(Instant),
-    /// A replica was ordered to start an election, with this deadline.
+    /// A replica was told to start a failover, and must win its election by this time.
     Electing(Instant),
-    /// Not responding on the cluster bus, so that a replica fails over automatically.
+    /// This node has stopped responding on the cluster bus, so that the cluster marks it as failed
+    /// and promotes a replica.
     Silent,
 }
 
 impl LostData {
-    /// Starts recovery if this node has no data file but is a primary with slots and replicas.
+    /// Called when startup has found no data file. If this node is a primary with slots and
+    /// replicas, starts looking for a replica that has the data and can take over.
     pub(crate) fn note_empty_start(
         &mut self,
         view: &ClusterView,
@@ -84,12 +89,15 @@ impl LostData {
         outbox.log(LogLevel::Warning, text);
     }
 
-    /// Returns whether recovery is in progress, so that full resyncs must be refused.
+    /// Returns whether this primary restarted without its data and is waiting for a replica to take
+    /// over. Full resyncs must be refused meanwhile, because they would erase the replicas.
     pub(crate) const fn is_lost(&self) -> bool {
         self.loss.is_some()
     }
 
-    /// Records a replica's `PSYNC`. Returns its node ID if it is chosen to resume and fail over.
+    /// Records the offset in a replica's `PSYNC` while this primary has no data. Returns the
+    /// replica's node ID if it is the one to promote. The caller then accepts its partial resync
+    /// and tells it to start a failover.
     pub(crate) fn handle_psync(
         &mut self,
         replica: ReplicaKey,
@@ -103,7 +111,8 @@ impl LostData {
         let name = format!("{host}:{port}");
         let history = request.replid.zip(request.offset());
         let history = history.map(|(replid, offset)| History { replid, offset });
-        // A freshly started replica reports its own replication ID with offset 0.
+        // Offset 0 means that the replica has no data either: a freshly started replica reports its
+        // own new replication ID with that offset.
         let history = history.filter(|history| history.offset.0 > 0);
         let claim = Claim {
             history,
@@ -122,7 +131,8 @@ impl LostData {
         claim.id
     }
 
-    /// Advances recovery after a timeout, or ends it if no replica has the data.
+    /// Handles the timeouts of the search for a replica that can take over. Gives up, so that this
+    /// node starts empty, if no replica has the data.
     pub(crate) fn poll(
         &mut self,
         view: &ClusterView,
@@ -143,12 +153,15 @@ impl LostData {
             Stage::Electing(until) if until <= now => {
                 loss.stage = Stage::Collecting(now);
                 loss.claims.clear();
-                // The replica was not elected, so it must not continue replicating from this node.
+                // The chosen replica did not win its election in time. Take a new replication ID,
+                // so that the replica cannot keep replicating from this empty node.
                 return primary.adopt_unnamed();
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
                 Some(Claim { id: None, .. }) => {
-                    // The replica with the data does not support the failover order.
+                    // The replica with the data does not support
+                    // `CLUSTER FAILOVER FORCE REPLICAID`. Stop responding on the cluster bus to
+                    // trigger an automatic failover instead.
                     loss.stage = Stage::Silent;
                     outbox.send_to_control(ToControl::Starting);
                     let text = "This node falls silent, so that a replica takes over. If none does, tell one: CLUSTER FAILOVER TAKEOVER";
@@ -165,12 +178,13 @@ impl LostData {
         self.end(primary, outbox);
     }
 
-    /// Ends recovery, because another node was promoted or no replica has the data.
+    /// Stops waiting for a replica to take over, because one was promoted or none has the data.
     pub(crate) fn end(&mut self, primary: &mut Primary, outbox: &mut Outbox) {
         let Some(loss) = self.loss.take() else {
             return;
         };
-        // A history adopted from a replica does not describe this node's empty dataset.
+        // This node may have adopted a replica's replication ID to grant it a partial resync. That
+        // ID does not describe this node's empty dataset, so take a new one.
         primary.adopt_unnamed();
         if loss.stage == Stage::Silent {
             let slots = Box::default();
@@ -181,7 +195,9 @@ impl LostData {
 }
 
 impl Loss {
-    /// Returns the most advanced replica, preferring those that support the failover order.
+    /// Returns the best replica to promote. Replicas that support
+    /// `CLUSTER FAILOVER FORCE REPLICAID` are preferred, and among those the one with the highest
+    /// offset.
     fn best(&self) -> Option<(&str, Claim)> {
         let with_data = self.claims.iter().filter_map(|(name, claim)| {
             let offset = claim.history?.offset;

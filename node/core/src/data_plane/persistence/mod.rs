@@ -11,7 +11,8 @@ use super::{DataPlane, Unblocker};
 use aof::AofContext;
 
 impl DataPlane {
-    /// Writes the AOF buffer. Called at the end of every call from outside.
+    /// Writes the AOF buffer and updates the clients that wait for an fsync. Runs at the end of
+    /// every call that the driver makes into the data plane.
     #[inline]
     pub(crate) fn flush_aof(&mut self) {
         if self.aof.wants_flush() {

@@ -34,7 +34,9 @@ impl DataPlane {
             return Err(Unapplied::unknown("ERR DB index is out of range"));
         }
         for executed in [false, true] {
-            // `MONITOR` shows a command either before or after execution, so it appears once.
+            // `show_command` reports each command to `MONITOR` clients either before or after its
+            // execution, depending on the command. Calling it for both phases shows the command
+            // exactly once.
             self.show_command(Actor::Primary(db), executed, spec, args);
         }
         let attributes = attributes(spec);
@@ -94,8 +96,8 @@ impl DataPlane {
         }
     }
 
-    /// Runs a keyspace command from the primary or the AOF. Its effects are not propagated, because
-    /// sub-replicas receive the primary's stream verbatim.
+    /// Executes a data command that came from the primary or the AOF. Its effects are not
+    /// propagated, because sub-replicas receive the primary's stream verbatim.
     pub(crate) fn apply_on_keyspace(
         &mut self,
         db: usize,

@@ -40,12 +40,13 @@ pub(crate) struct FailoverTimeout {
 pub(crate) enum Handover {
     #[default]
     None,
-    /// Waiting for the target, or any replica, to acknowledge the whole stream.
+    /// Waiting for the replica named in `FAILOVER TO`, or else for any replica, to acknowledge the
+    /// whole replication stream.
     Waiting {
         target: Option<Target>,
         timeout: Option<FailoverTimeout>,
     },
-    /// Waiting for this replica to accept `PSYNC … FAILOVER`.
+    /// This node has become a replica of the target, and waits for it to accept `PSYNC … FAILOVER`.
     Offered(Target),
 }
 
@@ -100,7 +101,8 @@ impl Handover {
         outbox.then(Followup::HoldWrites(true));
     }
 
-    /// Offers the role to one of the [`synced_replicas`], or handles the timeout.
+    /// Starts swapping roles if the target is among the `synced` (fully caught-up) replicas.
+    /// Otherwise aborts or forces the failover once its timeout has passed.
     pub(crate) fn advance(
         &mut self,
         synced: impl IntoIterator<Item = Target>,
@@ -188,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_failover_restores_primary_role() {
+    fn failover_rejected_by_target_restores_primary_role_and_resumes_writes() {
         let mut outbox = Outbox::new(Now::default());
         let mut handover = Handover::default();
         let target = |port| Target {

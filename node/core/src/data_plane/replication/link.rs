@@ -16,7 +16,7 @@ pub(super) const CONNECTION_ENDED: &str = "the connection ended";
 impl DataPlane {
     /// Closes the connection to the primary, if there is one. The link then reconnects.
     pub(crate) fn close_primary_link(&mut self) {
-        // No connection is made while the dataset is loaded at startup.
+        // While the dataset is being loaded at startup, there is no connection to close yet.
         if let Some(upstream) = &mut self.upstream
             && !self.loading.is_starting()
         {
@@ -26,7 +26,8 @@ impl DataPlane {
         }
     }
 
-    /// Handles the events of the link and applies its commands, until neither is left.
+    /// Handles the pending events of the link to the primary and applies the received commands,
+    /// until neither is left.
     pub(crate) fn serve_link(&mut self) {
         let Some(was_up) = self.upstream.as_ref().map(|link| link.is_up()) else {
             return;
@@ -45,7 +46,8 @@ impl DataPlane {
         self.follow_up();
     }
 
-    /// Handles the events of the link and sends its output. Returns whether there was an event.
+    /// Handles the pending events of the link to the primary and sends its output. Returns whether
+    /// there was an event.
     pub(super) fn drain_link(&mut self) -> bool {
         let mut any = false;
         while let Some(event) = self.upstream.as_mut().and_then(|link| link.poll_event()) {
@@ -84,7 +86,8 @@ impl DataPlane {
             && let Some(upstream) = &mut self.upstream
             && let Some(command) = received.next_command(&mut upstream.link, self.outbox.now)
         {
-            // The offset does not move within a transaction.
+            // Detect whether this command continues a transaction: the replication offset stays the
+            // same until the transaction ends. Writes must not be paused in the middle of one.
             let offset = Some(upstream.offset());
             if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
                 BacklogLimiter::of(self).enforce_hard_limit();
@@ -170,7 +173,8 @@ impl ReplicaEventHandler for DataPlane {
             reason,
             DisconnectReason::Stream(_) | DisconnectReason::NotApplicable
         ) {
-            // The dataset has diverged, so sub-replicas need a full resync too.
+            // This replica's dataset has diverged from its primary's. Take a new replication ID, so
+            // that its own replicas do a full resync too.
             self.primary.adopt_unnamed();
         }
         if let Some(upstream) = &mut self.upstream {

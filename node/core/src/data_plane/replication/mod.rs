@@ -27,12 +27,13 @@ pub(crate) use propagation::{Propagator, note_offset};
 pub(crate) use replicas::{refuse_replica, replica_address, replica_name};
 pub(crate) use status::{StatusReporter, has_lost_primary, offset, status};
 
-/// Returns the key by which the `Primary` identifies a client.
+/// Returns the ID under which the replication state machine ([`shoal_replication::Primary`]) knows
+/// the replica on this client connection.
 pub(crate) const fn key_of(client: ClientId) -> ReplicaKey {
     ReplicaKey(client.to_u64())
 }
 
-/// The inverse of [`key_of`].
+/// Returns the client connection of the replica with this ID. The inverse of [`key_of`].
 pub(crate) const fn client_of(key: ReplicaKey) -> ClientId {
     ClientId::from_u64(key.0)
 }

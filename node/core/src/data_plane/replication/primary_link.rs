@@ -33,19 +33,25 @@ pub(crate) struct PrimaryLink {
     pub(crate) link: Replica,
     /// The snapshot being received during a full resync.
     pub(crate) incoming: Option<Box<IncomingSnapshot>>,
-    /// The offset at which the control plane wants a status report.
+    /// The replication offset at which the control plane must be sent a status report, if it has
+    /// asked for one.
     awaited: Option<ReplOffset>,
-    /// The request to confirm the primary on the cluster bus, if this connection needed one.
+    /// The ID of the request that asks the control plane to verify the primary's identity over the
+    /// cluster bus. `None` if this connection has not needed that.
     confirmation: Option<Ticket>,
-    /// Whether the driver was asked to stop reading.
+    /// Whether the driver was asked to stop reading from the primary, because too much input is
+    /// buffered.
     paused: bool,
-    /// When the last connection was established, and when its snapshot began to arrive.
+    /// When the last connection to the primary was established, and when its snapshot began to
+    /// arrive. Used to detect clock skew.
     asked: Option<(Now, Now)>,
     /// The local and remote addresses.
     ends: PeerInfo,
-    /// The primary's client ID and its creation time, assigned when the link first comes up.
+    /// The client ID under which the primary appears in `CLIENT LIST`, and when it was assigned,
+    /// which is when the link first came up.
     as_client: Option<(u64, Now)>,
-    /// Whether the full resync skipped unsupported keys, which bars this replica from elections.
+    /// Whether the last full resync skipped keys of unsupported types. The dataset is then
+    /// incomplete, so this replica must not be promoted by an election.
     pub(crate) is_partial: bool,
     /// The reason why the link is down, if known.
     pub(crate) failure: Option<String>,
@@ -111,7 +117,8 @@ impl PrimaryLink {
         self.link.poll_event()
     }
 
-    /// Sends pending bytes, and asks the control plane to confirm the primary if necessary.
+    /// Sends the pending bytes to the primary. If the handshake could not verify the primary's
+    /// identity, also asks the control plane to verify it over the cluster bus.
     pub(crate) fn send(&mut self, outbox: &mut Outbox) {
         while let Some(bytes) = self.link.poll_transmit() {
             outbox.push(DataEvent::PrimaryLinkWrite(bytes));
@@ -124,14 +131,16 @@ impl PrimaryLink {
         }
     }
 
-    /// Continues the handshake, unless the confirmation was requested for an earlier connection.
+    /// Continues the handshake after the control plane has verified the primary's identity. Does
+    /// nothing if `ticket` belongs to an earlier connection.
     pub(crate) fn confirm(&mut self, ticket: Ticket) {
         if self.confirmation == Some(ticket) {
             self.link.confirm_primary();
         }
     }
 
-    /// Requests a connection. In a cluster, `expected` is the node that has to answer.
+    /// Asks the driver to connect to the primary. In a cluster, `expected` is the node ID that the
+    /// server at that address must have.
     pub(crate) fn connect(&mut self, expected: Option<NodeId>, outbox: &mut Outbox) {
         self.link.expect_primary(expected);
         self.confirmation = None;
@@ -157,7 +166,7 @@ impl PrimaryLink {
     /// Closes the connection and logs the reason.
     pub(crate) fn disconnect(&mut self, reason: &DisconnectReason, outbox: &mut Outbox) {
         if let Some(text) = describe(reason) {
-            // These two result from an error that is already recorded in `failure`.
+            // For these two reasons, `failure` already holds a more specific error. Keep it.
             if !matches!(
                 reason,
                 DisconnectReason::LoadFailed | DisconnectReason::NotApplicable
@@ -175,7 +184,8 @@ impl PrimaryLink {
         self.link.refuse(now);
     }
 
-    /// Takes the received commands for applying. The caller returns them with `Replica::take_back`.
+    /// Takes the buffer of commands received from the primary, so that the caller can apply them.
+    /// The caller must give it back with `Replica::take_back`.
     pub(crate) fn lend_received(&mut self) -> Option<Received> {
         self.link.lend_received()
     }
@@ -188,7 +198,7 @@ impl PrimaryLink {
         }
     }
 
-    /// Returns whether the link is up and still needs a client ID.
+    /// Returns whether the link is up but the primary has no ID for `CLIENT LIST` yet.
     pub(crate) fn needs_client_id(&self) -> bool {
         self.is_up() && self.as_client.is_none()
     }
@@ -206,7 +216,8 @@ impl PrimaryLink {
         self.node = Some(node);
     }
 
-    /// Requests a status report once the stream is applied up to `offset`.
+    /// Arranges for the control plane to get a status report once the replication stream has been
+    /// applied up to `offset`.
     pub(crate) const fn await_offset(&mut self, offset: ReplOffset) {
         self.awaited = Some(offset);
     }
@@ -277,7 +288,8 @@ impl PrimaryLink {
         self.link.offset()
     }
 
-    /// Returns `true`, once, when the offset from [`Self::await_offset`] has been reached.
+    /// Returns `true` the first time that it is called after the applied offset has reached the one
+    /// passed to [`Self::await_offset`].
     pub(crate) fn reached_awaited_offset(&mut self) -> bool {
         let offset = self.offset();
         self.awaited.take_if(|awaited| *awaited <= offset).is_some()

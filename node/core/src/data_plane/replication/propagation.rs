@@ -13,7 +13,8 @@ use crate::data_plane::{
 };
 
 impl DataPlane {
-    /// Propagates the effects of a client's command: its writes, expired keys and touched keys.
+    /// Handles the effects of a client's command: propagates its writes and the keys that expired
+    /// during it, and notifies the clients that watch or track the modified keys.
     pub(crate) fn propagate_effects(
         &mut self,
         client: ClientId,
@@ -30,7 +31,8 @@ impl DataPlane {
         }
         if self.effects.flushed_all {
             Scheduler::of(self).save_flushed();
-            // Snapshots for replicas may have begun.
+            // Canceling a background save may have started a waiting snapshot for replicas. Update
+            // the flags that enable the per-command snapshot checks.
             self.update_slow_path();
         }
         if self.effects.enabled && (changed || !self.effects.expired.is_empty()) {
@@ -67,7 +69,7 @@ impl DataPlane {
 }
 
 context! {
-    /// Feeds commands through the [`Stream`] to the replicas and the AOF.
+    /// A borrowed view of the data plane that propagates commands to the replicas and the AOF.
     pub(crate) struct Propagator from DataPlane {
         mut { stream: Stream, primary: Primary, aof: Aof, slot_stats: SlotStats }
         ref {
@@ -78,12 +80,13 @@ context! {
 }
 
 impl<'a> Propagator<'a> {
-    /// Returns whether writes have a consumer: the AOF, a backlog or a replica.
+    /// Returns whether writes must be propagated, because the AOF is enabled or this primary has a
+    /// replication backlog or a replica.
     pub(crate) fn is_recorded(&self) -> bool {
         self.aof.is_fed() || (self.upstream.is_none() && self.primary.is_listening())
     }
 
-    /// Propagates a command that the server generates.
+    /// Propagates a command that the server itself generated, such as the `DEL` of an evicted key.
     pub(crate) fn command(self, db: usize, args: &[&[u8]]) {
         if self.is_recorded() {
             let (stream, mut to) = self.split();
@@ -96,7 +99,8 @@ impl<'a> Propagator<'a> {
         self.command(db, &[if lazy { b"UNLINK" } else { b"DEL" }, key]);
     }
 
-    /// Ends the unit that [`Stream::begin_unit`] began.
+    /// Propagates the commands buffered since [`Stream::begin_unit`], as a transaction if there are
+    /// several.
     pub(crate) fn end_unit(self) {
         let (stream, mut to) = self.split();
         stream.end_unit(&mut to);
@@ -133,7 +137,8 @@ impl<'a> Propagator<'a> {
     }
 }
 
-/// Records the end of a client's writes, which `WAIT` and `WAITAOF` wait for.
+/// Records the replication offset and the AOF position after a client's latest write. `WAIT` and
+/// `WAITAOF` wait until these are acknowledged.
 pub(crate) fn note_offset(clients: &mut Clients, client: ClientId, primary: &Primary, aof: &Aof) {
     if let Some(session) = clients.get_mut(client) {
         session.write_offset = primary.offset();

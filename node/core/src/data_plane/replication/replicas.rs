@@ -8,7 +8,8 @@ use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::{ClientId, Clients, DataPlane, LogLevel, Outbox};
 
 impl DataPlane {
-    /// Handles the events of the `Primary`, and announces new output for replicas.
+    /// Handles the pending events of the primary's replication state machine, and tells the driver
+    /// which replica connections have new output.
     pub(crate) fn serve_replicas(&mut self) {
         while let Some(event) = self.primary.poll_event() {
             event.dispatch(self);
@@ -19,7 +20,8 @@ impl DataPlane {
                 self.clients.announce(client_of(key), &mut self.outbox);
             }
         }
-        // Pause writes for a replica that would otherwise be disconnected (`repl-lag-patience`).
+        // Pause client writes while a replica lags so much that it would otherwise be disconnected
+        // for exceeding its output buffer limit (`repl-lag-patience`).
         let slow = self.primary.holds_writers(self.outbox.now);
         if slow != self.pause.for_replicas() {
             self.pause.by_replicas(slow);
@@ -53,7 +55,9 @@ impl PrimaryEventHandler for DataPlane {
         if let Some(text) = text {
             self.outbox.log(LogLevel::Warning, text);
         }
-        // An `rdb-only` client needs the end of the snapshot. Others must not get half a command.
+        // A client that asked only for the RDB (`REPLCONF rdb-only`) must receive all of it, so
+        // flush its output first. Close any other replica at once, because its pending output may
+        // end in the middle of a command.
         if reason == CloseReason::SnapshotOnly {
             self.clients.close_after_reply(client);
         } else {
@@ -104,7 +108,8 @@ fn peer_ip(clients: &Clients, client: ClientId) -> &str {
     clients.get(client).map_or("", |it| it.about.peer.ip())
 }
 
-/// Disconnects a replica whose command produced a reply at `start`, which would corrupt its stream.
+/// Disconnects a replica that sent a command that produced a reply, because the reply would corrupt
+/// its replication stream. `start` is the offset of the reply in the client's output buffer.
 pub(crate) fn refuse_replica(
     clients: &mut Clients,
     client: ClientId,

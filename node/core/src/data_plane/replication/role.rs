@@ -22,7 +22,8 @@ impl DataPlane {
         self.lost_data.end(&mut self.primary, &mut self.outbox);
         let old = self.leave_primary();
         let history = match &old {
-            // A former replica of this node can continue its history with a partial resync.
+            // This node was a primary, so offer its own replication ID and offset. If the new
+            // primary was its replica, that allows a partial resync.
             None => Some(self.primary.history()),
             Some(old) => old.history(),
         };
@@ -41,7 +42,8 @@ impl DataPlane {
         let config = link_config(&self.config, &self.view);
         let mut link = PrimaryLink::new(host, port, config, history, self.outbox.now);
         if let Some(old) = &old {
-            // A partial resync does not repeat the last `SELECT`.
+            // After a partial resync the stream continues without a new `SELECT`, so keep the
+            // selected database.
             link.link.select_db(old.stream_db());
         }
         if let Some(until) = fresh_until {
@@ -54,7 +56,8 @@ impl DataPlane {
         if self.pause.end_if_demoted(&self.view) {
             self.pause_changed();
         }
-        // During startup, the history to resume from is unknown until the dataset is loaded.
+        // During startup, do not connect yet. The replication ID and offset for `PSYNC` are unknown
+        // until the dataset is loaded.
         if !self.loading.is_starting() {
             self.serve_link();
         }

@@ -42,7 +42,7 @@ struct SlotChange {
     until: Instant,
 }
 
-/// Whether the migrating slots are saved in nodes.conf.
+/// Whether nodes.conf is up to date with the slots that are in the migrating state.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 enum OnDisk {
     #[default]
@@ -52,7 +52,8 @@ enum OnDisk {
     Asked,
 }
 
-/// Slot changes that are not yet replicated or saved.
+/// Tracks `CLUSTER SETSLOT` commands that wait for acknowledgments from replicas, or for their
+/// effect to be saved in nodes.conf.
 #[derive(Debug, Default)]
 pub(crate) struct SlotChanges {
     waiting: Vec<SlotChange>,
@@ -103,7 +104,8 @@ impl SlotChanges {
         online_replicas.peek().is_some() && online_replicas.all(|info| accepts_setslot(&info))
     }
 
-    /// Registers a command that was just replicated, and requests acknowledgments.
+    /// Records a `CLUSTER SETSLOT` that was just sent to the replicas, and asks them to acknowledge
+    /// it.
     pub(crate) fn wait(
         &mut self,
         ticket: Ticket,
@@ -115,15 +117,17 @@ impl SlotChanges {
         self.waiting.push(SlotChange {
             ticket,
             args,
-            // Read the offset first, because an acknowledgment excludes the `GETACK` itself.
+            // Record the offset before `REPLCONF GETACK` is added to the stream. The offset in a
+            // replica's acknowledgment does not include that `GETACK`.
             offset: primary.offset(),
             until: now + timeout,
         });
         primary.request_acks();
     }
 
-    /// Takes a command that all replicas have acknowledged, or any command if this node has been
-    /// demoted. Commands that have timed out fail with `NOREPLICAS`.
+    /// Takes the next waiting `CLUSTER SETSLOT` that all replicas have acknowledged. If this node
+    /// has become a replica, takes any. Commands that have timed out are answered with `NOREPLICAS`
+    /// and dropped.
     pub(crate) fn next_acknowledged(
         &mut self,
         primary: &Primary,
@@ -202,7 +206,8 @@ fn open_slot(text: &[u8]) -> Option<Vec<Bytes>> {
 }
 
 context! {
-    /// Replicates `CLUSTER SETSLOT` before it takes effect.
+    /// A borrowed view of the data plane that sends `CLUSTER SETSLOT` to the replicas before it
+    /// takes effect.
     pub(crate) struct SlotReplicator from DataPlane {
         mut { slot_changes: SlotChanges, primary: Primary, stream: Stream, outbox: Outbox }
         ref { upstream: Option<Box<PrimaryLink>>, pause: Pause, view: ClusterView, keyspace: Keyspace }
@@ -212,7 +217,8 @@ context! {
 impl SlotReplicator<'_> {
     /// Returns whether there are replicas and all of them accept `CLUSTER SETSLOT`.
     pub(crate) fn replicas_want_slots(&self) -> bool {
-        // Nothing may enter the stream during a manual failover.
+        // During a manual failover the replication offset must stay fixed, so nothing may be added
+        // to the stream.
         self.upstream.is_none()
             && !self.pause.for_failover()
             && SlotChanges::replicas_accept_setslot(self.primary)
@@ -220,7 +226,8 @@ impl SlotReplicator<'_> {
 
     /// Sends a `CLUSTER SETSLOT` that the control plane has accepted to the replicas.
     pub(crate) fn replicate(&mut self, ticket: Ticket, args: Vec<Bytes>) {
-        // The replicas may have disconnected, or a failover may have begun.
+        // Check again: while the control plane was validating the command, the replicas may have
+        // disconnected or a failover may have begun.
         if !self.replicas_want_slots() {
             return self.commit(ticket, args);
         }
@@ -239,7 +246,8 @@ impl SlotReplicator<'_> {
         }
     }
 
-    /// Commits the changes that all replicas have acknowledged, and fails those that timed out.
+    /// Applies the `CLUSTER SETSLOT` commands that all replicas have acknowledged, and fails those
+    /// that timed out.
     pub(crate) fn poll(&mut self) {
         let is_replica = self.upstream.is_some();
         while let Some((ticket, args)) =
@@ -250,7 +258,7 @@ impl SlotReplicator<'_> {
         }
     }
 
-    /// Asks the control plane to apply a change.
+    /// Asks the control plane to apply a `CLUSTER SETSLOT` and to answer the client.
     fn commit(&mut self, ticket: Ticket, args: Vec<Bytes>) {
         let request = ClusterRequest::SetSlot {
             keys_here: keys_in_named_slot(self.keyspace, &args),
@@ -260,7 +268,8 @@ impl SlotReplicator<'_> {
         self.outbox.send_to_control(ToControl::Cluster(ClusterCall {
             ticket,
             request,
-            // Neither `OK` nor an error depends on how the client is connected.
+            // The reply is `OK` or an error, which is the same for every RESP version and
+            // connection type. Defaults are therefore enough for these fields.
             version: Version::default(),
             tls: false,
             outside: false,
@@ -286,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeout_option_is_split_from_arguments() {
+    fn setslot_timeout_option_is_parsed_and_removed_from_the_arguments() {
         let args = |text: &str| -> Vec<Bytes> {
             let words = text.split(' ');
             words
@@ -300,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn valkey_slot_states_parse_to_setslot_arguments() {
+    fn migrating_and_importing_slots_in_valkey_rdb_become_setslot_arguments() {
         let words = |text: &[u8]| open_slot(text).map(|words| words.join(&b' '));
         assert_eq!(words(b"7<abc").as_deref(), Some(&b"7 IMPORTING abc"[..]));
         assert_eq!(words(b"7>abc").as_deref(), Some(&b"7 MIGRATING abc"[..]));

@@ -9,11 +9,12 @@ use shoal_slots::{ClusterView, Instant, ReplOffset, Role};
 use crate::data_plane::{DataPlane, Outbox, PrimaryLink, Settings};
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl};
 
-/// The interval at which an unchanged status is reported again.
+/// The interval at which the replication status is sent to the control plane even if it has not
+/// changed.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 context! {
-    /// Sends the replication status to the control plane.
+    /// A borrowed view of the data plane that sends the replication status to the control plane.
     pub(crate) struct StatusReporter from DataPlane {
         mut { reported: Option<(ReplicationStatus, Instant)>, outbox: Outbox }
         ref {
@@ -24,7 +25,7 @@ context! {
 }
 
 impl StatusReporter<'_> {
-    /// Reports the status, in cluster mode.
+    /// Sends the replication status to the control plane. Does nothing outside cluster mode.
     pub(crate) fn report(self) {
         if self.settings.cluster_enabled {
             let status = self.status();
@@ -33,7 +34,8 @@ impl StatusReporter<'_> {
         }
     }
 
-    /// Reports the status if it changed or is due. Each report wakes the control thread.
+    /// Sends the replication status only if it has changed or [`REPORT_INTERVAL`] has passed,
+    /// because each report wakes the control plane's thread.
     pub(crate) fn report_if_changed(self) {
         let is_known = self.reported.is_some_and(|(reported, at)| {
             reported == self.status() && self.outbox.now.instant.since(at) < REPORT_INTERVAL
@@ -57,7 +59,8 @@ pub(crate) fn status(
     keyspace: &Keyspace,
 ) -> ReplicationStatus {
     let link = match upstream {
-        // A replica that starts without its primary's address has no link, but may have the data.
+        // A replica whose primary has no known address has no link to it, but may still hold the
+        // data. Report the link as down instead of absent.
         None if has_lost_primary(view) => PrimaryLinkStatus::Down {
             since: None,
             has_data: keyspace.total_keys() > 0,
@@ -81,7 +84,8 @@ pub(crate) fn status(
     }
 }
 
-/// Returns the replication offset: produced on a primary, applied on a replica.
+/// Returns the replication offset. On a primary, that is the end of the stream it has produced. On
+/// a replica, it is how much of the primary's stream has been applied.
 pub(crate) fn offset(primary: &Primary, upstream: Option<&PrimaryLink>) -> ReplOffset {
     upstream.map_or_else(|| primary.offset(), PrimaryLink::offset)
 }

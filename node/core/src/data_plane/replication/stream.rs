@@ -1,8 +1,8 @@
 //! Feeds writes into the replication stream and the AOF.
 //!
-//! A command is propagated verbatim unless its handler supplies a replacement. The effects of one
-//! command or transaction form an atomic *unit*, which is wrapped in `MULTI` and `EXEC` if it has
-//! more than one command.
+//! A command is propagated verbatim unless its handler supplies a replacement. The commands that
+//! result from one client command, transaction or script form an atomic *unit*. A unit is buffered
+//! until it is complete, and is wrapped in `MULTI` and `EXEC` if it has more than one command.
 
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Effects, Options, Propagation};
@@ -33,11 +33,12 @@ impl Default for Destinations {
     }
 }
 
-/// The consumers of propagated commands, borrowed for one call.
+/// The receivers of propagated commands (the replicas and the AOF), borrowed for one call.
 pub(crate) struct Listeners<'a> {
     pub(crate) primary: &'a mut Primary,
     pub(crate) aof: &'a mut Aof,
-    /// Present while per-slot statistics are enabled.
+    /// The per-slot statistics, which count the bytes sent to replicas. `None` if they are
+    /// disabled.
     pub(crate) slot_stats: Option<&'a mut SlotStats>,
     pub(crate) options: &'a Options,
     pub(crate) now: UnixMillis,
@@ -64,22 +65,28 @@ impl Listeners<'_> {
     }
 }
 
-/// Buffers the commands of an atomic unit and propagates them.
+/// Propagates commands to the replicas and the AOF. Commands that must be applied atomically, such
+/// as those of a transaction or script, are buffered until the last one is known.
 #[derive(Debug, Default)]
 pub(crate) struct Stream {
-    /// Whether a unit is open, so that commands are buffered.
+    /// Whether commands are being buffered, between `begin_unit` and `end_unit`, to be propagated
+    /// atomically.
     is_open: bool,
-    /// The encoded commands of the open unit. The end also serves as scratch space for encoding.
+    /// The RESP encoding of the buffered commands. A command that is propagated immediately is also
+    /// encoded at the end of this buffer, and then removed.
     bytes: Vec<u8>,
-    /// The database, end offset in `bytes` and destinations of each buffered command.
+    /// For each buffered command: its database, the offset in `bytes` at which it ends, and whether
+    /// it goes to the replicas and the AOF.
     commands: Vec<(u32, usize, Destinations)>,
-    /// The destinations of subsequent commands.
+    /// Whether the commands buffered from now on go to the replicas, the AOF or both
+    /// (`redis.set_repl`).
     destinations: Destinations,
     has_grown: bool,
 }
 
 impl Stream {
-    /// Returns whether a unit is open.
+    /// Returns whether commands are being buffered for atomic propagation, which means that a
+    /// transaction or script is in progress.
     pub(crate) const fn is_open(&self) -> bool {
         self.is_open
     }
@@ -118,12 +125,14 @@ impl Stream {
         self.bytes.clear();
     }
 
-    /// Sets the destinations of a script's subsequent writes.
+    /// Sets whether a script's subsequent writes go to the replicas, the AOF or both
+    /// (`redis.set_repl`).
     pub(crate) const fn set_destinations(&mut self, destinations: Destinations) {
         self.destinations = destinations;
     }
 
-    /// Propagates the effects of a command, as one unit if there are several.
+    /// Propagates a command's writes, preceded by the deletions of the keys that expired during it.
+    /// If that makes several commands, they are wrapped in `MULTI` and `EXEC`.
     pub(crate) fn propagate(
         &mut self,
         effects: &Effects,
@@ -175,7 +184,8 @@ impl Stream {
         }
     }
 
-    /// Propagates an encoded command, or buffers it if a unit is open.
+    /// Propagates a RESP-encoded command. Within a transaction or script, buffers it until
+    /// `end_unit`.
     #[inline]
     pub(crate) fn feed(&mut self, db: u32, command: &[u8], to: &mut Listeners<'_>) {
         self.has_grown = true;
@@ -188,7 +198,8 @@ impl Stream {
         }
     }
 
-    /// Like [`Self::feed`], but encodes the command from its arguments.
+    /// Encodes a command from its arguments and propagates it. Within a transaction or script,
+    /// buffers it until `end_unit`.
     pub(crate) fn feed_args(&mut self, db: usize, words: &[&[u8]], to: &mut Listeners<'_>) {
         let start = self.bytes.len();
         write_command(&mut self.bytes, words);
@@ -208,7 +219,8 @@ impl Stream {
         }
     }
 
-    /// Sends a command to the replicas only, bypassing the AOF and any open unit.
+    /// Sends a command to the replicas immediately, even within a transaction, and does not append
+    /// it to the AOF.
     pub(crate) fn feed_replicas(&mut self, db: usize, words: &[&[u8]], primary: &mut Primary) {
         if !primary.is_listening() {
             return;
@@ -221,12 +233,14 @@ impl Stream {
         self.bytes.truncate(start);
     }
 
-    /// Records that replicas may have new output, although no command was fed.
+    /// Records that replicas may have new output that did not pass through this type, such as
+    /// `REPLCONF GETACK`.
     pub(crate) const fn note_growth(&mut self) {
         self.has_grown = true;
     }
 
-    /// Returns the flag of [`Self::take_growth`] without clearing it.
+    /// Returns whether replicas may have new output. Unlike [`Self::take_growth`], does not clear
+    /// the flag.
     pub(crate) const fn has_grown(&self) -> bool {
         self.has_grown
     }
@@ -252,7 +266,8 @@ fn needs_frame(effects: &Effects, spec: &CommandSpec) -> bool {
         Propagation::Instead(commands) => commands.len(),
     };
     let own = if effects.dirty > 0 { own } else { 0 };
-    // Keys that expire during a keyspace scan are independent deletions, and need no transaction.
+    // A command that scans the keyspace can expire many keys. Those deletions are independent of
+    // each other, so they need no transaction.
     effects.expired.len() + own > 1 && !attributes(spec).contains(Attributes::SCANS_KEYS)
 }
 

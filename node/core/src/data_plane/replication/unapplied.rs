@@ -7,7 +7,7 @@ use shoal_keyspace::command::CommandSpec;
 
 use crate::data_plane::execution::MAY_WRITE;
 
-/// The error of a replicated or replayed command.
+/// The error of a command that came from the primary or the AOF, with its likely cause.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Unapplied {
     /// The error reply, including its code.
@@ -17,11 +17,13 @@ pub(crate) struct Unapplied {
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Cause {
-    /// The command or its syntax is not supported here.
+    /// This server does not support the command or its syntax.
     Unknown,
-    /// The command conflicts with this node's data, although it originally succeeded.
+    /// The command succeeded on the server that propagated it but failed here, so the datasets
+    /// differ.
     Data,
-    /// The original may have failed too, because scripts are propagated even if they fail.
+    /// A script failed. It may have failed on the primary too, because a script is propagated even
+    /// if it fails.
     Repeated,
     /// The command does not affect the dataset.
     Unrelated,
@@ -36,7 +38,8 @@ impl Unapplied {
         }
     }
 
-    /// Creates the error for a command that only clients can execute.
+    /// Creates the error for a command that needs a client connection, and so cannot be executed
+    /// from the primary's stream or the AOF.
     pub(crate) fn for_clients(spec: &CommandSpec) -> Self {
         let cause = if spec.flags.intersects(MAY_WRITE) {
             Cause::Unknown
@@ -64,7 +67,8 @@ impl Unapplied {
         Self { text, cause }
     }
 
-    /// Classifies the error reply of a script. Only `NOSCRIPT` implies divergence.
+    /// Classifies the error reply of a replicated script. `NOSCRIPT` means that the script did not
+    /// run here, so the dataset has diverged. Any other error may have occurred on the primary too.
     pub(crate) fn of_script(text: String) -> Self {
         let cause = if text.starts_with("NOSCRIPT ") {
             Cause::Unknown
@@ -74,12 +78,15 @@ impl Unapplied {
         Self { text, cause }
     }
 
-    /// Returns whether the dataset now differs from that of the original server.
+    /// Returns whether this error means that the dataset differs from that of the server that
+    /// propagated the command.
     pub(crate) const fn implies_divergence(&self) -> bool {
         matches!(self.cause, Cause::Unknown | Cause::Data)
     }
 
-    /// Like [`Self::implies_divergence`], but tolerates data conflicts caused by local changes.
+    /// Returns whether this error means that a replica has unexpectedly diverged from its primary.
+    /// If the replica is writable or evicts keys (`has_local_changes`), errors caused by differing
+    /// data are expected and do not count.
     fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
         match self.cause {
             Cause::Unknown => true,
@@ -126,7 +133,9 @@ impl OnError {
         }
     }
 
-    /// Returns a replica's action. `has_local_changes` is whether it is writable or evicts keys.
+    /// Returns what a replica does after a command from its primary fails with `error`.
+    /// `has_local_changes` is whether the replica is writable or evicts keys, so that its data may
+    /// legitimately differ.
     pub(crate) fn on_replica(self, error: &Unapplied, has_local_changes: bool) -> Consequence {
         match self {
             Self::Ignore => Consequence::Resume,
@@ -142,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replica_resyncs_or_panics_only_on_divergence() {
+    fn failed_replicated_command_causes_resync_or_panic_only_if_data_diverged() {
         let cases = [
             (
                 Unapplied::unknown("ERR unknown command 'hsetex'"),

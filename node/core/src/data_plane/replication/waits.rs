@@ -1,7 +1,8 @@
 //! `WAIT` and `WAITAOF`, which block a client until its writes are replicated or synced.
 //!
-//! Replicas report their applied and synced offsets. Local durability is tracked by AOF position
-//! instead, because that advances even when there is no replication stream.
+//! Replicas report the replication offsets that they have applied and synced. Local durability is
+//! tracked by the number of bytes appended to the AOF instead, because that advances even when
+//! there is no replication stream.
 
 use core::time::Duration;
 
@@ -27,7 +28,8 @@ pub(crate) const NO_AOF: &str =
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 
-/// The condition that a blocked client waits for. Its session records its last write.
+/// The condition for which a client is blocked in `WAIT` or `WAITAOF`. The offset of the write that
+/// it waits for is stored in the client's [`Session`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Wait {
     /// The required number of replicas.
@@ -40,9 +42,9 @@ pub(crate) struct Wait {
 /// The kind of acknowledgment required.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum AckKind {
-    /// Applied in memory (`WAIT`).
+    /// Replicas must have applied the write in memory (`WAIT`).
     Applied,
-    /// Synced to the AOF (`WAITAOF`).
+    /// Replicas must have synced the write to their AOF (`WAITAOF`).
     Synced {
         /// Whether the local AOF must be synced too.
         local: bool,
@@ -166,7 +168,8 @@ fn deadline(call: &Call<'_>, index: usize) -> Result<Option<Instant>, &'static s
 impl WaitContext<'_> {
     fn wait_for(self, client: ClientId, wait: Wait) -> Flow {
         let count = wait.count(self.clients.get(client), self.primary, self.aof);
-        // Neither a transaction nor a script ever waits.
+        // Within a transaction or script, the command does not block. It replies with the current
+        // count.
         let waits =
             !self.clients.flags_of(client).contains(Flags::MULTI) && !self.scripts.is_running();
         if wait.is_met(count) || !waits {

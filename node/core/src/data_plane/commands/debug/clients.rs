@@ -10,7 +10,7 @@ const SMALLEST_LOG: u32 = 15;
 const LARGEST_LOG: u32 = 33;
 const CLASSES: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
 
-/// `DEBUG CLIENT-EVICTION`.
+/// Handles `DEBUG CLIENT-EVICTION`: reports the clients' memory usage in power-of-two buckets.
 pub(super) fn client_eviction(clients: &Clients, settings: &Settings) -> Outcome {
     if settings.clients_memory_max.is_none() {
         return Err("ERR maxmemory-clients is disabled.".into());
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_sizes_map_to_power_of_two_buckets() {
+    fn client_memory_usage_is_grouped_into_power_of_two_buckets() {
         for (memory, class) in [
             (0, 0),
             (32_767, 0),

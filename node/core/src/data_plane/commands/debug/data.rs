@@ -52,7 +52,7 @@ pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     Flow::Stop.into()
 }
 
-/// `DEBUG DIGEST`.
+/// Handles `DEBUG DIGEST`: returns a digest of the whole dataset.
 pub(super) fn digest(keyspace: &Keyspace) -> Outcome {
     Ok(Reply::Simple(hex(&keyspace.digest())))
 }

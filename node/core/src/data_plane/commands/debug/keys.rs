@@ -35,7 +35,8 @@ fn facts(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Result<KeyFacts, &'
     facts.ok_or(NO_SUCH_KEY)
 }
 
-/// `DEBUG SDSLEN key`. Key and value share one allocation, whose overhead counts for the value.
+/// Handles `DEBUG SDSLEN key`. Shoal stores a key and its value in one allocation, so the reply
+/// attributes all memory except the key's bytes to the value.
 pub(super) fn sdslen(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome {
     let facts = keyspace.string_facts(db, call.arg(2).unwrap_or_default());
     let facts = facts.ok_or(NO_SUCH_KEY)?;
@@ -80,7 +81,8 @@ pub(super) fn htstats_key(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Ou
     Ok(Reply::Text(text.ok_or(NO_SUCH_KEY)?.ok_or(NO_TABLE)?))
 }
 
-/// `DEBUG STRUCTSIZE`. Each key costs one table pointer and an 8-byte allocation header.
+/// Handles `DEBUG STRUCTSIZE`. Shoal has no `robj` or `dictEntry`, so it reports its own per-key
+/// costs under those names: an 8-byte allocation header and one hash table pointer.
 pub(super) fn structsize() -> Outcome {
     let text = format!("bits:{} robj:8 dictentry:8 ", usize::BITS);
     Ok(Reply::Bulk(text.into()))

@@ -19,7 +19,7 @@ const CLOSED: &str = "ERR DEBUG command not allowed. If the enable-debug-command
      can run it from a local connection, otherwise you need to set this option in the configuration file, and then \
      restart the server.";
 
-/// `DEBUG subcommand …`.
+/// Handles `DEBUG` by dispatching to the subcommand, if `enable-debug-command` allows it.
 pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !is_allowed(plane.settings.debug_command, &plane.clients, call) {
         return Err(CLOSED.into());
@@ -57,7 +57,8 @@ pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         (b"QUICKLIST-PACKED-THRESHOLD", 1) => switches::packed_threshold(keyspace, call),
         (b"RELOAD", _) => data::reload(plane, call),
         (b"REPLICATE", 1..) => data::replicate(&mut plane.stream, &mut plane.primary, db, call),
-        // Idle clients own no reply buffer, so there is nothing to resize.
+        // Accept the subcommand without effect. Shoal keeps no reply buffer for an idle client, so
+        // there is nothing to resize.
         (b"REPLYBUFFER", 2) if call.arg_is(2, "RESIZING") => Ok(Reply::Ok),
         (b"REPLYBUFFER", 2) if call.arg_is(2, "PEAK-RESET-TIME") => switches::peak_reset_time(call),
         (b"RESTART", _) => process::restart(plane, call),
@@ -75,7 +76,7 @@ pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
 }
 
 fn unknown(clients: &mut Clients, call: &Call<'_>) -> Outcome {
-    /// The number of bytes of the name that the error quotes.
+    /// The error quotes at most this many bytes of the unknown subcommand's name.
     const SHOWN: usize = 128;
     let name = call.arg(1).unwrap_or_default();
     let name = name.get(..SHOWN).unwrap_or(name);
@@ -85,7 +86,8 @@ fn unknown(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     Flow::Next.into()
 }
 
-/// Calls `set` with whether the argument is nonzero. As with `atoi`, any other text is zero.
+/// Parses the argument of an on/off subcommand, and calls `set` with `true` if it is a nonzero
+/// number. As with C's `atoi`, text that does not start with a number counts as zero.
 fn switch(call: &Call<'_>, set: impl FnOnce(bool)) -> Outcome {
     let text = call.arg(2).unwrap_or_default().trim_ascii_start();
     let text = text.strip_prefix(b"-").unwrap_or(text);

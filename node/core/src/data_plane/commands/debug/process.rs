@@ -42,7 +42,7 @@ pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         restart: Some(pause_before_start(call)?),
         ..ShutdownRequest::default()
     };
-    // The rewrite fails harmlessly if there is no configuration file.
+    // Rewrite the configuration file first. If there is none, that fails and the restart continues.
     let ticket = plane.outbox.new_ticket();
     plane.outbox.push(DataEvent::RewriteConfig { ticket });
     shut_down(plane, call.client, request).into()

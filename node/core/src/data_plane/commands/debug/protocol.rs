@@ -53,7 +53,8 @@ fn map(reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// Writes an attribute and then a reply, because an attribute alone is not a reply.
+/// Writes a RESP3 attribute followed by a normal reply, because clients do not treat an attribute
+/// as the reply to a command.
 fn attribute(reply: &mut ReplyWriter<'_>) {
     if reply.attribute(1) {
         reply.bulk(b"key-popularity");
@@ -64,7 +65,8 @@ fn attribute(reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"Some real reply following the attribute");
 }
 
-/// Writes a push and then a reply, because a push alone is not a reply.
+/// Writes a RESP3 push message followed by a normal reply, because clients do not treat a push as
+/// the reply to a command.
 fn push(reply: &mut ReplyWriter<'_>) {
     if reply.version() == Version::Resp2 {
         return reply.error("ERR RESP2 is not supported by this command");

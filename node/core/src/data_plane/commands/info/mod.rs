@@ -1,7 +1,8 @@
 //! `INFO`: selects and orders the sections, which the submodules produce.
 //!
-//! Field names match Redis, because tools parse them. Fields for features that Shoal lacks, such as
-//! forks and defragmentation, report an idle value if a tool is known to read them.
+//! Field names match Redis, because tools parse them. If a tool is known to read a field about a
+//! feature that Shoal lacks, such as forking or defragmentation, the field is present with a
+//! constant value such as 0.
 
 mod memory;
 mod persistence;
@@ -27,12 +28,13 @@ macro_rules! lines {
 }
 pub(crate) use lines;
 
-/// The arguments of `INFO` that select a section, besides its name.
+/// The group arguments of `INFO` (`default`, `all`, `everything`) that include a section. Every
+/// section can also be requested by its name.
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Group {
-    /// No arguments, `default`, `all` and `everything`.
+    /// Included in `INFO` without arguments, and with `default`, `all` or `everything`.
     Default,
-    /// `all` and `everything`.
+    /// Included only in `INFO all` and `INFO everything`.
     All,
     None,
 }
@@ -76,7 +78,7 @@ fn push_section(text: &mut String, name: &str, lines: Lines) {
     let separator = if text.is_empty() { "" } else { "\r\n" };
     text.extend([separator, "# ", name, "\r\n"]);
     for (name, mut value) in lines {
-        // A value must not be able to add fields.
+        // Replace line breaks, so that a value cannot inject additional `INFO` fields.
         if value.contains(['\r', '\n']) {
             value = value.replace(['\r', '\n'], "_");
         }

@@ -10,7 +10,8 @@ pub(super) fn persistence(plane: &DataPlane) -> Lines {
     let (snapshots, now) = (&plane.snapshots, plane.outbox.now.instant);
     let status = snapshots.status();
     let progress = plane.keyspace.snapshot_progress().unwrap_or_default();
-    // Snapshots do not fork, so the memory that a snapshot retains stands in for copy-on-write.
+    // Shoal does not fork, so the copy-on-write fields report the extra memory that the running
+    // snapshot uses instead.
     let retained = snapshots.memory(&plane.keyspace);
     let began = snapshots.background_since();
     let last = plane.loading.last();
@@ -56,7 +57,7 @@ fn loading(progress: &LoadProgress, now: Instant) -> Lines {
         total => total,
     };
     let left = total.saturating_sub(progress.loaded).max(1);
-    // Within the first second there is no estimate.
+    // The loading rate is unknown during the first second, so report an ETA of one second.
     let eta = match now.since(progress.started.instant).as_secs() {
         0 => 1,
         elapsed => elapsed.saturating_mul(left) / (progress.loaded + 1),

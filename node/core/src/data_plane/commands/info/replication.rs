@@ -22,7 +22,8 @@ pub(super) fn replication(plane: &DataPlane) -> Lines {
         lines.extend(lines! { "min_slaves_good_slaves": good });
     }
     for (n, info) in primary.replicas().enumerate() {
-        // The replica chooses this text, so it must not be able to add fields.
+        // A replica can announce any text as its address (`REPLCONF ip-address`). Replace
+        // separators, so that it cannot inject additional `INFO` fields.
         let ip = replica_address(&plane.clients, &info);
         let ip = ip.replace(['\r', '\n', ',', '='], "_");
         let lag = match info.stage {

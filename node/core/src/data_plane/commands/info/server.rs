@@ -64,7 +64,8 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
     let replicas = plane.primary.replicas().count();
     lines! {
         "connected_clients": (plane.clients.len() + primary).saturating_sub(replicas),
-        // Two links per known peer, as long as all of them are up.
+        // This is an estimate: one inbound and one outbound cluster bus link for each other known
+        // node.
         "cluster_connections": 2 * plane.view.nodes().len().saturating_sub(1),
         "maxclients": plane.settings.clients_max,
         "client_recent_max_input_buffer": plane.clients.memory.inputs.get(),
@@ -99,7 +100,8 @@ pub(super) fn keyspace(keyspace: &Keyspace, settings: &Settings) -> Lines {
         let (ttl, timed) = (keyspace.average_ttl(db), keyspace.timed_hashes(db));
         let mut value = format!("keys={keys},expires={expires},avg_ttl={ttl}");
         if timed > 0 {
-            // Redis and Valkey use different names for this count.
+            // Report the number of hashes with field TTLs twice, under Redis' name and under
+            // Valkey's.
             value += &format!(",subexpiry={timed},keys_with_volatile_items={timed}");
         }
         lines.push((format!("db{db}").into(), value));

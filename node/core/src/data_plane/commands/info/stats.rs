@@ -28,7 +28,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "sync_partial_ok": stats.sync_partial_ok,
         "sync_partial_err": stats.sync_partial_err,
         "expired_keys": keys.expired,
-        // Redis and Valkey use different names for this count.
+        // Report the number of expired hash fields twice, under Redis' name and under Valkey's.
         "expired_subkeys": keys.expired_fields,
         "expired_fields": keys.expired_fields,
         "expired_stale_perc": format!("{:.2}", plane.expiry.stale() * 100.0),

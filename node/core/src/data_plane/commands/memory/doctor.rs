@@ -5,12 +5,13 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::execution::call::Call;
 use crate::data_plane::execution::reply::{Outcome, Reply};
 
-/// Minimum used memory for a diagnosis, in bytes.
+/// `MEMORY DOCTOR` makes no diagnosis while the node uses fewer bytes than this.
 const LITTLE: u64 = 5 << 20;
-/// Overheads below this many bytes are never reported.
+/// Fragmentation and other overheads are reported only if they exceed this many bytes.
 const NEGLIGIBLE: u64 = 10 << 20;
-/// Average memory per client, in bytes, above which it is reported. Likewise for replicas below.
+/// Client buffers are reported if the average memory per client exceeds this many bytes.
 const CLIENT_BUFFER: u64 = 200 << 10;
+/// Replica buffers are reported if the average buffered stream per replica exceeds this many bytes.
 const REPLICA_BUFFER: u64 = 10 << 20;
 
 const EMPTY: &str = "There is too little data here for a diagnosis. Come back when there are a few megabytes more.\n";
@@ -29,7 +30,7 @@ const REPLICAS: &str = " * Replicas: on average more than 10 MB of the stream wa
 const CLIENTS: &str = " * Clients: on average they take more than 200 kB each. Some do not read their replies, or ask for \
      too much at once: CLIENT LIST shows which.\n";
 
-/// `MEMORY DOCTOR`.
+/// Handles `MEMORY DOCTOR`: checks for a past peak, fragmentation and large buffers.
 pub(crate) fn doctor(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     let overhead = Overhead::of(plane);
     if overhead.used < LITTLE {

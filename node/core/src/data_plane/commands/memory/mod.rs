@@ -19,13 +19,14 @@ use crate::data_plane::{DataEvent, DataPlane};
 use crate::messages::Ticket;
 
 context! {
-    /// The state for sending a request to the allocator.
+    /// The parts of the data plane needed to send a request to the memory allocator.
     pub(crate) struct AllocatorContext from DataPlane {
         mut { clients: Clients, outbox: Outbox }
     }
 }
 
-/// Sends a request to the driver, which owns the allocator, and blocks the client.
+/// Asks the I/O driver to query or control the memory allocator, and blocks the client until the
+/// driver answers.
 pub(crate) fn ask_allocator(
     cx: AllocatorContext<'_>,
     call: &Call<'_>,

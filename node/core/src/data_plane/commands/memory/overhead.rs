@@ -12,7 +12,8 @@ pub(crate) struct Overhead {
     pub(crate) startup: u64,
     /// The replication backlog.
     pub(crate) backlog: u64,
-    /// Replication stream retained beyond the backlog for slow replicas.
+    /// The part of the replication stream that is older than the backlog, but is kept because a
+    /// slow replica has not received it yet.
     pub(crate) replicas: u64,
     pub(crate) clients: u64,
     /// The AOF write buffer.
@@ -56,7 +57,8 @@ impl Overhead {
         self.used - self.total
     }
 
-    /// Returns the memory allocated since startup, or 1 if that is 0.
+    /// Returns how many more bytes are in use than at startup. Returns 1 instead of 0, so that the
+    /// result can be a divisor.
     const fn net(&self) -> u64 {
         let net = self.used - self.startup;
         if net == 0 { 1 } else { net }

@@ -36,7 +36,8 @@ pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ("allocator.active", facts.active),
         ("allocator.resident", facts.resident),
     ];
-    // Each of these is reported as a ratio and as a difference.
+    // Each entry compares two memory sizes, and is reported both as their ratio and as their
+    // difference in bytes.
     let excess = [
         (
             "allocator-fragmentation",
@@ -53,7 +54,8 @@ pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     reply.map(fixed + databases.clone().count() + 2 * excess.len());
     reply.counts(&totals);
     for db in databases {
-        // One table holds the keys, their expiry times and their order by slot.
+        // Shoal has no separate tables for expiry times or for keys by slot, so those two fields
+        // are always 0.
         reply.field(&format!("db.{db}")).map(3);
         reply.counts(&[
             ("overhead.hashtable.main", keyspace.table_memory(db) as u64),

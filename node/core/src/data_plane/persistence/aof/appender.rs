@@ -1,8 +1,9 @@
 //! Writes the AOF buffer once per event-loop iteration, and syncs it according to `appendfsync`.
 //!
-//! A write only reaches the page cache, where it survives a process crash. That is fast, so it runs
-//! inline, before replies are sent. During an fsync the kernel may block writes, so they run on
-//! another thread, later commands are batched, and replies do not wait.
+//! A write only reaches the page cache, where it survives a process crash. That is fast, so the
+//! write normally runs *inline*: on the data plane's own thread, before replies are sent. While an
+//! fsync is running, the kernel may block writes. A write then runs on another thread, later
+//! commands are batched into the next write, and replies do not wait for it.
 //!
 //! With `always`, nothing is written during an fsync, and clients that made or may have observed a
 //! write wait for the next fsync. An fsync that is faster than a round trip to another thread runs
@@ -13,9 +14,11 @@
 //! back nor acknowledged. Otherwise client writes are refused until the disk recovers, and the
 //! buffer is kept.
 //!
-//! A replica cannot refuse its primary's writes. Once [`UNWRITABLE_MAX`] bytes wait for a failing
-//! disk, it discards them and appends nothing more to the existing files, which therefore remain a
-//! prefix of the history. A rewrite then replaces them, as when the AOF is first enabled.
+//! A replica cannot refuse its primary's writes. Once [`UNWRITABLE_MAX`] bytes are buffered for a
+//! failing disk, the replica discards them and appends nothing more to the existing files, so that
+//! those files have no gap. A rewrite then replaces the files, as when the AOF is first enabled.
+//!
+//! An *AOF position* counts the bytes appended since the process started, across all files.
 
 use core::time::Duration;
 
@@ -38,11 +41,13 @@ use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// The buffer size in bytes above which client writes are paused.
 const BUFFERED_MAX: usize = 64 * 1024 * 1024;
-/// The number of bytes that a replica buffers while the AOF cannot be written.
+/// The number of bytes that a replica buffers while the AOF cannot be written. Above this limit it
+/// discards the buffer, and later rewrites the AOF.
 const UNWRITABLE_MAX: usize = 16 * 1024 * 1024;
 /// The maximum age of an unsynced change with `appendfsync everysec`.
 const UNSYNCED_MAX: Duration = Duration::from_secs(2);
-/// The largest write or fsync, in bytes, that runs inline and so blocks all clients.
+/// The largest write or fsync, in bytes, that may run on the data plane's own thread, where it
+/// blocks all clients. A larger one runs on a background thread.
 const INLINE_MAX: usize = 1024 * 1024;
 /// The minimum interval between log messages about write errors.
 const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -71,7 +76,8 @@ pub(super) struct Appender {
     synced_at: Instant,
     ages: Ages,
     stream: StreamMarks,
-    /// Whether the AOF was on, and its synced position, at the last `has_synced_more` call.
+    /// The state that the previous `has_synced_more` call saw: whether the AOF was on, and how many
+    /// bytes were synced.
     reported_sync: (bool, u64),
     /// Whether client writes are paused because the disk is too slow.
     slow: bool,
@@ -81,17 +87,18 @@ pub(super) struct Appender {
     waiting_clients: usize,
     write_error: Option<String>,
     sync_error: Option<String>,
-    /// The write error that caused changes to be discarded, until a rewrite has restored them.
+    /// The write error that forced buffered commands to be discarded. It stays set until an AOF
+    /// rewrite has put the whole dataset on disk again.
     discard_error: Option<String>,
     error_logged_at: Option<Instant>,
     /// Whether a fatal I/O error has occurred, so that the process is exiting.
     fatal_error: bool,
     /// Whether a shutdown is waiting for the AOF.
     ending: bool,
-    /// The total size of the AOF in bytes after the last rewrite.
+    /// The total size of the AOF in bytes right after the last rewrite (`aof_base_size` in `INFO`).
     base_size: u64,
     current_size: u64,
-    /// `DEBUG AOF-FLUSH-SLEEP`, in microseconds.
+    /// The delay before each write that `DEBUG AOF-FLUSH-SLEEP` has set, in microseconds.
     flush_sleep: u64,
 }
 
@@ -140,7 +147,7 @@ impl Appender {
         self.writer.forget_db();
     }
 
-    /// Returns the AOF position after the last appended command.
+    /// Returns the current AOF position: the number of bytes appended since the process started.
     pub(super) const fn position(&self) -> u64 {
         self.output.appended()
     }
@@ -150,14 +157,15 @@ impl Appender {
         self.state == State::On && self.output.synced() >= position
     }
 
-    /// Returns whether the result of `has_synced` may have changed since the previous call.
+    /// Returns whether an fsync has made more data durable, or the AOF was turned on or off, since
+    /// the previous call. Clients blocked in `WAITAOF` then need to be checked again.
     pub(super) fn has_synced_more(&mut self) -> bool {
         let now = (self.state == State::On, self.output.synced());
         core::mem::replace(&mut self.reported_sync, now) != now
     }
 
-    /// Returns the replication offset up to which the AOF is synced, or `None` unless the AOF is
-    /// on. The stream must have been appended up to `offset`.
+    /// Returns the replication offset up to which the primary's stream is durable in the AOF, or
+    /// `None` unless the AOF is on. Every command up to `offset` must already have been appended.
     pub(super) fn synced_offset(&mut self, offset: ReplOffset) -> Option<ReplOffset> {
         let position = self.output.appended();
         if position == self.output.submitted() {
@@ -167,7 +175,8 @@ impl Appender {
         (self.state == State::On).then_some(synced)
     }
 
-    /// Resets the mapping to replication offsets, because the stream has restarted.
+    /// Clears the mapping from AOF positions to replication offsets. The offsets recorded before a
+    /// full resync do not apply to the new replication stream.
     pub(super) fn forget_stream(&mut self) {
         self.stream = StreamMarks::default();
     }
@@ -193,7 +202,8 @@ impl Appender {
         self.discard_error.is_some()
     }
 
-    /// Returns whether writing fails and the buffer exceeds a replica's limit.
+    /// Returns whether AOF writes are failing and more than [`UNWRITABLE_MAX`] bytes are buffered,
+    /// in which case a replica must discard the buffer.
     pub(super) fn is_overflowing(&self) -> bool {
         self.cannot_write() && self.buffered() > UNWRITABLE_MAX
     }
@@ -207,13 +217,15 @@ impl Appender {
         self.output.ready() > 0
     }
 
-    /// Returns whether `flush` has work to do.
+    /// Returns whether `flush` has work to do: some bytes are not yet synced, or client writes are
+    /// paused for a slow disk.
     #[inline]
     pub(super) const fn wants_flush(&self) -> bool {
         (self.output.is_behind() || self.slow) && !self.fatal_error
     }
 
-    /// Requests the write and the fsync that are due. Called after every event-loop iteration.
+    /// Starts writing the buffered commands, and starts an fsync if `appendfsync` requires one now.
+    /// Called after every event-loop iteration.
     pub(super) fn flush(&mut self, context: AofContext, outbox: &mut Outbox) {
         if !self.wants_flush() {
             return;
@@ -239,7 +251,8 @@ impl Appender {
         match self.fsync {
             AppendFsync::Always => true,
             AppendFsync::Everysec => next_second,
-            // Only to detect recovery from a failed fsync.
+            // `appendfsync no` normally never syncs. After a failed fsync, retry once per second to
+            // detect that the disk has recovered.
             AppendFsync::No => next_second && self.sync_error.is_some(),
         }
     }
@@ -277,7 +290,7 @@ impl Appender {
         waits.then_some(deadline)
     }
 
-    /// Requests one write of all bytes that are ready.
+    /// Submits one disk write with all buffered bytes that can be written now.
     pub(super) fn write(&mut self, outbox: &mut Outbox) {
         let Some(file) = self.output.file().filter(|_| self.output.ready() > 0) else {
             return;
@@ -294,8 +307,9 @@ impl Appender {
         write_to(file.key, lane, bytes, outbox);
     }
 
-    /// Pauses or resumes client writes, to bound both the buffer size and the age of unsynced
-    /// changes when the disk is slow. Redis blocks its event loop instead.
+    /// Pauses client writes while the disk is too slow, and resumes them once it has caught up.
+    /// This bounds both the buffer size and the age of unsynced changes. Redis blocks its event
+    /// loop instead.
     pub(super) fn watch(&mut self, context: AofContext, outbox: &mut Outbox) {
         let (buffered, late) = (
             self.output.buffered(),
@@ -325,7 +339,8 @@ impl Appender {
     fn is_sync_late(&mut self, context: AofContext, now: Now) -> bool {
         let promised = self.fsync == AppendFsync::Everysec
             && !self.syncs_are_suspended(context.snapshot)
-            // After an error writes are refused anyway, and a replica cannot pause its primary.
+            // Pausing writes would not help in these two cases. After a disk error, writes are
+            // refused anyway, and a replica cannot pause its primary's writes.
             && self.error().is_none()
             && !context.replica;
         if !promised || self.output.file().is_none() {
@@ -337,13 +352,15 @@ impl Appender {
         self.ages.oldest(now.instant) > UNSYNCED_MAX
     }
 
-    /// Returns whether replies that may reveal a write are withheld until it is synced.
+    /// Returns whether replies must be withheld until the next fsync, because they may reveal a
+    /// write that is not yet durable. This applies only with `appendfsync always`.
     #[inline]
     pub(super) fn holds_output(&self) -> bool {
         self.fsync == AppendFsync::Always && self.is_fed()
     }
 
-    /// Returns the positions for the reply barrier.
+    /// Returns how far the AOF has been appended and synced. The reply barrier uses this to decide
+    /// which withheld replies can be sent. `snapshot` is whether a snapshot is running.
     pub(super) fn progress(&self, snapshot: bool) -> Progress {
         let appended = self.output.appended();
         let reached = match self.fsync {
@@ -362,8 +379,8 @@ impl Appender {
         self.waiting_clients = clients;
     }
 
-    /// Handles the result of a write to `file`. Returns `false` after a recoverable error, which
-    /// prevents a rewrite from completing the file.
+    /// Handles the result of a write to `file`. Returns `false` if the write failed and will be
+    /// retried. An AOF rewrite that is waiting for this file to be complete must then fail.
     pub(super) fn written(
         &mut self,
         file: FileKey,
@@ -423,7 +440,7 @@ impl Appender {
         }
     }
 
-    /// Handles the result of truncating a partial write.
+    /// Handles the result of truncating the file to remove the partial data of a failed write.
     pub(super) fn truncated(&mut self, file: FileKey, result: DiskResult, outbox: &mut Outbox) {
         if !self.output.is_current(file) || !self.output.has_failed() {
             return;
@@ -438,8 +455,8 @@ impl Appender {
         }
     }
 
-    /// Handles the result of an fsync of `file`. Returns `false` after a recoverable error, which
-    /// prevents a rewrite from completing the file.
+    /// Handles the result of an fsync of `file`. Returns `false` if the fsync failed and will be
+    /// retried. An AOF rewrite that is waiting for this file to be durable must then fail.
     pub(super) fn synced(
         &mut self,
         file: FileKey,
@@ -452,7 +469,8 @@ impl Appender {
             self.group.sync_took(took);
         }
         if !self.output.is_current(file) {
-            // The AOF was disabled, so release the clients that waited for this last fsync.
+            // This was the final fsync of a file that was closed because the AOF was disabled.
+            // Record it even if it failed, so that the clients waiting for it are released.
             self.output.note_detached_synced(target);
             if let Err(error) = result {
                 let text = format!("Fail to fsync the AOF file: {error}");
@@ -491,17 +509,20 @@ impl Appender {
         false
     }
 
-    /// Sets the cut point of a rewrite: later commands belong to the next incremental file.
+    /// Marks the point at which a rewrite's snapshot starts (the cut point). Earlier commands go to
+    /// the current incremental file, and later commands to the next one.
     pub(super) const fn cut(&mut self) {
         self.output.cut();
     }
 
-    /// Removes the cut point, so that later commands go to the current file.
+    /// Cancels a rewrite's switch to a new incremental file, so that all buffered and later
+    /// commands go to the current file.
     pub(super) const fn cancel_cut(&mut self) {
         self.output.cancel_cut();
     }
 
-    /// Returns whether all bytes before the cut point are synced, and requests an fsync if needed.
+    /// Returns whether every command that precedes the rewrite's snapshot is durable in the old
+    /// incremental file. Starts an fsync if the commands are written but not yet synced.
     pub(super) fn completes_cut(&mut self, outbox: &mut Outbox) -> bool {
         if !self.output.is_written_to_cut() {
             return false;
@@ -539,7 +560,7 @@ impl Appender {
         self.current_size = current;
     }
 
-    /// Returns the total size of the AOF in bytes, after the last rewrite and now.
+    /// Returns two sizes of the whole AOF in bytes: right after the last rewrite, and now.
     pub(super) const fn sizes(&self) -> (u64, u64) {
         (self.base_size, self.current_size)
     }
@@ -551,7 +572,8 @@ impl Appender {
         self.synced_at = now.instant;
     }
 
-    /// Enables the AOF pending its first base file, and clears earlier I/O errors.
+    /// Enables the AOF in the `Waiting` state, which lasts until a rewrite has created a base file.
+    /// Clears earlier I/O errors.
     pub(super) fn wait_for_base(&mut self, outbox: &mut Outbox) {
         self.state = State::Waiting;
         if self.sync_error.take().is_some() {
@@ -564,19 +586,22 @@ impl Appender {
         }
     }
 
-    /// Discards the buffered commands, which have no base file. Returns the file they were for.
+    /// Discards the buffered commands and stops appending to the current file. Returns that file,
+    /// for the caller to close.
     pub(super) fn discard(&mut self) -> Option<FileKey> {
         let (file, _) = self.output.end()?;
         self.output.note_detached_synced(self.output.submitted());
-        // The next rewrite uses a new file, and must not be blocked by an error of this one.
+        // A pending `write_error` would prevent the next rewrite, although that rewrite uses a new
+        // file. Keep the error as `discard_error` instead.
         if let Some(error) = self.write_error.take() {
             self.discard_error = Some(error);
         }
         Some(file.key)
     }
 
-    /// Discards the buffer and closes the file after its last complete write. No position counts as
-    /// synced until there is a new base.
+    /// Gives up on a file that cannot be written: discards the buffer, truncates the file after its
+    /// last complete write, and closes it. Nothing is reported as durable until a rewrite has
+    /// created a new base file.
     pub(super) fn abandon_file(&mut self, outbox: &mut Outbox) {
         self.state = State::Waiting;
         self.sync_error = None;
@@ -584,7 +609,8 @@ impl Appender {
         let Some((file, len)) = self.discard().zip(len) else {
             return;
         };
-        // A retried write may still be in progress on this lane.
+        // Use the disk queue for AOF writes, so that these operations run after any retried write
+        // that is still in progress.
         for operation in [
             DiskOperation::SetLen { file, len },
             DiskOperation::Close { file },
@@ -605,7 +631,8 @@ impl Appender {
             write_to(file, Lane::Append, rest, outbox);
         }
         let target = self.output.submitted();
-        // Using one lane orders these operations after any write in progress.
+        // Queue the fsync and the close behind the AOF writes, so that they run after any write
+        // that is still in progress.
         let sync = DiskPurpose::Aof(AofPurpose::Sync { file, target });
         outbox.submit_disk_op(Lane::Append, DiskOperation::Sync { file }, sync);
         let close = DiskOperation::Close { file };
@@ -614,7 +641,8 @@ impl Appender {
         self.set_slow(false, outbox);
     }
 
-    /// Sets whether a shutdown is in progress, during which group commit adds no delay.
+    /// Sets whether a shutdown is in progress. During a shutdown, an fsync is not delayed to
+    /// collect more clients (group commit).
     pub(super) const fn set_ending(&mut self, ending: bool) {
         self.ending = ending;
     }

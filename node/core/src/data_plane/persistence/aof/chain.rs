@@ -13,13 +13,13 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 
-/// One disk operation and its log messages.
+/// One disk operation in a sequence, with the log messages for its failure and its success.
 #[derive(Debug)]
 pub(super) struct Step {
     operation: DiskOperation,
-    /// Logged with the error if it fails.
+    /// The message to log, followed by the I/O error, if the operation fails.
     failure: String,
-    /// Logged if the operation succeeds.
+    /// The message to log if the operation succeeds.
     success: Option<String>,
 }
 
@@ -38,12 +38,12 @@ impl Step {
     }
 }
 
-/// The continuation to run when a chain ends.
+/// The action to take when a sequence of disk operations has finished or failed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Continuation {
-    /// Continues the AOF rewrite that is in this phase.
+    /// Continues the AOF rewrite. The value is the phase that queued the operations.
     Rewrite(Phase),
-    /// Nothing follows: history files were removed from the manifest.
+    /// No further action. The operations removed obsolete AOF files from the manifest.
     HistoryRemoved,
     /// Continues startup after moving a pre-7.0 AOF into the AOF directory.
     Moved,
@@ -51,10 +51,12 @@ pub(super) enum Continuation {
     Opened(FileKey),
 }
 
-/// The running chain and the queued ones.
+/// Runs sequences ("chains") of AOF file operations, one operation at a time and one chain after
+/// another.
 #[derive(Debug, Default)]
 pub(super) struct Chain {
-    /// A generation counter, used to ignore the results of canceled chains.
+    /// Incremented by `cancel`. Each disk operation carries the current value, so that the late
+    /// result of a canceled operation can be recognized and ignored.
     generation: u64,
     waiting: VecDeque<(VecDeque<Step>, Continuation)>,
     /// The step in progress.
@@ -68,13 +70,15 @@ impl Chain {
         self.len
     }
 
-    /// Queues a chain of steps after any earlier chains.
+    /// Queues `steps` to run in order, after all steps that were queued earlier. `then` is the
+    /// action to take when they have finished or one has failed.
     pub(super) fn run(&mut self, steps: Vec<Step>, then: Continuation, outbox: &mut Outbox) {
         self.waiting.push_back((steps.into(), then));
         self.start_next_step(outbox);
     }
 
-    /// Cancels all chains. The operation in progress still completes.
+    /// Drops all queued disk operations. The one in progress still completes, but its result is
+    /// ignored.
     pub(super) fn cancel(&mut self) {
         self.generation += 1;
         self.waiting.clear();
@@ -93,8 +97,9 @@ impl Chain {
         }
     }
 
-    /// Handles the result of a step of generation `generation`. If the chain has ended, returns its
-    /// continuation and whether all steps succeeded.
+    /// Handles the result of a disk operation, unless `generation` shows that it was canceled. If
+    /// the operation failed or was the last of its sequence, returns the action to take next and
+    /// whether the whole sequence succeeded.
     pub(super) fn handle_result(
         &mut self,
         generation: u64,

@@ -1,4 +1,5 @@
-//! The files of a multi-part AOF: their manifest, their paths, and the steps that change them.
+//! The files of a multi-part AOF: their manifest, their paths, and the disk operations that create,
+//! replace and delete them.
 
 use bytes::Bytes;
 use shoal_aof::{BaseForm, Manifest, Names};
@@ -93,7 +94,7 @@ impl Files {
         }
     }
 
-    /// Returns a step that creates the AOF directory.
+    /// Returns the disk operation that creates the AOF directory.
     pub(super) fn directory_step(&self) -> Step {
         let directory = self.names.directory();
         let failure = format!("Can't open or create append-only dir {directory}");
@@ -101,14 +102,14 @@ impl Files {
         Step::new(DiskOperation::MakeDirectory { path }, failure)
     }
 
-    /// Returns a step that creates an empty file in the AOF directory.
+    /// Returns the disk operation that creates an empty file in the AOF directory.
     pub(super) fn create_step(&self, file: FileKey, name: &str) -> Step {
         let failure = format!("Can't open the append-only file {name}");
         let path = self.path(name);
         Step::new(DiskOperation::Create { file, path }, failure)
     }
 
-    /// Returns the steps that create a base file containing `bytes` at startup.
+    /// Returns the disk operations that create a base file containing `bytes` at startup.
     pub(super) fn base_steps(&self, name: &str, bytes: Vec<u8>, outbox: &mut Outbox) -> Vec<Step> {
         let file = outbox.new_file_key();
         let temp_path = format!("temp-rewriteaof-{}.aof", self.pid);
@@ -126,7 +127,7 @@ impl Files {
         ]
     }
 
-    /// Returns the steps that atomically replace the manifest file.
+    /// Returns the disk operations that atomically replace the manifest file.
     pub(super) fn manifest_steps(&self, manifest: &Manifest, outbox: &mut Outbox) -> Vec<Step> {
         let file = outbox.new_file_key();
         let (name, temporary) = (self.names.manifest(), self.names.temporary_manifest());

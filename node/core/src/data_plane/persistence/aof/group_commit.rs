@@ -12,29 +12,31 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
-/// The delay is at most the average fsync time divided by this number.
+/// Group commit delays an fsync by at most the average fsync duration divided by this number.
 const DELAY_DIVISOR: u32 = 4;
 /// The approximate number of fsyncs in the moving average, which smooths out latency spikes.
 const AVERAGE_WINDOW: u32 = 8;
-/// An fsync below this duration counts as fast. A single command can take as long.
+/// An fsync that takes less than this is fast enough to run without group commit, and on the data
+/// plane's own thread. A single slow command can block clients for just as long.
 const QUICK: Duration = Duration::from_millis(1);
-/// The upper limit of the delay.
+/// The longest time that an fsync is delayed to wait for more clients.
 const WAIT_MAX: Duration = Duration::from_millis(1);
-/// The largest backoff exponent. After `n` consecutive timeouts, 2^`n` fsyncs are not delayed.
+/// The largest backoff exponent. After `n` consecutive delays in which the expected clients did not
+/// write, the next 2^`n` fsyncs start without a delay.
 const BACKOFF_EXPONENT_MAX: u32 = 6;
 
-/// Decides whether to delay the next fsync for more clients.
+/// Decides whether to delay the next fsync, so that it also covers the writes of more clients.
 #[derive(Debug, Default)]
 pub(super) struct GroupCommit {
     /// The moving average of the fsync time, or `None` before the first fsync.
     average: Option<Duration>,
-    /// The end of the current delay.
+    /// The time until which the next fsync is delayed, if it is.
     until: Option<Instant>,
-    /// The number of waiting clients that ends the delay early.
+    /// The delayed fsync starts early once this many clients are waiting for it.
     expected: usize,
-    /// The number of consecutive delays that timed out.
+    /// The number of consecutive fsync delays that expired before the expected clients had written.
     timeouts: u32,
-    /// The number of upcoming fsyncs that are not delayed.
+    /// The number of upcoming fsyncs that start without a delay, as backoff after a useless delay.
     skips: u32,
 }
 
@@ -49,12 +51,14 @@ impl GroupCommit {
         self.average = Some((average * (AVERAGE_WINDOW - 1) + took) / AVERAGE_WINDOW);
     }
 
-    /// Returns whether the average fsync is fast.
+    /// Returns whether the average fsync takes less than [`QUICK`].
     pub(super) fn is_quick(&self) -> bool {
         self.average.is_some_and(|average| average < QUICK)
     }
 
-    /// Starts a delay after an fsync. `clients` is the number waiting for that fsync or the next.
+    /// Called when an fsync completes. Delays the next fsync briefly, so that the clients that now
+    /// get their replies can write again and share it. `clients` is the number of clients waiting
+    /// for either fsync, and the delay ends early once that many are waiting again.
     pub(super) fn sync_ended(&mut self, now: Instant, clients: usize) {
         if self.is_quick() {
             return;
@@ -85,7 +89,7 @@ impl GroupCommit {
         false
     }
 
-    /// Returns when the current delay ends.
+    /// Returns the latest time at which the delayed fsync must start.
     pub(super) const fn deadline(&self) -> Option<Instant> {
         self.until
     }

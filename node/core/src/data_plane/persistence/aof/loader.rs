@@ -26,7 +26,7 @@ pub(crate) enum AofEnd {
 pub(crate) enum AofDamage {
     /// The file is not a valid sequence of commands.
     Corrupt(LogError),
-    /// The RDB part is corrupt.
+    /// The RDB base file or RDB preamble cannot be loaded.
     Snapshot(LoadError),
     /// A `SELECT` names a database that does not exist.
     NoSuchDatabase {
@@ -52,7 +52,8 @@ impl From<AofDamage> for AofEnd {
 }
 
 impl AofDamage {
-    /// Returns a detailed log line and the fatal error message. `old` is set for a pre-7.0 AOF.
+    /// Returns a detailed log line and the fatal error message. `old` is whether the file is a
+    /// single-file AOF from before Redis 7.0.
     pub(super) fn describe(self, file: &str, old: bool) -> (String, String) {
         match self {
             Self::Corrupt(error) => (
@@ -107,14 +108,15 @@ pub(crate) enum AofItem<'a> {
     },
     /// An item that needs no action, such as an annotation, `SELECT` or a buffered command.
     Nothing,
-    /// More bytes are needed.
+    /// The buffered input is used up, so more bytes must be read.
     End,
 }
 
-/// The format of the next bytes.
+/// The parser for the part of the file that is being read: RDB data or commands.
 #[derive(Debug)]
 enum Stage {
-    /// Not known yet. Holds the bytes read so far.
+    /// The format is not known yet. Holds the first bytes of the file, until there are enough to
+    /// detect it.
     Start(Vec<u8>),
     Snapshot(Box<RdbLoader>),
     Commands(Box<LogReader>),
@@ -155,7 +157,8 @@ pub(crate) struct AofLoader {
     /// The selected database.
     db: usize,
     transaction: Transaction,
-    /// The number of commands parsed, plus the keys of a completed RDB part.
+    /// The number of commands parsed, plus the number of keys in the file's RDB data once that data
+    /// is fully loaded.
     done: u64,
 }
 
@@ -297,7 +300,8 @@ impl AofLoader {
         let wanted = args.get(1).unwrap_or_default();
         let chosen = core::str::from_utf8(wanted).ok();
         let chosen = chosen.and_then(|db| db.parse().ok());
-        // Fail, because the following commands would overwrite keys in another database.
+        // An invalid database number fails the load. Skipping the `SELECT` would make the following
+        // commands overwrite keys in the wrong database.
         self.db =
             chosen
                 .filter(|db| *db < self.databases)
@@ -309,7 +313,8 @@ impl AofLoader {
         Ok(AofItem::Nothing)
     }
 
-    /// Returns how the file ends, after all input has been processed.
+    /// Returns whether the file was complete, truncated or corrupt. Called after all input has been
+    /// processed.
     pub(crate) fn finish(&mut self) -> AofEnd {
         match &mut self.stage {
             Stage::Start(_) => AofEnd::Whole,

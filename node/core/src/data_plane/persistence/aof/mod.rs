@@ -2,9 +2,11 @@
 //!
 //! The commands of the replication stream (on a replica, its primary's stream) are appended to a
 //! buffer that is written once per event-loop iteration ([`appender`]). With `appendfsync always`,
-//! replies wait for the fsync. A manifest lists the base and incremental files ([`files`]). It
-//! changes in crash-safe steps ([`chain`]) at startup ([`start`]), during a rewrite ([`rewrite`]),
-//! and when the AOF is enabled or disabled.
+//! replies wait for the fsync. A manifest lists the base and incremental files ([`files`]). The set
+//! of files changes at startup ([`start`]), during a rewrite ([`rewrite`]), and when the AOF is
+//! enabled or disabled, always through a crash-safe sequence of disk operations ([`chain`]).
+//!
+//! An *AOF position* counts the bytes appended since the process started, across all files.
 
 mod appender;
 mod chain;
@@ -47,18 +49,19 @@ const NOT_LOADED: &str = "ERR Error trying to load the AOF files, check server l
 /// The purpose of a disk operation on the AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum AofPurpose {
-    /// Appending commands.
+    /// A write that appends commands to this file.
     Write(FileKey),
-    /// Truncating a partial write.
+    /// A truncation that removes the partial data of a failed write from this file.
     Truncate(FileKey),
     Sync {
         file: FileKey,
         /// The AOF position up to which this fsync makes the data durable.
         target: u64,
     },
-    /// A step of a [`chain`], with the chain's generation number.
+    /// One operation in a sequence that changes the set of AOF files (see [`chain`]). The number is
+    /// used to ignore the result if the sequence has been canceled meanwhile.
     Step(u64),
-    /// Locating the files to load.
+    /// An operation that finds, checks or repairs the AOF files before they are loaded.
     Start(StartStep),
 }
 
@@ -88,9 +91,11 @@ impl AofContext {
 pub(crate) enum AofShutdown {
     /// The process can exit.
     Safe,
-    /// An fsync is pending, after which [`Followup::ContinueShutdown`] is emitted.
+    /// The shutdown must wait for a write or fsync. [`Followup::ContinueShutdown`] resumes it
+    /// afterward.
     Waits,
-    /// The shutdown must be refused, because the AOF has no current base file.
+    /// The shutdown must be refused, because the AOF does not contain the dataset yet: its first
+    /// rewrite is unfinished, or commands were discarded after a write error.
     Unfinished,
 }
 
@@ -100,9 +105,9 @@ pub(crate) struct Aof {
     files: Files,
     appender: Appender,
     rewrite: Rewrite,
-    /// Present while the files are being loaded.
+    /// The state of loading the AOF files, at startup or for `DEBUG LOADAOF`. `None` otherwise.
     start: Option<Box<AofLoad>>,
-    /// A `DEBUG LOADAOF` request that waits for the buffer to be written.
+    /// A `DEBUG LOADAOF` request that waits until the buffered commands are written to the file.
     reload: Option<Ticket>,
 }
 
@@ -130,7 +135,6 @@ impl Aof {
         self.appender.frame(now, command);
     }
 
-    // Queries.
 
     /// Returns whether commands must be appended to the AOF.
     pub(crate) const fn is_fed(&self) -> bool {
@@ -158,7 +162,7 @@ impl Aof {
         refused.then(|| format!("MISCONF Errors writing to the AOF file: {error}"))
     }
 
-    /// Returns the AOF position after the last appended command.
+    /// Returns the current AOF position: the number of bytes appended since the process started.
     pub(crate) const fn position(&self) -> u64 {
         self.appender.position()
     }
@@ -168,12 +172,14 @@ impl Aof {
         self.appender.has_synced(position)
     }
 
-    /// Returns whether the result of `has_synced` may have changed since the previous call.
+    /// Returns whether an fsync has made more data durable, or the AOF was turned on or off, since
+    /// the previous call. Clients blocked in `WAITAOF` then need to be checked again.
     pub(crate) fn has_synced_more(&mut self) -> bool {
         self.appender.has_synced_more()
     }
 
-    /// Returns the replication offset up to which the AOF is synced, given the applied `offset`.
+    /// Returns the replication offset up to which the primary's stream is durable in the AOF, or
+    /// `None` unless the AOF is on. `offset` is the offset that this replica has applied.
     pub(crate) fn synced_offset(&mut self, offset: ReplOffset) -> Option<ReplOffset> {
         self.appender.synced_offset(offset)
     }
@@ -237,27 +243,29 @@ impl Aof {
         lines
     }
 
-    // The reply barrier.
 
-    /// Returns whether replies that may reveal a write are withheld until it is synced.
+    /// Returns whether replies must be withheld until the next fsync, because they may reveal a
+    /// write that is not yet durable. This applies only with `appendfsync always`.
     #[inline]
     pub(crate) fn holds_output(&self) -> bool {
         self.appender.holds_output()
     }
 
-    /// Returns the positions for the reply barrier. `snapshot` is whether a snapshot is running.
+    /// Returns how far the AOF has been appended and synced. The reply barrier uses this to decide
+    /// which withheld replies can be sent. `snapshot` is whether a snapshot is running.
     pub(crate) fn progress(&self, snapshot: bool) -> barrier::Progress {
         self.appender.progress(snapshot)
     }
 
-    /// Sets the number of clients whose replies are held, which group commit compares.
+    /// Sets the number of clients whose replies are waiting for an fsync. Group commit starts a
+    /// delayed fsync early once enough clients are waiting.
     pub(crate) const fn set_waiting_clients(&mut self, clients: usize) {
         self.appender.set_waiting_clients(clients);
     }
 
-    // Timers and disk results.
 
-    /// Requests the write and the fsync that are due. Called after every event-loop iteration.
+    /// Starts writing the buffered commands, and starts an fsync if `appendfsync` requires one now.
+    /// Called after every event-loop iteration.
     pub(crate) fn flush(&mut self, context: AofContext, outbox: &mut Outbox) {
         if context.replica && self.appender.is_overflowing() {
             let text = "The AOF cannot be written and its buffer is full: discarding the buffer. \
@@ -276,13 +284,15 @@ impl Aof {
         self.appender.has_unwritten()
     }
 
-    /// Returns whether `flush` has work to do.
+    /// Returns whether `flush` has work to do: some bytes are not yet synced, or client writes are
+    /// paused for a slow disk.
     #[inline]
     pub(crate) const fn wants_flush(&self) -> bool {
         self.appender.wants_flush()
     }
 
-    /// Runs the periodic work. No rewrite begins while `loading`, as the dataset is incomplete.
+    /// Retries a failed write, flushes the buffer, and starts a scheduled or automatic rewrite. No
+    /// rewrite starts while `loading`, because the dataset is incomplete.
     pub(crate) fn cron(&mut self, loading: bool, context: AofContext, outbox: &mut Outbox) {
         self.appender.retry(outbox);
         self.appender.flush(context, outbox);
@@ -349,7 +359,8 @@ impl Aof {
         }
     }
 
-    /// Handles the result of a [`chain`] step, and runs the continuation if the chain has ended.
+    /// Handles the result of one operation in a sequence that changes the AOF files ([`chain`]). If
+    /// the sequence has ended, continues the rewrite or the startup that queued it.
     fn step_done(&mut self, chain: u64, result: DiskResult, outbox: &mut Outbox) {
         if let Some((then, done)) = self.files.chain().handle_result(chain, result, outbox) {
             let (appender, files) = (&mut self.appender, &mut self.files);
@@ -357,7 +368,8 @@ impl Aof {
                 Continuation::Rewrite(phase) => {
                     self.rewrite.step_done(phase, done, appender, files, outbox)
                 }
-                // History files that remain after a failure are deleted at the next startup.
+                // A failure needs no handling: obsolete AOF files that are still listed in the
+                // manifest are deleted at the next startup.
                 Continuation::HistoryRemoved => {}
                 Continuation::Moved => self.advance_start(outbox, |start, files, outbox| {
                     start.moved(done, files, outbox)
@@ -368,7 +380,6 @@ impl Aof {
         self.files.chain().start_next_step(outbox);
     }
 
-    // Enabling and disabling.
 
     /// Applies changed options, and enables or disables the AOF if needed.
     pub(crate) fn set_options(
@@ -402,7 +413,7 @@ impl Aof {
         self.files.set_pid(pid);
     }
 
-    /// `DEBUG AOF-FLUSH-SLEEP`, in microseconds.
+    /// Sets the delay before each write for `DEBUG AOF-FLUSH-SLEEP`, in microseconds.
     pub(crate) const fn set_flush_sleep(&mut self, micros: u64) {
         self.appender.set_flush_sleep(micros);
     }
@@ -458,8 +469,9 @@ impl Aof {
             return AofShutdown::Safe;
         }
         if self.appender.has_discarded() {
-            // A replica recovers the discarded writes from its primary. A primary would restart
-            // without them and then replace its replicas' data.
+            // Commands were discarded after a write error, so the AOF lacks them. A replica may
+            // exit, because it gets them from its primary again. A primary would restart without
+            // them, and its replicas would then lose them too in a full resync.
             if !force && !context.replica {
                 let text = "The AOF is out of date and has not been rewritten yet, can't exit. \
                             Free disk space and try again, or use SHUTDOWN FORCE to lose the data.";
@@ -499,7 +511,6 @@ impl Aof {
         self.appender.set_ending(false);
     }
 
-    // Rewriting.
 
     /// Schedules a rewrite, bypassing the backoff after earlier failures.
     pub(crate) const fn schedule_rewrite(&mut self) {
@@ -517,7 +528,8 @@ impl Aof {
             .cancel(&mut self.appender, &mut self.files, outbox);
     }
 
-    /// Records that the rewrite's snapshot has just started.
+    /// Records that the rewrite's snapshot has just started, so that later commands go to a new
+    /// incremental file.
     pub(crate) fn cut(&mut self, outbox: &mut Outbox) {
         self.rewrite
             .cut(&mut self.appender, &mut self.files, outbox);
@@ -536,14 +548,13 @@ impl Aof {
             .remove_history(Continuation::HistoryRemoved, outbox);
     }
 
-    // Loading.
 
     /// Reads the manifest at startup, and loads the AOF if it is enabled.
     pub(crate) fn find(&mut self, outbox: &mut Outbox) {
         self.start = Some(Box::new(AofLoad::begin(Reason::Start, &self.files, outbox)));
     }
 
-    /// Starts `DEBUG LOADAOF`. The reply is sent to `ticket` when the load ends.
+    /// Starts `DEBUG LOADAOF`. `ticket` identifies the client request to answer when the load ends.
     pub(crate) fn reload(&mut self, ticket: Ticket, outbox: &mut Outbox) {
         self.reload = Some(ticket);
         self.poll_reload(outbox);
@@ -591,12 +602,14 @@ impl Aof {
         });
     }
 
-    /// Checks for data files that startup did not load. `snapshot` is the path of `dbfilename`.
+    /// Looks for data files that startup ignored because of the `appendonly` setting, in order to
+    /// warn about them. `snapshot` is the path of `dbfilename`.
     pub(crate) fn check_unread(&self, snapshot: String, outbox: &mut Outbox) {
         Unread::ask(&self.files, snapshot, outbox);
     }
 
-    /// Logs the result of that check. `empty` is whether this node is a primary without keys.
+    /// Logs a message if [`Self::check_unread`] has found a data file that startup ignored. `empty`
+    /// is whether this node is a primary without keys.
     pub(crate) fn report_unread(
         &self,
         what: Unread,

@@ -7,15 +7,15 @@ use bytes::Bytes;
 
 use crate::disk::FileKey;
 
-/// The file being appended to.
+/// The AOF file that commands are appended to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct File {
     pub(super) key: FileKey,
-    /// The length in bytes, excluding any partial write.
+    /// The length of the file in bytes, excluding the partial data of a failed write.
     pub(super) len: u64,
 }
 
-/// The largest buffer that is reused, in bytes.
+/// The largest write buffer that is kept for reuse after its write completes, in bytes.
 const SPARE_MAX: usize = 256 * 1024;
 
 /// A failed write that will be retried.
@@ -31,7 +31,7 @@ struct Failed {
 /// The next step in retrying a failed write.
 #[derive(Debug)]
 pub(super) enum Retry {
-    /// Truncate the partial data.
+    /// Truncate the file to remove the partial data of the failed write.
     Truncate(File),
     /// Repeat the write.
     Write(File, Bytes),
@@ -45,16 +45,17 @@ pub(super) struct Output {
     buffer: Vec<u8>,
     /// An empty buffer kept for reuse, which avoids growing a new one for every write.
     spare: Vec<u8>,
-    /// The index in `buffer` at which the next incremental file begins, during a rewrite.
+    /// During a rewrite, the index in `buffer` at which the snapshot started (the cut point). The
+    /// bytes from this index on belong to the next incremental file.
     cut: Option<usize>,
     /// The write in progress.
     writing: Option<Bytes>,
     /// The allocated size of the write that is in progress or has failed, in bytes.
     submitted_memory: usize,
     failed: Option<Failed>,
-    /// The position that the running fsync will make durable.
+    /// The AOF position (in bytes) up to which the running fsync will make the data durable.
     syncing: Option<u64>,
-    /// The position up to which writes have been submitted.
+    /// The number of bytes handed to the disk for writing since the process started.
     submitted: u64,
     written: u64,
     synced: u64,
@@ -92,12 +93,12 @@ impl Output {
         }
     }
 
-    /// Returns the position after the last appended byte.
+    /// Returns the number of bytes appended since the process started, including buffered ones.
     pub(super) const fn appended(&self) -> u64 {
         self.submitted + self.buffer.len() as u64
     }
 
-    /// Returns the position up to which writes have been submitted.
+    /// Returns the number of bytes handed to the disk for writing since the process started.
     pub(super) const fn submitted(&self) -> u64 {
         self.submitted
     }
@@ -110,12 +111,13 @@ impl Output {
         self.synced
     }
 
-    /// Returns the position that the running fsync will make durable.
+    /// Returns the AOF position up to which the running fsync will make the data durable.
     pub(super) const fn syncing(&self) -> Option<u64> {
         self.syncing
     }
 
-    /// Returns the end position of the running fsync or, if there is none, of the running write.
+    /// Returns the AOF position that the running fsync will make durable. Without a running fsync,
+    /// returns the position at which the running write ends.
     pub(super) const fn in_flight(&self) -> Option<u64> {
         match (self.syncing, &self.writing) {
             (Some(target), _) => Some(target),
@@ -152,7 +154,8 @@ impl Output {
         }
     }
 
-    /// Takes the bytes that are ready, and records them as the write in progress.
+    /// Removes the bytes that can be written now from the buffer, and records them as the write in
+    /// progress.
     pub(super) fn take_ready(&mut self) -> Bytes {
         let (ready, mut rest) = (self.ready(), core::mem::take(&mut self.spare));
         rest.extend(self.buffer.drain(ready..));
@@ -189,7 +192,9 @@ impl Output {
         });
     }
 
-    /// Starts and returns the next retry step for a failed write, unless one is in progress.
+    /// Returns the next step in retrying a failed write (first truncate, then write again), and
+    /// marks that step as in progress. Returns `None` if no write has failed or a step is already
+    /// running.
     pub(super) fn retry(&mut self) -> Option<Retry> {
         let (file, failed) = (self.file?, self.failed.as_mut()?);
         if failed.truncated {
@@ -225,17 +230,20 @@ impl Output {
         self.syncing = None;
     }
 
-    /// Ends the current file at this point. Later bytes are kept for the next file.
+    /// Marks the end of the current file's data in the buffer. Bytes that are appended later stay
+    /// buffered until appending switches to the next incremental file.
     pub(super) const fn cut(&mut self) {
         self.cut = Some(self.buffer.len());
     }
 
-    /// Removes the cut point, so that all buffered bytes go to the current file.
+    /// Cancels a rewrite's switch to a new incremental file, so that all buffered bytes go to the
+    /// current file.
     pub(super) const fn cancel_cut(&mut self) {
         self.cut = None;
     }
 
-    /// Returns whether all bytes before the cut point are written.
+    /// Returns whether all bytes that were appended before the rewrite's snapshot started are
+    /// written to the old incremental file.
     pub(super) fn is_written_to_cut(&self) -> bool {
         self.cut == Some(0) && self.written == self.submitted && self.failed.is_none()
     }
@@ -250,8 +258,9 @@ impl Output {
         self.file.replace(File { key, len })
     }
 
-    /// Detaches the file and counts all bytes as written. Returns the file and the bytes still to
-    /// be written to it, which are empty if a partial write could not be truncated.
+    /// Stops appending to the current file and empties the buffer. Returns the file and the bytes
+    /// that the caller still has to write to it. No bytes are returned if the file ends with the
+    /// partial data of a failed write, because appending to that would corrupt it.
     pub(super) fn end(&mut self) -> Option<(File, Bytes)> {
         let file = self.file.take()?;
         let buffer = core::mem::take(&mut self.buffer);
@@ -268,7 +277,7 @@ impl Output {
         Some((file, rest))
     }
 
-    /// Records that a detached file is synced up to position `target`.
+    /// Records that a file that is no longer appended to is synced up to AOF position `target`.
     pub(super) fn note_detached_synced(&mut self, target: u64) {
         self.synced = self.synced.max(target);
         if self.syncing == Some(target) {

@@ -23,9 +23,11 @@ use crate::disk::{DiskOperation, FileKey, Lane};
 /// The number of consecutive failures after which rewrites back off.
 const FAILURES: u32 = 3;
 const MINUTES_MAX: u64 = 60;
-/// The shortest delay between attempts to restore an AOF whose changes were discarded.
+/// The minimum delay between rewrite attempts after a replica has discarded its AOF buffer because
+/// of write errors.
 const RESTORE_DELAY_MIN: Duration = Duration::from_secs(5);
-/// That delay is at least this multiple of the duration of the previous attempt.
+/// After a replica has discarded its AOF buffer, the delay before the next rewrite attempt is at
+/// least the duration of the previous attempt times this factor.
 const RESTORE_DELAY_FACTOR: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -36,7 +38,8 @@ pub(super) enum Phase {
     Opening,
     /// Waiting to start the snapshot, possibly after another snapshot.
     Queued,
-    /// Writing and syncing the old incremental file. The snapshot has started.
+    /// The snapshot has started, and the commands that precede it are being written and synced to
+    /// the old incremental file.
     Cutting,
     /// Adding the new incremental file to the manifest.
     Listing,
@@ -61,13 +64,15 @@ pub(super) struct Rewrite {
     total: u64,
     failures: u32,
     limiter: Limiter,
-    /// The earliest time for the next attempt to restore discarded changes.
+    /// The earliest time for the next rewrite attempt, if commands were discarded after a write
+    /// error.
     restore_at: Instant,
-    /// The new incremental file, until appending switches to it.
+    /// The newly created incremental file, until commands start being appended to it.
     next: Option<FileKey>,
     /// The manifest that is being written.
     manifest: Manifest,
-    /// Whether the snapshot finished before the manifest listed the new incremental file.
+    /// Whether the snapshot is complete but cannot become the base file yet, because the manifest
+    /// must first list the new incremental file.
     snapshot_waits: bool,
 }
 
@@ -100,7 +105,8 @@ impl Rewrite {
         outbox: &mut Outbox,
     ) {
         if appender.has_discarded() {
-            // The limiter would leave the node without an AOF for up to an hour.
+            // The AOF is out of date until a rewrite succeeds. Use a short retry delay, because the
+            // normal backoff after failures can last up to an hour.
             if self.restore_at <= outbox.now.instant {
                 self.begin(appender, files, outbox);
             }
@@ -185,7 +191,8 @@ impl Rewrite {
             return;
         }
         match (phase, succeeded) {
-            // History files that remain after a failure are deleted at the next startup.
+            // Failing to delete the old files does not fail the rewrite. They are deleted at the
+            // next startup.
             (Phase::RemovingHistory, _) => self.succeed(outbox),
             (_, false) => self.fail(appender, files, outbox),
             (Phase::Opening, true) => {
@@ -205,7 +212,8 @@ impl Rewrite {
         }
     }
 
-    /// Sets the cut point, because the snapshot has just started.
+    /// Called when the rewrite's snapshot has just started. Commands from now on are not in the
+    /// snapshot, so they go to the new incremental file.
     pub(super) fn cut(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
         let pid = files.pid();
         let text = format!("Background append only file rewriting started by pid {pid}");
@@ -213,10 +221,11 @@ impl Rewrite {
         appender.forget_db();
         match appender.state() {
             State::Off => self.phase = Phase::Writing,
-            // There is no old incremental file to complete.
+            // The AOF has no usable files yet, so there is no old incremental file to sync first.
             State::Waiting => self.switch_increment(appender, files, outbox),
             State::On => {
-                // The bytes before the cut point are written at the end of this iteration.
+                // The commands that precede the snapshot are written to the old file by the regular
+                // flush at the end of this event-loop iteration.
                 self.phase = Phase::Cutting;
                 appender.cut();
                 self.poll_cut(appender, files, outbox);
@@ -224,14 +233,16 @@ impl Rewrite {
         }
     }
 
-    /// Updates the manifest once the old incremental file is synced up to the cut point.
+    /// Adds the new incremental file to the manifest, once all commands that precede the snapshot
+    /// are durable in the old incremental file.
     pub(super) fn poll_cut(
         &mut self,
         appender: &mut Appender,
         files: &mut Files,
         outbox: &mut Outbox,
     ) {
-        // A crash must not leave the new file in the manifest while the old one is incomplete.
+        // Sync the old file first. Otherwise a crash could leave a manifest that lists the new file
+        // after an incomplete old one, and the AOF would have a gap.
         if self.phase == Phase::Cutting && appender.completes_cut(outbox) {
             let steps = files.manifest_steps(&self.manifest, outbox);
             self.enter(Phase::Listing, steps, files, outbox);
@@ -363,7 +374,8 @@ impl Rewrite {
     fn abandon(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
         outbox.then(Followup::DropRewriteSnapshot);
         appender.cancel_cut();
-        // Do not delete the file, because the manifest on disk may already list it.
+        // Close the new incremental file but do not delete it, because the manifest on disk may
+        // already list it.
         if let Some(file) = self.next.take() {
             let close = DiskOperation::Close { file };
             outbox.submit_disk_op(Lane::Log, close, DiskPurpose::Cleanup);

@@ -1,9 +1,9 @@
 //! Locates and loads the AOF's files, at startup and for `DEBUG LOADAOF`.
 //!
 //! The manifest is read even if the AOF is disabled, to learn which file names are in use. The
-//! files are then loaded in order; with the AOF disabled, `dbfilename` is loaded instead. Startup
-//! fails if a listed file is missing or corrupt. Only the last file may be truncated, as a crash
-//! can leave it.
+//! files are then loaded in order. If the AOF is disabled, `dbfilename` is loaded instead. Startup
+//! fails if a listed file is missing or corrupt. Only the last file may be incomplete, because a
+//! crash can interrupt a write to it.
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -26,18 +26,19 @@ use crate::messages::Ticket;
 /// An upper bound on the size of a manifest, in bytes.
 const MANIFEST_MAX: usize = 16 * 1024 * 1024;
 
-/// A disk operation in preparing or repairing the files to load.
+/// A disk operation that finds, checks or repairs the AOF files for loading.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum StartStep {
     /// Reading the manifest.
     Manifest,
-    /// Checking for a pre-7.0 AOF in the working directory.
+    /// Checking for a single-file AOF from before Redis 7.0 in the working directory.
     OldFile,
-    /// Checking whether that file is already in the AOF directory.
+    /// Checking whether the single-file AOF from before Redis 7.0 has already been moved into the
+    /// AOF directory.
     MovedFile,
-    /// Getting the length of the file with this index.
+    /// Getting the length of the file at this index in the manifest.
     Length(usize),
-    /// Truncating the last file.
+    /// Truncating the last file, to remove an incomplete command or transaction.
     Truncate,
 }
 
@@ -45,11 +46,11 @@ pub(crate) enum StartStep {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Reason {
     Start,
-    /// `DEBUG LOADAOF`.
+    /// `DEBUG LOADAOF`, with the ID of the request to answer.
     Reload(Ticket),
 }
 
-/// The state of the load after a step.
+/// The state of loading the AOF, after a disk operation or a file has completed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Progress {
     /// A disk operation or the load of a file is in progress.
@@ -72,7 +73,8 @@ pub(super) struct AofLoad {
     files: Vec<(String, u64)>,
     /// The index of the file being loaded.
     at: usize,
-    /// The truncation point of the last file, and the time it took to load.
+    /// Set if the last file is incomplete: the offset to truncate it at, and how long it took to
+    /// load.
     torn: Option<(Torn, Duration)>,
     /// The number of commands that failed to replay.
     unapplied: u64,
@@ -176,7 +178,8 @@ impl AofLoad {
         Ok(Progress::Waits)
     }
 
-    /// Upgrades a pre-7.0 AOF in the working directory, unless the manifest lists other files.
+    /// Moves a single-file AOF from before Redis 7.0 into the AOF directory, unless the manifest
+    /// shows that a multi-part AOF is already in use.
     fn handle_old_file(&mut self, files: &mut Files, outbox: &mut Outbox) -> Outcome {
         let (manifest, old) = (files.manifest(), files.names().file());
         let adopted = manifest.base().is_some_and(|base| base.name == old);
@@ -200,7 +203,8 @@ impl AofLoad {
         }
     }
 
-    /// Requests the length of file `at`, or starts loading once all files are known to exist.
+    /// Requests the length of the file at index `at` in the manifest, which also checks that it
+    /// exists. After the last file, starts loading the first one.
     fn measure(&mut self, at: usize, files: &Files, outbox: &mut Outbox) -> Outcome {
         let Some(file) = files.manifest().files().nth(at) else {
             return Ok(self.load(0, files, outbox));
@@ -224,7 +228,8 @@ impl AofLoad {
         let file = files.manifest().files().nth(at);
         let name = file.map(|file| file.name.clone()).unwrap_or_default();
         match result {
-            // An incremental file may be empty, but an empty RDB file has lost its data.
+            // An incremental file may be empty, but a valid RDB file never is. An empty base file
+            // therefore means that data was lost.
             Ok(DiskDone::Length { len: 0 }) if at == 0 && name.ends_with(".base.rdb") => {
                 outbox.log(LogLevel::Warning, format!("{name}: nothing at offset 0"));
                 Err(format!(
@@ -377,7 +382,7 @@ impl AofLoad {
     }
 }
 
-/// Requests an operation on the AOF's lane, which orders it after earlier writes.
+/// Submits a disk operation to the queue that runs AOF fsyncs and file changes in order.
 fn ask(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Aof(AofPurpose::Start(step));
     outbox.submit_disk_op(Lane::Log, operation, purpose);

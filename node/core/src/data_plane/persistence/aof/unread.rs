@@ -14,19 +14,20 @@ use crate::disk::{DiskDone, DiskOperation, Lane};
 /// The number of bytes to read from an RDB file to detect whether it has keys.
 const START_LEN: usize = 64 * 1024;
 
-/// A kind of file that startup may have ignored.
+/// A kind of data file that startup does not load because of the `appendonly` setting.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Unread {
-    /// `dbfilename`, while the AOF is enabled.
+    /// The RDB file (`dbfilename`), which is ignored while the AOF is enabled.
     Snapshot,
-    /// A multi-part AOF, while the AOF is disabled.
+    /// A multi-part AOF, which is ignored while the AOF is disabled.
     Log,
-    /// A pre-7.0 AOF, while the AOF is disabled.
+    /// A single-file AOF from before Redis 7.0, which is ignored while the AOF is disabled.
     OldLog,
 }
 
 impl Unread {
-    /// Requests the checks for ignored files. `snapshot` is the path of `dbfilename`.
+    /// Submits the disk operations that look for data files that startup ignored. `snapshot` is the
+    /// path of `dbfilename`.
     pub(super) fn ask(files: &Files, snapshot: String, outbox: &mut Outbox) {
         let mut ask = |operation, what| {
             outbox.submit_disk_op(Lane::Log, operation, DiskPurpose::Unread(what));
@@ -41,7 +42,8 @@ impl Unread {
         ask(DiskOperation::Length { path }, Self::OldLog);
     }
 
-    /// Logs a message if the file has data. `empty` is whether this node is a primary without keys.
+    /// Logs that this file was not loaded, if it exists and has data. If the node is a primary
+    /// without keys (`empty`), the message is a warning that explains how to load the file.
     pub(super) fn report(
         self,
         result: &DiskResult,
@@ -96,7 +98,8 @@ fn has_data(start: &[u8]) -> bool {
             Ok(Some(Item::Eof(_))) => return false,
             Ok(Some(Item::Entry { .. } | Item::Function(_))) => return true,
             Ok(Some(_)) => {}
-            // A large value, a corrupt file or another format all count as data.
+            // The reader reached neither a key nor the end, so the file starts with a large value,
+            // is corrupt, or has another format. Assume that it has data.
             Ok(None) | Err(_) => return !start.is_empty(),
         }
     }

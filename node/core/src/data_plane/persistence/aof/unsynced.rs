@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 
 use shoal_slots::{Instant, ReplOffset};
 
-/// The resolution of the recorded ages.
+/// Changes that are appended within this interval share one timestamp.
 const STEP: Duration = Duration::from_millis(50);
 
-/// The bytes appended within one [`STEP`].
+/// The AOF bytes that were appended within one [`STEP`] interval, and so share a timestamp.
 #[derive(Clone, Copy, Debug)]
 struct Batch {
     /// When the first byte was appended.
@@ -22,7 +22,8 @@ struct Batch {
 pub(super) struct Ages(VecDeque<Batch>);
 
 impl Ages {
-    /// Records that the AOF ends at position `end` and is synced up to `synced`.
+    /// Records that the AOF has grown to position `end` at time `now`, and forgets the changes up
+    /// to position `synced`, which are durable.
     pub(super) fn note(&mut self, now: Instant, end: u64, synced: u64) {
         while self.0.pop_front_if(|batch| batch.end <= synced).is_some() {}
         match self.0.back_mut() {
@@ -39,7 +40,8 @@ impl Ages {
         oldest.map_or(Duration::ZERO, |batch| now.since(batch.since))
     }
 
-    /// Clears the recorded ages while the `everysec` guarantee does not apply.
+    /// Clears the recorded ages. Called while fsync delays are not monitored, for example because
+    /// `appendfsync` is not `everysec`.
     pub(super) fn forget(&mut self) {
         self.0.clear();
     }
@@ -52,19 +54,23 @@ struct Mark {
     offset: ReplOffset,
 }
 
-/// Tracks the synced replication offset, which a replica reports with `REPLCONF ACK … FACK …`.
+/// Tracks the replication offset up to which the AOF is durable, which a replica reports with
+/// `REPLCONF ACK … FACK …`.
 ///
-/// AOF positions and replication offsets count different bytes. A pair is recorded whenever the
-/// whole buffer has been submitted. When an fsync reaches that position, its offset is durable.
+/// AOF positions and replication offsets count different bytes. A [`Mark`] pairs the two, and is
+/// recorded whenever the whole AOF buffer has been handed to the disk. When an fsync reaches a
+/// mark's position, the mark's offset is durable.
 #[derive(Debug, Default)]
 pub(super) struct StreamMarks {
     synced: ReplOffset,
-    /// The unsynced pairs: one that the running fsync covers, and the latest one.
+    /// The (AOF position, replication offset) pairs that are not durable yet. Only two are kept:
+    /// the last one that the running fsync covers, and the latest one.
     marks: VecDeque<Mark>,
 }
 
 impl StreamMarks {
-    /// Records a pair. `in_flight` is the position that the running fsync will make durable.
+    /// Records that AOF `position` corresponds to replication `offset`. `in_flight` is the position
+    /// that the running fsync will make durable.
     pub(super) fn note(&mut self, position: u64, offset: ReplOffset, in_flight: Option<u64>) {
         let mark = Mark { position, offset };
         if let Some(last) = self.marks.back_mut()

@@ -18,10 +18,10 @@ use crate::messages::Ticket;
 
 /// The size of one disk read, in bytes.
 const READ_LEN: usize = 1024 * 1024;
-/// The maximum number of bytes loaded per call.
+/// The maximum number of bytes that are parsed in one step, between which clients are served.
 const PIECE: usize = 128 * 1024;
 
-/// A disk operation in loading a file.
+/// The kind of disk operation that has completed while a file is being loaded.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum LoadStep {
     Opened,
@@ -33,7 +33,7 @@ pub(crate) enum LoadStep {
 pub(crate) enum LoadFor {
     /// The RDB file at startup.
     Start,
-    /// `DEBUG RELOAD`, with the ticket of the waiting client.
+    /// `DEBUG RELOAD`, with the ID of the request to answer.
     Reload(Ticket),
     /// One of the AOF's files.
     Aof,
@@ -111,10 +111,11 @@ impl LoadEnd {
     }
 }
 
-/// The position of a file within a multi-file load, for progress reporting.
+/// The place of a file among the files of a multi-part AOF, so that `INFO` can report the progress
+/// of the whole load.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LoadedPart {
-    /// When the whole load began, or `None` if it began with this file.
+    /// When loading of the first file began, or `None` if this is the only file.
     pub(crate) began: Option<Now>,
     /// The total size of the preceding files, in bytes.
     pub(crate) before: u64,
@@ -132,11 +133,11 @@ pub(crate) struct LoadProgress {
     pub(crate) used_mem: u64,
 }
 
-/// The next piece of a file to load, together with its parser.
+/// The work for one step of loading a file: the next bytes, and the parser to feed them to.
 #[derive(Debug)]
 pub(crate) struct Piece {
     pub(crate) content: Content,
-    /// Empty if the parser still has buffered input.
+    /// The next bytes of the file. Empty if the parser has not finished its previous input yet.
     pub(crate) bytes: Bytes,
     /// The approximate maximum number of keys to load.
     pub(crate) budget: usize,
@@ -148,7 +149,7 @@ pub(crate) struct LoadedFile {
     pub(crate) path: String,
     pub(crate) purpose: LoadFor,
     pub(crate) took: Duration,
-    /// The parser if the whole file was consumed, or else the error.
+    /// The parser, if the whole file was read and parsed. Otherwise, the error that ended the load.
     pub(crate) content: Result<Content, LoadEnd>,
 }
 
@@ -158,9 +159,9 @@ pub(super) struct FileLoad {
     key: FileKey,
     path: String,
     purpose: LoadFor,
-    /// `None` while a [`Piece`] holds the parser.
+    /// The parser. `None` during a load step, when it has been moved into a [`Piece`].
     content: Option<Content>,
-    /// The number of keys processed before the current piece.
+    /// The number of keys processed before the current load step, for `key-load-delay`.
     keys: u64,
     started: Now,
     part: LoadedPart,
@@ -289,7 +290,8 @@ impl FileLoad {
         has_work.then(|| self.pace.next(saving.load_delay))
     }
 
-    /// Takes the next piece. The caller returns its parser through [`Self::loaded`].
+    /// Returns the next bytes to parse, together with the parser. The caller must give the parser
+    /// back through [`Self::loaded`].
     pub(super) fn next_piece(&mut self, saving: &Saving) -> Option<Piece> {
         let content = self.content.take()?;
         self.keys = content.keys();
@@ -307,7 +309,8 @@ impl FileLoad {
         })
     }
 
-    /// Records that a piece was loaded. Returns the parser if the file is finished.
+    /// Takes the parser back after a load step. Returns it to the caller if the whole file has been
+    /// parsed. `more` is whether the parser still has buffered input.
     pub(super) fn loaded(
         &mut self,
         content: Content,

@@ -23,21 +23,22 @@ use crate::data_plane::persistence::snapshots::{Pace, SnapshotFile, SnapshotStep
 use crate::data_plane::settings::Saving;
 use crate::disk::FileKey;
 
-/// The largest snapshot that is loaded in one step, in bytes.
+/// A snapshot of up to this many bytes is buffered and then loaded all at once.
 const SHORT: usize = 1024 * 1024;
 /// The number of buffered bytes at which reading from the primary is paused.
 const WAITING_MAX: usize = 1024 * 1024;
 /// The number of bytes parsed at a time when `key-load-delay` is set.
 const PIECE: usize = 16 * 1024;
 
-/// The parameters of a full resync, fixed when the snapshot starts.
+/// The parameters for receiving the snapshot of a full resync, fixed when the transfer starts.
 #[derive(Debug)]
 pub(crate) struct ResyncPlan {
     /// The announced length in bytes, or `None` if an EOF marker ends the snapshot.
     pub(crate) len: Option<u64>,
     pub(crate) started: Now,
     pub(crate) mode: DisklessLoad,
-    /// Whether the replication ID is unchanged, so that old data may be served during the load.
+    /// Whether the primary's replication ID is the one that this node already has. Only then may
+    /// clients read the old dataset during the load.
     pub(crate) same_history: bool,
     pub(crate) accepted: Accepted,
     pub(crate) databases: usize,
@@ -56,7 +57,8 @@ impl ResyncPlan {
         keyspace
     }
 
-    /// Returns whether `len` bytes are loaded in one step, which `key-load-delay` disables.
+    /// Returns whether a snapshot of `len` bytes is small enough to be loaded all at once. Always
+    /// `false` if `key-load-delay` is set.
     const fn is_short(len: usize, saving: &Saving) -> bool {
         len <= SHORT && saving.load_delay == 0
     }
@@ -88,7 +90,8 @@ impl ResyncPlan {
 /// A completely loaded snapshot from the primary.
 #[derive(Debug)]
 pub(crate) struct LoadedSnapshot {
-    /// `None` if the snapshot was loaded into the live keyspace.
+    /// The new keyspace that holds the loaded keys, or `None` if they were loaded directly into the
+    /// keyspace that serves clients.
     pub(crate) keyspace: Option<Keyspace>,
     pub(crate) loader: RdbLoader,
     /// Whether the snapshot was parsed as it arrived.
@@ -97,15 +100,16 @@ pub(crate) struct LoadedSnapshot {
     pub(crate) file: Option<String>,
 }
 
-/// The next action that an incoming snapshot needs from its caller.
+/// The action that the caller of [`IncomingSnapshot::advance`] must take next.
 #[derive(Debug)]
 pub(crate) enum ResyncStep {
     /// Wait for more input, a disk result or a timer.
     Wait,
     /// Discard the old dataset and its replication history.
     MakeRoom,
-    /// Validate these function libraries, and call [`IncomingSnapshot::functions_accepted`] on
-    /// success. The byte offset is for error messages.
+    /// Check that these function libraries load, and then call
+    /// [`IncomingSnapshot::functions_accepted`]. The number is the byte offset in the snapshot to
+    /// report if one fails.
     TryFunctions(Vec<Bytes>, u64),
     /// Discard the old dataset and load this file.
     LoadFile(String),
@@ -127,24 +131,27 @@ pub(crate) struct IncomingSnapshot {
     form: Form,
 }
 
-/// The destination of the received bytes.
+/// How the bytes of the incoming snapshot are processed: buffered, parsed, or stored in a file.
 #[derive(Debug)]
 enum Form {
-    /// Buffered, until the header is complete or the snapshot is known to be small or large.
+    /// The bytes are only buffered, until the RDB header has arrived and it is known whether the
+    /// snapshot is small enough to load all at once.
     Held,
-    /// Parsed as they arrive.
+    /// The bytes are parsed as they arrive (diskless load).
     Parsed(Box<Parsed>),
-    /// Written to a file.
+    /// The bytes are written to a temporary file, which is loaded afterward.
     Stored(Box<Stored>),
-    /// The file is complete. `asked` is whether its load has been requested.
+    /// The snapshot is completely stored in a file. `asked` is whether the caller has been told to
+    /// load that file.
     InFile { asked: bool },
-    /// A small snapshot that is already loaded.
+    /// The snapshot was small, and has been loaded into a new keyspace.
     Loaded(Box<LoadedSnapshot>),
 }
 
 #[derive(Debug)]
 struct Parsed {
-    /// `None` when loading directly into the live keyspace.
+    /// The temporary keyspace for `swapdb`, or `None` if keys are loaded directly into the keyspace
+    /// that serves clients.
     keyspace: Option<Keyspace>,
     loader: RdbLoader,
     /// Whether the parser still has buffered input.
@@ -156,20 +163,22 @@ struct Parsed {
 struct Stored {
     file: SnapshotFile,
     validation: Validation,
-    /// Whether all bytes have been received, so that the final validation has run.
+    /// Whether the final validation has run, which happens once after the last byte is received.
     validated: bool,
     /// The disk error, if writing failed.
     failure: Option<String>,
 }
 
-/// Validates a stored snapshot before the old file, dataset and replication history are discarded.
+/// The way in which a snapshot is validated while it is written to disk. The old RDB file, dataset
+/// and replication history are discarded only if it is valid.
 #[derive(Debug)]
 enum Validation {
-    /// The bytes so far, while the snapshot is still small.
+    /// The snapshot is still small, so its bytes are kept in order to load them all at once.
     Short(Chunks),
     /// A large snapshot is parsed without keeping its keys.
     Probe(Box<Probe>),
-    /// A small snapshot is loaded, and replaces the dataset once the file has been renamed.
+    /// The snapshot was small and has been loaded into a new keyspace, which replaces the dataset
+    /// once the temporary file has been renamed.
     Loaded(Box<LoadedSnapshot>),
 }
 
@@ -202,7 +211,8 @@ impl IncomingSnapshot {
         })
     }
 
-    /// Returns whether clients may read the old data, or `None` unless a diskless load is running.
+    /// During a diskless load, returns whether clients may still read the old dataset. Returns
+    /// `None` at any other time.
     pub(crate) fn serves_old_data(&self) -> Option<bool> {
         match &self.form {
             Form::Parsed(parsed) => Some(parsed.keyspace.is_some() && self.plan.same_history),
@@ -239,7 +249,8 @@ impl IncomingSnapshot {
         self.complete = true;
     }
 
-    /// Processes the received bytes and returns the next action. `live` is the serving keyspace.
+    /// Processes the received bytes and returns the action that the caller must take next. `live`
+    /// is the keyspace that serves clients.
     pub(crate) fn advance(
         &mut self,
         live: &mut Keyspace,
@@ -267,8 +278,8 @@ impl IncomingSnapshot {
         step.unwrap_or_else(|error| ResyncStep::Fail(error.report()))
     }
 
-    /// Chooses the destination of the bytes as soon as possible. Existing data is not touched until
-    /// the RDB header is known to be valid.
+    /// Decides whether to store the snapshot in a file, parse it as it arrives, or load it all at
+    /// once. Waits for a valid RDB header first, so that garbage cannot destroy the existing data.
     fn decide(
         &mut self,
         saving: &Saving,
@@ -391,7 +402,8 @@ impl IncomingSnapshot {
         Ok(ResyncStep::TryFunctions(functions, offset))
     }
 
-    /// Completes the file after the caller has validated the snapshot's function libraries.
+    /// Starts the final fsync and rename of the snapshot file. Called after the caller has checked
+    /// that the snapshot's function libraries load.
     pub(crate) fn functions_accepted(&self, outbox: &mut Outbox) {
         if let Form::Stored(stored) = &self.form {
             stored.file.finish(outbox);
@@ -456,8 +468,8 @@ impl IncomingSnapshot {
         }
     }
 
-    /// Logs `why` and discards the snapshot. Returns `true` if the live keyspace may contain a
-    /// partial load instead of the old data.
+    /// Logs `why` and discards the incoming snapshot. Returns `true` if the `live` keyspace may
+    /// contain part of the snapshot instead of the old data, so that the caller must flush it.
     pub(crate) fn discard(self, why: &str, live: &mut Keyspace, outbox: &mut Outbox) -> bool {
         let why = match &self.form {
             Form::Parsed(parsed) => {

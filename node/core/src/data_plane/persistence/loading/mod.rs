@@ -1,6 +1,6 @@
 //! Loads a dataset at startup, for `DEBUG RELOAD`, or from a primary.
 //!
-//! The driver reads files one chunk ahead, and each call loads a bounded piece, so that clients
+//! A file is read ahead in the background and parsed in small steps. Between the steps, clients
 //! still get replies: `-LOADING`, unless the command needs no data. If a file exists but cannot be
 //! loaded at startup, the process exits instead of starting empty.
 
@@ -42,9 +42,10 @@ pub(crate) struct Loading {
     file: Option<Box<FileLoad>>,
     /// Whether startup is in progress. The link to a primary is not connected until it ends.
     starting: bool,
-    /// Clients are accepted.
+    /// Whether the driver has been told to accept client connections.
     serving: bool,
-    /// Whether loading is waiting for the control plane to report this node's role.
+    /// Whether startup is waiting to learn if this cluster node is a primary or a replica. The
+    /// control plane reports that with its first cluster view.
     awaits_role: bool,
     last: LoadCounts,
 }
@@ -56,7 +57,8 @@ impl Loading {
         self.awaits_role = awaits_role;
     }
 
-    /// Records that the first cluster view has arrived. Returns whether startup was waiting for it.
+    /// Records that the control plane has reported whether this node is a primary or a replica.
+    /// Returns whether startup was waiting for that in order to load the data.
     pub(crate) const fn role_known(&mut self) -> bool {
         core::mem::replace(&mut self.awaits_role, false)
     }
@@ -125,14 +127,16 @@ impl Loading {
         self.file.as_ref()?.due(saving)
     }
 
-    /// Takes the next piece if one is due. The caller then calls [`Self::piece_loaded`].
+    /// Returns the next bytes of the file together with its parser, if a load step is due. The
+    /// caller parses them and then calls [`Self::piece_loaded`].
     pub(crate) fn next_piece(&mut self, now: Instant, saving: &Saving) -> Option<Piece> {
         self.due(saving).filter(|due| *due <= now)?;
         self.file.as_mut()?.next_piece(saving)
     }
 
-    /// Handles the result of loading a piece, where `Ok(true)` means that buffered input remains.
-    /// Returns the file if its load has ended.
+    /// Takes the parser back after a load step. `more` is the result of the step, where `Ok(true)`
+    /// means that the parser still has buffered input. Returns the file if its load has finished or
+    /// failed.
     pub(crate) fn piece_loaded(
         &mut self,
         content: Content,
@@ -170,7 +174,8 @@ impl Loading {
         None
     }
 
-    /// Cancels the load of a full resync's file, if one is in progress.
+    /// Cancels loading the RDB file that was received in a full resync, if that load is in
+    /// progress.
     pub(crate) fn cancel_resync_load(&mut self, outbox: &mut Outbox) {
         let file = self.file.take_if(|file| file.is_for(LoadFor::Primary));
         if let Some(file) = file {
@@ -180,7 +185,8 @@ impl Loading {
 }
 
 context! {
-    /// The components that can be loading a dataset.
+    /// A borrowed view of the data plane components that can load a dataset, used to check whether
+    /// any of them is doing so.
     pub(crate) struct LoadState from DataPlane, Scheduler<'_>, MemoryLimit<'_> {
         ref { loading: Loading, aof: Aof, upstream: Option<Box<PrimaryLink>> }
     }

@@ -9,7 +9,7 @@ use shoal_rdb::{Item, RdbError, Reader};
 /// The batch size: large enough to hide memory latency, and small enough to stay in the cache.
 const BATCH_LEN: usize = 16;
 
-/// An RDB item with its precomputed key lookup and its end offset.
+/// A parsed RDB item, with the precomputed hash of its key and the file offset at which it ends.
 #[derive(Debug)]
 pub(super) struct ReadItem {
     pub(super) item: Item,
@@ -22,8 +22,9 @@ pub(super) struct ReadItem {
 pub(super) struct Prefetched(Vec<ReadItem>);
 
 impl Prefetched {
-    /// Parses up to `max` items and prefetches their memory. Returns whether more input may remain.
-    /// On an error, the items before it are kept.
+    /// Parses up to `max` items, and prefetches the hash table memory that inserting them will
+    /// touch. Returns whether more input may remain. After a parse error, the items that precede
+    /// the error stay in the batch.
     pub(super) fn read(
         &mut self,
         reader: &mut Reader,

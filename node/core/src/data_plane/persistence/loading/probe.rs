@@ -12,7 +12,7 @@ pub(super) struct Probe {
     databases: usize,
     /// The name and version of the server that wrote the payload.
     writer: String,
-    /// The sources of function libraries.
+    /// The source code of the function libraries found so far.
     pub(super) functions: Vec<Bytes>,
 }
 

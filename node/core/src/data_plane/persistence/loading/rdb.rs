@@ -107,7 +107,8 @@ impl LoadError {
         }
     }
 
-    /// Formats the error with the reason first, in the Redis wording that operators' tools match.
+    /// Formats the error for the server log. Uses Redis' wording where it has one, because
+    /// operators' tools search the log for it.
     pub(crate) fn report(&self) -> String {
         let module = self.module();
         match (self, module) {
@@ -167,9 +168,9 @@ pub(crate) struct Metadata {
     pub(crate) created: Option<i64>,
     /// The name and version of the server that wrote the file.
     pub(crate) writer: String,
-    /// The memory that the writer used, in bytes.
+    /// The memory usage of the server that wrote the file, in bytes (the `used-mem` AUX field).
     pub(crate) used_mem: u64,
-    /// The sources of function libraries.
+    /// The source code of the function libraries that are parsed but not yet loaded.
     pub(crate) functions: Vec<Bytes>,
     /// The primary's migrating and importing slots, in Valkey's format.
     pub(crate) open_slots: Vec<u8>,
@@ -207,15 +208,16 @@ pub(crate) struct RdbLoader {
     duplicates: Duplicates,
     pub(crate) about: Metadata,
     pub(crate) counts: LoadCounts,
-    /// Keys skipped as expired. Their deletion is propagated to replicas that resume from the
-    /// file's replication offset.
+    /// The keys that were skipped because they had expired, with their databases. A replica that
+    /// does a partial resync from the file's offset still has them, so their deletion must be
+    /// propagated.
     pub(crate) expired: Vec<(usize, Bytes)>,
     ended: bool,
 }
 
 impl RdbLoader {
-    /// Loads about `budget` keys and the function libraries among them. Returns whether more of the
-    /// input that was fed remains.
+    /// Loads about `budget` keys from the buffered input, and any function libraries found on the
+    /// way. Returns whether unparsed input remains.
     pub(crate) fn load(
         &mut self,
         keyspace: &mut Keyspace,
@@ -444,7 +446,7 @@ impl RdbLoader {
     }
 
     fn log(&mut self, level: LogLevel, text: String) {
-        // A file could otherwise produce an unbounded number of messages.
+        // Limit the log messages, because a file could cause one for every key.
         const LINES_MAX: usize = 100;
         if self.about.lines.len() < LINES_MAX {
             self.about.lines.push((level, text));

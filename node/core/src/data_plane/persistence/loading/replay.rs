@@ -8,7 +8,7 @@ use crate::data_plane::persistence::aof::{Aof, AofDamage, AofEnd, AofItem, AofLo
 use crate::data_plane::replication::unapplied::{OnError, Unapplied};
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, Outbox};
 
-/// The number of failed commands that are logged individually.
+/// Only this many failed commands are logged individually when the AOF is replayed.
 const UNAPPLIED_SHOWN: u64 = 10;
 
 impl DataPlane {
@@ -57,7 +57,9 @@ impl DataPlane {
         Ok(true)
     }
 
-    /// Applies one command. Fails if the command is unknown, or may write but cannot be replayed.
+    /// Executes one command from the AOF. Returns an error, which aborts the load, if the command
+    /// is unknown or is a write command that cannot be executed from the AOF. Other failures are
+    /// only logged.
     fn replay(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), AofDamage> {
         let commands = self.stats.commands;
         let essential = match self.names.resolve(args) {

@@ -1,4 +1,4 @@
-//! The replica's side of a full resync: replaces the dataset with the payload of the primary.
+//! The replica's side of a full resync: replaces the dataset with the primary's RDB snapshot.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -22,12 +22,13 @@ use crate::disk::{FileKey, Lane};
 use crate::messages::ToControl;
 
 context! {
-    /// Receives and loads the payload of a full resync.
+    /// A borrowed view of the data plane that receives and loads the RDB snapshot of a full resync.
     pub(crate) struct FullResync from DataPlane {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
             replica_ttl_keys: ReplicaTtlKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
-            // The rest is shared with `Scheduler`, which cancels saves of the old dataset.
+            // The fields below are needed to create a `Scheduler`, which cancels any background
+            // save of the old dataset.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
             effects: Effects, clients: Clients, outbox: Outbox,
         }
@@ -36,7 +37,7 @@ context! {
 }
 
 impl FullResync<'_> {
-    /// Prepares for a payload of `len` bytes, or for one that ends with an EOF marker.
+    /// Prepares to receive a snapshot of `len` bytes. If `len` is `None`, an EOF marker ends it.
     pub(crate) fn begin(&mut self, len: Option<u64>, history: Option<History>) {
         let empty =
             self.keyspace.total_keys() == 0 && self.scripts.functions.sources().next().is_none();
@@ -92,7 +93,8 @@ impl FullResync<'_> {
         handled
     }
 
-    /// Processes the payload until it has to wait for the network, the disk or a timer.
+    /// Processes the received snapshot bytes until it has to wait for the network, the disk or a
+    /// timer.
     pub(crate) fn advance(&mut self) {
         while let Some(link) = &mut self.upstream
             && let Some(incoming) = &mut link.incoming
@@ -123,7 +125,7 @@ impl FullResync<'_> {
         }
     }
 
-    /// Discards the dataset and its replication history before the payload is loaded.
+    /// Discards the dataset and its replication history before the primary's snapshot is loaded.
     fn discard_dataset(&mut self) {
         self.primary.abandon_history();
         if let Some(upstream) = &mut self.upstream {
@@ -143,7 +145,7 @@ impl FullResync<'_> {
         self.replica_ttl_keys.clear();
     }
 
-    /// Replaces the dataset with the loaded payload.
+    /// Replaces the dataset with the snapshot that has been loaded from the primary.
     fn install(&mut self) {
         let Some(link) = &mut self.upstream else {
             return;
@@ -202,7 +204,7 @@ impl FullResync<'_> {
         if self.large_payloads.forget(None, self.keyspace) {
             self.outbox.then(Followup::ReleaseHeld);
         }
-        // The options may have changed since the load began.
+        // `CONFIG SET` may have changed the keyspace options since the new keyspace was created.
         *keyspace.options_mut() = self.keyspace.options().clone();
         let mut old = core::mem::replace(self.keyspace, keyspace);
         self.keyspace.inherit_signals(&mut old);
@@ -210,7 +212,8 @@ impl FullResync<'_> {
         self.replica_ttl_keys.clear();
     }
 
-    /// Adopts the replication history of the primary after its payload is loaded.
+    /// Completes the full resync after the snapshot is loaded: rebuilds the AOF, and adopts the
+    /// primary's replication ID and offset.
     pub(super) fn finish(&mut self, loader: &mut RdbLoader) {
         if let Some(link) = &mut self.upstream {
             link.incoming = None;
@@ -227,8 +230,10 @@ impl FullResync<'_> {
         };
         link.link
             .snapshot_loaded(self.outbox.now, loader.about.stream_db);
-        // The replication ID is unknown after `SYNC`, and does not describe a dataset with skipped
-        // keys. A new ID keeps sub-replicas and restarts from a partial resync in both cases.
+        // The primary's replication ID cannot be adopted in two cases: the legacy `SYNC` does not
+        // report it, and a dataset with skipped keys differs from the primary's. Use a random ID
+        // then, so that neither a sub-replica nor this node after a restart can do a partial resync
+        // from it.
         let history = match link.link.history() {
             Some(history) if !link.is_partial => history,
             known => History {
@@ -238,7 +243,8 @@ impl FullResync<'_> {
         };
         self.primary.adopt(history);
         if self.settings.cluster_enabled {
-            // Valkey lists open slots in the RDB file. Other primaries send them in the stream.
+            // A Valkey primary lists its migrating and importing slots in the RDB file, so pass
+            // them on to the control plane. Other primaries send them in the replication stream.
             self.outbox.send_to_control(ToControl::Copied);
             for args in open_slots(&core::mem::take(&mut loader.about.open_slots)) {
                 self.outbox.send_to_control(ToControl::SlotChange { args });
@@ -249,14 +255,14 @@ impl FullResync<'_> {
         self.outbox.log(LogLevel::Notice, text);
     }
 
-    /// Applies `rdb-del-sync-files` to the received file.
+    /// Deletes the RDB file received from the primary, if `rdb-del-sync-files` requires that.
     pub(super) fn remove_file(&mut self, path: String) {
         let text =
             "Removing the RDB file obtained from the master. This replica has persistence disabled";
         Scheduler::of(self).remove_sync_file(path, Lane::Load, text);
     }
 
-    /// Discards a payload that cannot be stored or loaded, and restarts the handshake.
+    /// Discards a snapshot that cannot be stored or loaded, and restarts the replication handshake.
     pub(super) fn fail(&mut self, why: &str) {
         self.abort(why);
         if let Some(link) = &mut self.upstream {
@@ -265,7 +271,7 @@ impl FullResync<'_> {
         }
     }
 
-    /// Discards the payload, if one is being received.
+    /// Discards the snapshot that is being received from the primary, if there is one.
     pub(crate) fn abort(&mut self, why: &str) {
         let link = self.upstream.as_mut();
         let Some(incoming) = link.and_then(|link| link.incoming.take()) else {
@@ -273,7 +279,7 @@ impl FullResync<'_> {
         };
         if incoming.discard(why, self.keyspace, self.outbox) {
             self.loading.cancel_resync_load(self.outbox);
-            // Leave no partly loaded dataset.
+            // Part of the snapshot may already be in the keyspace, so flush it.
             self.empty_data();
         }
     }

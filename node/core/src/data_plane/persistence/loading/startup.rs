@@ -1,4 +1,5 @@
-//! Drives the load of a file, at startup and later, and acts on its result.
+//! Runs the steps of loading an RDB or AOF file, and acts on the result: completes startup, answers
+//! `DEBUG RELOAD`, or finishes a full resync.
 
 use shoal_keyspace::Keyspace;
 use shoal_slots::{Slot, SlotSet};
@@ -14,14 +15,15 @@ use crate::data_plane::{DataPlane, LogLevel, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
 
 impl DataPlane {
-    /// See [`LoadState::is_loading`].
+    /// Returns whether a dataset is being loaded. Most commands get a `-LOADING` error meanwhile.
     pub(crate) fn is_loading(&self) -> bool {
         LoadState::of(self).is_loading()
     }
 
     /// Starts loading the RDB file for `DEBUG RELOAD`.
     pub(crate) fn reload_snapshot(&mut self, ticket: Ticket, options: ReloadOptions) {
-        // A migration may have begun while the file was being saved.
+        // A slot or key migration may have started while the file was being saved. End it, because
+        // its keys are about to be replaced.
         self.end_migrations_for_reload();
         if options.flush {
             self.keyspace.flush(None);
@@ -38,7 +40,8 @@ impl DataPlane {
             .open_rdb(path, LoadFor::Reload(ticket), loader, &mut self.outbox);
     }
 
-    /// Loads the next chunk of a file, if it is due and no script is suspended.
+    /// Loads the next chunk of the file, if a step is due. Loading waits while a long-running
+    /// script is suspended partway.
     pub(crate) fn advance_load(&mut self) {
         if self.scripts.is_suspended() {
             return;
@@ -140,7 +143,8 @@ impl DataPlane {
             .as_ref()
             .and_then(|loader| Some((loader.about.history()?, loader.about.stream_db?)));
         if let Some((history, stream_db)) = history {
-            // The saved history allows a partial resync in either direction.
+            // Restore the replication ID and offset from the RDB file. They allow a partial resync
+            // both for this node's replicas and from its primary.
             let is_replica = self.is_replica();
             self.primary.restore(self.outbox.now, history, is_replica);
             if let Some(upstream) = self.upstream.take() {
@@ -157,7 +161,8 @@ impl DataPlane {
         if self.is_replica() {
             self.serve_link();
         } else if let Some(loader) = &loader {
-            // After a partial resync, replicas would keep the expired keys that were not loaded.
+            // Keys that had expired were not loaded, but a replica that does a partial resync still
+            // has them. Propagate their deletion.
             let lazy = self.settings.lazy_expire;
             for (db, key) in &loader.expired {
                 Propagator::of(self).delete(*db, key, lazy);

@@ -3,8 +3,8 @@
 //! Writes are paused from the request on, so that every acknowledged write reaches the final file
 //! and the replicas. If saving fails, the shutdown is canceled.
 //!
-//! `SHUTDOWN FAILOVER` orders the first caught-up replica to start an election, with Valkey 9's
-//! `CLUSTER FAILOVER FORCE REPLICAID id`. The order is the last command in the replication stream,
+//! `SHUTDOWN FAILOVER` tells the first caught-up replica to start an election, with Valkey 9's
+//! `CLUSTER FAILOVER FORCE REPLICAID id`. That command is the last one in the replication stream,
 //! so no acknowledged write can be lost. Once this node has been demoted, paused clients are
 //! redirected and the process exits.
 
@@ -29,7 +29,7 @@ const NO_CANDIDATE: &str = "Unable to find a replica to perform an auto failover
 /// The state machine of a shutdown.
 #[derive(Debug, Default)]
 pub(crate) struct Shutdown {
-    /// A request, for example from a signal, that starts on the next cron tick.
+    /// A shutdown request, for example from a signal, that is acted on at the next cron tick.
     wanted: Option<ShutdownRequest>,
     ending: Option<Ending>,
 }
@@ -40,7 +40,8 @@ struct Ending {
     /// The replication offset at which writes were paused, which replicas must reach.
     end: ReplOffset,
     stage: Stage,
-    /// Whether `SHUTDOWN ABORT` arrived during the failover. Writes stay paused until that ends.
+    /// Whether `SHUTDOWN ABORT` arrived after a replica was told to fail over. Writes stay paused
+    /// until that replica is promoted or its election times out.
     aborted: bool,
 }
 
@@ -64,7 +65,8 @@ pub(crate) enum ShutdownStep {
     TakenOver,
     /// Start saving.
     Save,
-    /// Write and sync the AOF. With `force`, an incomplete AOF does not prevent the exit.
+    /// Write and sync the AOF. With `force`, the process exits even if the AOF does not contain the
+    /// whole dataset.
     FinishAof { force: bool },
     /// The AOF is complete: save the final snapshot, if one is needed.
     SaveSnapshot,
@@ -75,7 +77,7 @@ pub(crate) enum ShutdownStep {
 }
 
 impl Shutdown {
-    /// Records a shutdown request that starts later.
+    /// Records a shutdown request, to be acted on at the next cron tick.
     pub(crate) const fn want(&mut self, request: ShutdownRequest) {
         self.wanted = Some(request);
     }
@@ -137,8 +139,9 @@ impl Shutdown {
         }
     }
 
-    /// Advances the shutdown once the replicas have caught up, one is promoted, or the deadline
-    /// passes. Before the deadline, a failover is ordered only if `may_fail_over` is set.
+    /// Returns the next shutdown step, which is `Wait` until the replicas have caught up, one has
+    /// been promoted, or the deadline has passed. `may_fail_over` is whether a replica can be told
+    /// to fail over now. It is ignored after the deadline.
     pub(crate) fn poll(
         &mut self,
         primary: &Primary,
@@ -188,8 +191,9 @@ impl Shutdown {
         }
     }
 
-    /// Logs lagging replicas and starts saving, beginning with the AOF. `addresses` is in the order
-    /// of `primary.replicas()`, and is empty on a replica.
+    /// Logs the replicas that have not caught up, and starts saving, beginning with the AOF.
+    /// `addresses` holds the address of each entry of `primary.replicas()`, and is empty if this
+    /// node is a replica.
     pub(crate) fn begin_saving(
         &mut self,
         primary: &Primary,
@@ -279,7 +283,8 @@ impl Shutdown {
         // writes paused until it is promoted or its election times out.
         if let Stage::HandingOver(until) = &mut ending.stage {
             if !core::mem::replace(&mut ending.aborted, true) {
-                // The replica's timeout started later than this node's.
+                // Extend the deadline. The replica started its election timeout later than this
+                // node did, so it could still win after the original deadline.
                 *until += ELECTION_MAX;
             }
             return Some(ShutdownStep::Wait);
@@ -293,7 +298,8 @@ impl Shutdown {
     }
 }
 
-/// Returns the online replicas that support the failover order, which announce a node ID.
+/// Returns the online replicas that support `CLUSTER FAILOVER FORCE REPLICAID`. They are recognized
+/// by the node ID that they announce in the replication handshake.
 fn failover_candidates(primary: &Primary) -> impl Iterator<Item = (NodeId, ReplicaInfo<'_>)> {
     primary.replicas().filter_map(|info| {
         let online = info.stage == ReplicaStage::Online && !info.snapshot_only;
@@ -301,16 +307,17 @@ fn failover_candidates(primary: &Primary) -> impl Iterator<Item = (NodeId, Repli
     })
 }
 
-/// Returns whether a replica that could take over has been sent its whole snapshot but has not
-/// acknowledged it yet. Such a replica may already report itself ready.
+/// Returns whether a replica is about to become a failover candidate: it has been sent its whole
+/// snapshot, but has not acknowledged it yet. The shutdown waits for such a replica, because the
+/// replica itself may already report that its link is up.
 fn expects_candidate(primary: &Primary) -> bool {
     primary.replicas().any(|info| {
         info.stage == ReplicaStage::WaitingForAck && !info.snapshot_only && info.node_id.is_some()
     })
 }
 
-/// Returns whether a replicated `CLUSTER FAILOVER` is `FORCE REPLICAID` with this `id`. All
-/// replicas receive the command.
+/// Returns whether `args` is `CLUSTER FAILOVER FORCE REPLICAID <id>` for this node `id`. The
+/// command reaches all replicas through the replication stream, and only the named one acts on it.
 pub(crate) fn is_failover_order(args: Args<'_>, id: NodeId) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(2, "force") && is(3, "replicaid") && args.get(4) == Some(id.as_bytes().as_slice())

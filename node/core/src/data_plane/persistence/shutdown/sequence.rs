@@ -19,7 +19,8 @@ impl DataPlane {
         }
         let saves = (request.save).unwrap_or(!self.settings.saving.points.is_empty());
         if saves && (self.scripts.is_suspended() || self.stream.is_open()) {
-            // The snapshot must not capture half a script or transaction.
+            // Postpone the shutdown, because the final snapshot must not contain half of a script
+            // or transaction.
             return self.shutdown.want(request);
         }
         request.failover &= self.settings.cluster_enabled && !self.is_replica();
@@ -38,7 +39,9 @@ impl DataPlane {
 
     /// Advances the shutdown after an acknowledgment, a role change or a timeout.
     pub(crate) fn poll_shutdown(&mut self) {
-        // A manual failover may be running, and a suspended script would add to the stream later.
+        // Do not start a failover while a manual one is running, or while a script is suspended
+        // partway. The script's writes would enter the replication stream after the failover
+        // command.
         let may_fail_over = !self.pause.for_failover() && !self.scripts.is_suspended();
         let (is_replica, outbox) = (self.is_replica(), &mut self.outbox);
         let step = self

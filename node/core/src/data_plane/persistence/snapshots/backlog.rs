@@ -1,14 +1,14 @@
-//! Bounds the old values that writes add to a running snapshot.
+//! Limits the memory that writes consume while a snapshot is running.
 //!
-//! A write to a key that the snapshot has not reached first serializes the old value. The
-//! *backlog* is the part of those bytes that the *consumer*, a file or the slowest replica, has not
-//! accepted yet. Three rules bound it:
+//! A write to a key that the snapshot has not reached yet first serializes the key's old value. The
+//! *snapshot backlog* (unrelated to the replication backlog) is the part of those bytes that the
+//! *consumer*, a file or the slowest replica, has not accepted yet. Three rules bound it:
 //!
 //! 1. Above the limit, writes are paused between commands until the consumer catches up.
 //! 2. If the consumer stalls during that pause, the replica is disconnected or the snapshot is
 //!    aborted.
-//! 3. A transaction or script cannot be paused halfway. If it takes the backlog above the hard
-//!    limit, the snapshot is aborted.
+//! 3. A transaction or script cannot be paused halfway. If it takes the backlog above the *hard
+//!    limit*, which is at least twice the limit, the snapshot is aborted.
 
 use core::time::Duration;
 
@@ -26,25 +26,30 @@ use crate::data_plane::{
     ClientId, Clients, DataPlane, Flags, LogLevel, Outbox, Settings, SlowPath,
 };
 
-/// The smallest backlog limit, in bytes.
+/// Writes are paused once the old values that they have saved for a snapshot exceed a limit. This
+/// is the minimum of that limit, in bytes.
 const LIMIT_MIN: usize = 16 * 1024 * 1024;
-/// The limit is the size of the dataset divided by this number, if that is larger.
+/// The old values that are buffered for a snapshot may use up to the dataset size divided by this
+/// number (but at least [`LIMIT_MIN`]) before writes are paused.
 const DATASET_DIVISOR: usize = 16;
-/// A consumer is stalled if it accepts fewer bytes than this within [`STALL_TIMEOUT`]. Writes
-/// resume this far below the limit, so that a consumer that only trickles is stalled as well.
+/// While writes are paused for a snapshot, the disk or replica that receives it counts as stalled
+/// if it accepts fewer bytes than this within [`STALL_TIMEOUT`]. Writes resume only once the
+/// buffered data is this far below its limit, so that a very slow receiver is detected as well.
 const PROGRESS_MIN: usize = 1024 * 1024;
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The backlog accounting of one snapshot. All sizes are in bytes.
+/// Tracks the old values that writes have serialized for the running snapshot, and that the disk or
+/// replica has not accepted yet. All sizes are in bytes.
 #[derive(Debug)]
 pub(super) struct Backlog {
     limit: usize,
-    /// Bytes that writes have queued for the consumer since the keyspace scan last queued any.
+    /// The bytes of old values that write commands have queued for the disk or the replicas, since
+    /// the snapshot's own scan of the keyspace last queued any.
     from_writes: usize,
-    /// The backlog at the previous check.
+    /// The size of the buffered old values at the previous check.
     previous: usize,
-    /// The largest growth between two checks. The hard limit excludes it, because a single value
-    /// can be larger than any limit.
+    /// The largest growth of the buffered old values between two checks. This amount does not count
+    /// toward aborting the snapshot, because a single value can be larger than any limit.
     largest_step: usize,
 }
 
@@ -58,12 +63,15 @@ impl Backlog {
         }
     }
 
-    /// Records that the keyspace scan has queued bytes, which implies that the queue was short.
+    /// Records that the snapshot's scan of the keyspace has queued more bytes. The scan runs only
+    /// while the output queue is short, so the old values queued before it no longer count.
     pub(super) const fn walk_advanced(&mut self) {
         self.from_writes = 0;
     }
 
-    /// Records the current backlog and returns whether it exceeds the hard limit.
+    /// Records that `len` bytes of old values are buffered, and returns whether that is enough to
+    /// abort the snapshot. The threshold is twice the limit that pauses writes, and doubles with
+    /// each of the `overflows` preceding aborts.
     fn overflows(&mut self, len: usize, overflows: u32) -> bool {
         let step = len.saturating_sub(core::mem::replace(&mut self.previous, len));
         self.largest_step = self.largest_step.max(step);
@@ -72,13 +80,16 @@ impl Backlog {
     }
 }
 
-/// The backlog state that outlives a snapshot.
+/// The state of pausing writes for a snapshot whose disk or replica cannot keep up. It is kept from
+/// one snapshot to the next.
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
-    /// Present while writes are paused.
+    /// The progress of the disk or replica while writes are paused for it. `None` if they are not
+    /// paused.
     wait: Option<Wait>,
-    /// The number of consecutive snapshots aborted at the hard limit. Each one doubles that limit,
-    /// so that a recurring large transaction cannot prevent snapshots forever.
+    /// The number of consecutive snapshots that were aborted because a transaction or script
+    /// buffered too many old values. Each abort doubles the allowed amount, so that a recurring
+    /// large transaction cannot prevent snapshots forever.
     overflows: u32,
 }
 
@@ -92,7 +103,8 @@ impl Throttle {
     }
 }
 
-/// The consumer's position when it last made progress, and the time at which it is stalled.
+/// Detects a stalled disk or replica while writes are paused for a snapshot. Holds the number of
+/// bytes that it had accepted when it last made progress, and the deadline for further progress.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     consumed: u64,
@@ -100,7 +112,7 @@ struct Wait {
 }
 
 impl DataPlane {
-    /// Pauses writes if the backlog exceeds the limit.
+    /// Pauses writes if they have buffered too many old values for the running snapshot.
     ///
     /// Must not be called within a transaction, because a pause changes how keys expire.
     #[inline]
@@ -116,7 +128,8 @@ impl DataPlane {
         }
     }
 
-    /// Pauses or resumes writes, and detects a stalled consumer.
+    /// Pauses or resumes writes depending on how much snapshot data is buffered, and gives up on a
+    /// disk or replica that has stopped accepting that data.
     pub(crate) fn check_snapshot_backlog(&mut self) {
         self.throttle_for_snapshot();
         if let Some(wait) = self.snapshots.throttle.wait {
@@ -135,14 +148,16 @@ impl DataPlane {
 }
 
 context! {
-    /// Measures the backlog of the running snapshot.
+    /// A borrowed view of the data plane that measures how many bytes of old values are buffered
+    /// for the running snapshot.
     pub(crate) struct BacklogGauge from DataPlane, BacklogLimiter<'_>, Scheduler<'_> {
         ref { snapshots: Snapshots, keyspace: Keyspace, primary: Primary, settings: Settings }
     }
 }
 
 impl<'a> BacklogGauge<'a> {
-    /// Returns when [`DataPlane::check_snapshot_backlog`] has to check on paused writes.
+    /// Returns when [`DataPlane::check_snapshot_backlog`] must run next, or `None` if writes are
+    /// not paused for a snapshot.
     #[inline]
     pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
         let wait = self.snapshots.throttle.wait?;
@@ -153,8 +168,8 @@ impl<'a> BacklogGauge<'a> {
         })
     }
 
-    /// Returns whether an aborted snapshot has no disk operation left. The next snapshot must not
-    /// queue more bytes for a disk that is still stalled.
+    /// Returns whether the snapshot was aborted and all its disk writes have completed. Only then
+    /// may the next snapshot start, because it would otherwise queue more bytes for a stalled disk.
     #[inline]
     pub(crate) fn is_aborted_and_idle(&self) -> bool {
         self.snapshots.job.as_ref().is_some_and(|job| {
@@ -173,7 +188,9 @@ impl<'a> BacklogGauge<'a> {
         let queued = job.queued(self.primary).min(job.backlog.from_writes);
         let flushed = self.keyspace.snapshot_flushed_memory();
         let serialized = self.keyspace.snapshot_memory() - flushed;
-        // A flush allocates nothing, so flushed tables count only once new keys need their memory.
+        // After `FLUSHALL`, the snapshot keeps the flushed hash tables alive. That needs no
+        // additional memory at first, so count only the part that pushes the total over
+        // `maxmemory`.
         let displaced = match usize::try_from(self.settings.maxmemory) {
             Ok(max @ 1..) if flushed > 0 => {
                 let used = self.keyspace.memory_used() + flushed;
@@ -198,7 +215,8 @@ impl<'a> BacklogGauge<'a> {
 }
 
 context! {
-    /// Enforces the limits on the backlog of the running snapshot.
+    /// A borrowed view of the data plane that limits how many bytes of old values are buffered for
+    /// the running snapshot.
     pub(crate) struct BacklogLimiter from DataPlane {
         mut {
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, clients: Clients,
@@ -209,7 +227,8 @@ context! {
 }
 
 impl BacklogLimiter<'_> {
-    /// Aborts the snapshot if its backlog exceeds the hard limit. Safe within a transaction.
+    /// Aborts the snapshot if writes have buffered far too many old values for it. Never pauses
+    /// writes, so it is safe to call within a transaction.
     #[inline]
     pub(crate) fn enforce_hard_limit(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT) {
@@ -217,13 +236,15 @@ impl BacklogLimiter<'_> {
         }
     }
 
-    /// Queues old values for the consumer, enforces the hard limit, and returns whether the
-    /// remaining backlog exceeds the limit.
+    /// Passes the old values that writes have serialized on to the disk or the replicas. Returns
+    /// whether so much is still buffered that writes must be paused. Aborts the snapshot instead if
+    /// the amount is far above that limit.
     fn exceeds_backlog_limit(&mut self) -> bool {
         let Some(job) = self.snapshots.job.as_mut().filter(|job| job.writing) else {
             return false;
         };
-        // Small pieces are freed one by one as the consumer accepts them.
+        // Pass the bytes on in small buffers, so that each can be freed as soon as it has been
+        // written.
         if self.keyspace.snapshot_buffered() >= PIECE {
             let mut bytes = self.keyspace.take_snapshot_bytes();
             bytes.shrink_to_fit();
@@ -255,7 +276,9 @@ impl BacklogLimiter<'_> {
         });
     }
 
-    /// Disconnects the slowest replica, so that the others can finish, or aborts a file.
+    /// Gives up on a receiver that has stopped accepting snapshot data. In a diskless full resync,
+    /// disconnects the slowest replica so that the others can finish. Otherwise aborts the
+    /// snapshot.
     fn drop_stalled_consumer(&mut self) {
         self.snapshots.throttle.overflows = 0;
         let diskless = BacklogGauge::of(self)
@@ -273,7 +296,8 @@ impl BacklogLimiter<'_> {
         self.primary.detach(self.outbox.now, replica);
     }
 
-    /// Stops saving old values. [`Scheduler::end_aborted_snapshot`] does the rest later.
+    /// Marks the snapshot as aborted, so that writes stop saving old values for it.
+    /// [`Scheduler::end_aborted_snapshot`] later removes its file and starts the next snapshot.
     fn abort_snapshot(&mut self, reason: &str) {
         let Some(job) = &mut self.snapshots.job else {
             return;
@@ -285,7 +309,8 @@ impl BacklogLimiter<'_> {
         self.outbox.log(LogLevel::Warning, text);
     }
 
-    /// Returns whether a command must wait until the snapshot has saved a key that it changes.
+    /// Returns whether a command must be delayed because it would modify a large value that the
+    /// running snapshot has not saved yet.
     #[inline(always)]
     pub(crate) fn waits_for_snapshot(
         &mut self,
@@ -309,7 +334,7 @@ impl BacklogLimiter<'_> {
             Some(transaction) => transaction
                 .commands_with_db()
                 .find_map(|(db, kept)| owed(db, kept.spec, kept.args())),
-            // The command is only queued.
+            // Inside `MULTI` the command is only queued, so it modifies nothing yet.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => None,
             None => owed(self.clients.db_of(client), spec, args),
         };
@@ -321,8 +346,9 @@ impl BacklogLimiter<'_> {
 }
 
 impl Scheduler<'_> {
-    /// Ends an aborted snapshot once the next one can start, which must not capture half a script
-    /// or load.
+    /// Cleans up an aborted snapshot, and reports or retries it. This can start the next snapshot,
+    /// so it waits while a script is suspended or a load is running. The snapshot would otherwise
+    /// capture a partial state.
     pub(crate) fn end_aborted_snapshot(&mut self) {
         if !BacklogGauge::of(self).is_aborted_and_idle()
             || self.scripts.is_suspended()
@@ -332,7 +358,7 @@ impl Scheduler<'_> {
         }
         match self.kill_job() {
             None => {}
-            // Replicas and the AOF have their own retry logic.
+            // Report the failure. A full resync and an AOF rewrite are retried by their own logic.
             Some(purpose @ (Purpose::Sync(_) | Purpose::SyncByFile(_) | Purpose::Rewrite)) => {
                 self.snapshot_ended(Ended {
                     purpose,
@@ -340,7 +366,8 @@ impl Scheduler<'_> {
                     saved: 0,
                 });
             }
-            // A failed save would refuse writes until the next save point, so start again instead.
+            // Restart the save instead of reporting a failure. After a failed save, writes would be
+            // refused (`stop-writes-on-bgsave-error`) until the next save point.
             Some(purpose) => {
                 self.snapshots.queue.push_front(purpose);
                 self.begin_next_job();

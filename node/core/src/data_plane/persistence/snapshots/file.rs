@@ -15,7 +15,7 @@ const OUTSTANDING_MAX: usize = 8 * 1024 * 1024;
 /// `aof-rewrite-incremental-fsync`), which keep the final fsync short.
 const SYNC_EVERY: usize = 4 * 1024 * 1024;
 
-/// A disk operation in writing a snapshot file.
+/// The kind of disk operation that has completed while a snapshot file is being written.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum SnapshotStep {
     Created,
@@ -157,7 +157,8 @@ impl SnapshotFile {
         }
     }
 
-    /// Formats an error as Redis does, for operators' tools. `dir` is the working directory.
+    /// Formats a disk error in Redis' wording, because operators' tools search the log for it.
+    /// `dir` is the working directory.
     pub(super) fn failure(&self, step: SnapshotStep, error: &DiskError, dir: &str) -> String {
         let (temp_path, target) = (&self.temp_path, self.target.as_deref().unwrap_or_default());
         match step {

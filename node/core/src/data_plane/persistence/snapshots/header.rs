@@ -14,13 +14,14 @@ pub(crate) struct Header<'a> {
     pub(crate) now: Now,
     /// The memory used by the keyspace, in bytes.
     pub(crate) memory: usize,
-    /// The default encoding (Redis or Valkey) for hash field TTLs, or `None` if no field has a TTL.
+    /// The RDB encoding (Redis or Valkey) in which to write hash field TTLs, unless a replica
+    /// requires the other one. `None` if no hash field has a TTL.
     pub(crate) timed_fields: Option<Family>,
     /// The replication ID and offset of the data, if a partial resync could resume from there.
     pub(crate) history: Option<History>,
     /// The database selected in the replication stream, which a partial resync starts in.
     pub(crate) stream_db: u32,
-    /// The sources of function libraries.
+    /// The source code of the function libraries.
     pub(crate) functions: Vec<&'a [u8]>,
 }
 
@@ -33,7 +34,8 @@ impl Header<'_> {
             ..WriterConfig::default()
         };
         if matches!(purpose, Purpose::Reload(..)) {
-            // Only this server reads the file, so use the newest version, which loses nothing.
+            // The file of `DEBUG RELOAD` is read back by this same server, so use the newest RDB
+            // version, which can represent all data.
             config.version = VERSION_MAX;
         }
         if let Some(usual) = self.timed_fields {
@@ -48,7 +50,8 @@ impl Header<'_> {
         aux("used-mem", &self.memory.to_string());
         let history = match purpose {
             Purpose::Sync(sync) | Purpose::SyncByFile(sync) => Some(sync.history),
-            // `FLUSHALL` is not in the stream yet, so the offset does not match the dataset.
+            // This save runs before `FLUSHALL` is added to the replication stream. The current
+            // offset would not match the empty dataset, so store none.
             Purpose::Flush => None,
             _ => self.history,
         };
@@ -67,7 +70,8 @@ impl Header<'_> {
         writer
     }
 
-    /// Returns a writer for an AOF base file in command format that has written this header.
+    /// Returns a writer for an AOF base file that consists of commands instead of RDB data. It has
+    /// already written the timestamp (if `with_time`) and the function libraries.
     pub(crate) fn commands(&self, with_time: bool) -> CommandWriter {
         let mut writer = CommandWriter::new();
         if with_time {

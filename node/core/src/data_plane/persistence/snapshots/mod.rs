@@ -1,8 +1,9 @@
 //! Writes snapshots, one at a time, to a file or directly to replicas.
 //!
-//! The keyspace preserves the point-in-time view despite concurrent writes. This module serializes
-//! a bounded piece per call, as long as the disk or the replicas have room. A snapshot requested
-//! meanwhile is queued, or refused where Redis refuses it.
+//! There is no fork. The keyspace preserves the point-in-time view by saving the old value of a key
+//! before a write changes it. This module serializes the keyspace in small steps, between which
+//! clients are served, as long as the disk or the replicas keep up. A snapshot requested meanwhile
+//! is queued, or refused where Redis refuses it.
 
 mod backlog;
 mod file;
@@ -38,9 +39,10 @@ use backlog::{Backlog, Throttle};
 use pace::StepSize;
 use transfer::Transfer;
 
-/// The minimum number of bytes queued for the disk or the replicas at a time.
+/// Serialized data is passed to the disk or the replicas once this many bytes have accumulated.
 const PIECE: usize = 64 * 1024;
-/// The longest single write to a file, so that progress within a large value is visible.
+/// The largest single write to a snapshot file, in bytes. A large value is split into several
+/// writes, so that a slow disk still shows progress and is not mistaken for a stalled one.
 const WRITE_MAX: usize = 1024 * 1024;
 /// The delay before an automatic save is retried after a failure.
 const RETRY_DELAY_SECS: u64 = 5;
@@ -52,15 +54,16 @@ const HELD_MAX: Duration = Duration::from_secs(1);
 pub(crate) enum Purpose {
     /// `BGSAVE`, or a save point that was reached.
     Background,
-    /// `SAVE`, with the ticket of the waiting client.
+    /// `SAVE`, with the ID of the request to answer.
     Save(Ticket),
-    /// `DEBUG RELOAD`, which then loads the file, with the ticket of the waiting client.
+    /// `DEBUG RELOAD`, which loads the file afterward, with the ID of the request to answer.
     Reload(Ticket, ReloadOptions),
-    /// `FLUSHALL`, so that the RDB file does not keep the deleted keys.
+    /// The save that follows `FLUSHALL`, so that the RDB file does not keep the deleted keys.
     Flush,
     /// The final save before a shutdown.
     Shutdown,
-    /// A disk-based full resync, for replicas that need the length first. Also counts as `BGSAVE`.
+    /// A disk-based full resync, for replicas that must be sent the snapshot's length before its
+    /// data. It writes `dbfilename`, so it also counts as a `BGSAVE`.
     SyncByFile(FullSync),
     /// A diskless full resync.
     Sync(FullSync),
@@ -110,7 +113,7 @@ impl Purpose {
 /// The parameters for starting a snapshot.
 pub(crate) struct NewSnapshot {
     pub(crate) purpose: Purpose,
-    /// A writer that has already written the header.
+    /// The serializer, which has already written the AUX fields and function libraries.
     pub(crate) writer: SnapshotWriter,
     /// The destination file, or `None` for a diskless full resync.
     pub(crate) file: Option<SnapshotFile>,
@@ -134,7 +137,7 @@ pub(crate) struct Ended {
 pub(crate) struct SaveStatus {
     /// The time of the last save in Unix seconds. Initially the startup time.
     pub(crate) last_save: u64,
-    /// The same moment on the monotonic clock, from which save points are measured.
+    /// The time of the last save on the monotonic clock. Save points are measured from it.
     saved_at: Instant,
     /// When the last background save started.
     tried_at: Instant,
@@ -159,9 +162,10 @@ struct Job {
     unsaved: u64,
     /// Whether serialization is still in progress.
     writing: bool,
-    /// The complete RDB payload, if the snapshot excludes all keys.
+    /// The complete RDB data of a snapshot for a replica that asked for no keys
+    /// (`REPLCONF RDB-FILTER-ONLY`). Empty for other snapshots.
     without_keys: Vec<u8>,
-    /// The number of keys already charged to `pace`.
+    /// The number of keys for which the `rdb-key-save-delay` has already been added to `pace`.
     paced: u64,
     pace: Pace,
     /// The peak memory overhead, in bytes.
@@ -169,10 +173,11 @@ struct Job {
     file: Option<SnapshotFile>,
     /// The total number of bytes queued for the disk or the replicas.
     handed_over: u64,
-    /// The result of [`Self::queued`] at the last check.
+    /// The number of bytes that were waiting for the disk or the slowest replica at the last check.
     queued_memory: usize,
     backlog: Backlog,
-    /// The backlog could not be bounded, so the snapshot will not be completed.
+    /// Whether the snapshot was aborted, because writes buffered too many old values or the disk
+    /// stalled.
     aborted: bool,
 }
 
@@ -205,7 +210,8 @@ impl Job {
         self.handed_over.saturating_sub(self.queued(primary) as u64)
     }
 
-    /// Returns whether the queue is short enough for the keyspace scan to continue.
+    /// Returns whether the disk or the replicas can accept more data, so that more keys may be
+    /// serialized.
     fn has_room(&self, primary: &Primary) -> bool {
         match &self.file {
             Some(file) => file.has_room(),
@@ -225,9 +231,11 @@ impl Job {
 struct Holding {
     /// When the first of the waiting commands was delayed.
     since: Option<Instant>,
-    /// The number of large values that the snapshot had completed when a command was last delayed.
+    /// The number of large values that the snapshot had saved when a command was last delayed. Once
+    /// that number changes, the delayed commands are retried.
     written: u64,
-    /// Whether a wait has timed out, after which this snapshot delays no more commands.
+    /// Whether a command has waited longer than [`HELD_MAX`] for a large value to be saved. After
+    /// that, this snapshot delays no more commands.
     over: bool,
 }
 
@@ -317,7 +325,8 @@ impl Snapshots {
         self.job.as_ref().map_or(0, |job| job.memory_peak)
     }
 
-    /// Returns the unsaved `changes`, minus those before a `FLUSHALL` whose save is in progress.
+    /// Returns the number of changes to report as unsaved, given the total `changes`. While the
+    /// save that follows `FLUSHALL` is running, the changes that it covers already count as saved.
     pub(crate) fn unsaved(&self, changes: u64) -> u64 {
         let flushed = self.job.as_ref();
         let flushed = flushed.filter(|job| job.purpose == Purpose::Flush);
@@ -385,7 +394,8 @@ impl Snapshots {
         self.queue.retain(|waits| !waits.is_background());
     }
 
-    /// Starts a snapshot of the current dataset. [`Self::advance`] writes its first piece.
+    /// Starts a snapshot of the current dataset. The keys are serialized by later calls to
+    /// [`Self::advance`].
     pub(crate) fn begin(&mut self, new: NewSnapshot, keyspace: &mut Keyspace, outbox: &mut Outbox) {
         let (purpose, now, pid) = (new.purpose, outbox.now, new.pid);
         let mut without_keys = Vec::new();
@@ -432,7 +442,8 @@ impl Snapshots {
     /// Returns when the snapshot can continue, or `None` while it waits for the disk or a replica.
     pub(crate) fn due(&self, primary: &Primary, saving: &Saving) -> Option<Instant> {
         let job = self.job.as_ref().filter(|job| job.writing)?;
-        // `rdb-key-save-delay` must not prolong a pause of writes.
+        // Ignore `rdb-key-save-delay` while writes are paused for this snapshot, so that it does
+        // not prolong the pause.
         let delay = if self.throttle.is_pausing_writes() {
             0
         } else {
@@ -441,7 +452,8 @@ impl Snapshots {
         job.has_room(primary).then(|| job.pace.next(delay))
     }
 
-    /// Serializes a piece if it is due and there is room. Returns the result once finished.
+    /// Serializes the next few keys, if a step is due and the disk or the replicas can accept more.
+    /// Returns the result if the snapshot has ended.
     pub(crate) fn advance(
         &mut self,
         keyspace: &mut Keyspace,
@@ -452,7 +464,8 @@ impl Snapshots {
         let now = outbox.now;
         self.due(primary, saving)
             .filter(|due| *due <= now.instant)?;
-        // Memory use peaks before the saved old values are queued.
+        // Measure the memory overhead first, while the keyspace still holds the old values that
+        // writes have saved. That is when it peaks.
         let memory = self.memory(keyspace);
         let job = self.job.as_mut()?;
         job.memory_peak = job.memory_peak.max(memory);
@@ -485,7 +498,8 @@ impl Snapshots {
         self.end(true, outbox)
     }
 
-    /// Records the duration of the last `handle_timeout` call, as measured by the driver.
+    /// Records how long the last `DataPlane::handle_timeout` call took, as measured by the driver.
+    /// This adjusts how much of a snapshot is serialized per call.
     pub(crate) fn call_took(&mut self, time: Duration) {
         self.step_size.took(time);
     }
@@ -563,8 +577,9 @@ impl Snapshots {
         Some(job.purpose)
     }
 
-    /// Returns whether the snapshot is useless without its replicas. A disk-based one is still
-    /// useful if save points are configured.
+    /// Returns whether the running snapshot serves only a full resync, so that it can be canceled
+    /// when its replicas disconnect. A disk-based one also serves as a save if save points are
+    /// configured.
     pub(crate) fn is_only_for_replicas(&self, saving: &Saving) -> bool {
         let purpose = self.job.as_ref().map(|job| job.purpose);
         match purpose {
@@ -579,7 +594,8 @@ impl Snapshots {
         self.job.as_ref().is_some_and(|job| job.writing)
     }
 
-    /// Returns whether writes to large values may have to wait for the snapshot.
+    /// Returns whether a write to a large value may have to wait until the running snapshot has
+    /// saved that value.
     pub(crate) fn is_holding(&self) -> bool {
         !self.holding.over && self.is_writing()
     }
@@ -591,7 +607,8 @@ impl Snapshots {
         self.holding.written = keyspace.snapshot_large_done();
     }
 
-    /// Lets delayed commands retry if a large value has been completed or the wait has timed out.
+    /// Retries the commands that are waiting for the snapshot to save a large value, if it has
+    /// saved one since or they have waited for [`HELD_MAX`].
     pub(crate) fn poll_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
         let Some(since) = self.holding.since else {
             return;

@@ -4,9 +4,10 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
-/// The step duration above which the step size is halved.
+/// If one snapshot step takes longer than this, the next one serializes half as many bytes.
 const LONG: Duration = Duration::from_micros(150);
-/// The step duration below which the step size is doubled, to amortize the cost of each call.
+/// If one snapshot step takes less than this, the next one serializes twice as many bytes, to
+/// amortize the fixed cost of a step.
 const SHORT: Duration = Duration::from_micros(60);
 const STEP_MIN: usize = 1024;
 const STEP_MAX: usize = 64 * 1024;
@@ -33,7 +34,8 @@ impl Pace {
         }
     }
 
-    /// Charges for `keys`. `delay` is microseconds per key or, if negative, keys per microsecond.
+    /// Adds the delay for `keys` more keys. `delay` is in microseconds per key or, if negative, in
+    /// keys per microsecond.
     pub(crate) fn spend(&mut self, keys: u64, delay: i64) {
         let per = delay.unsigned_abs();
         let micros = match delay {
@@ -52,14 +54,15 @@ impl Pace {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StepSize {
     bytes: usize,
-    /// Whether the last call serialized part of a snapshot.
+    /// Whether a snapshot step has run since the driver last reported a duration.
     taken: bool,
 }
 
 impl Default for StepSize {
     fn default() -> Self {
         Self {
-            // Start small. The size grows within a few calls and carries over to the next snapshot.
+            // Start with small steps. The size adapts within a few steps, and is kept for the next
+            // snapshot.
             bytes: 4 * STEP_MIN,
             taken: false,
         }
@@ -67,13 +70,14 @@ impl Default for StepSize {
 }
 
 impl StepSize {
-    /// Returns the approximate number of bytes to serialize in this call.
+    /// Returns the approximate number of bytes to serialize in this snapshot step.
     pub(super) const fn take(&mut self) -> usize {
         self.taken = true;
         self.bytes
     }
 
-    /// Adjusts the step size to the duration of the last call.
+    /// Adjusts the step size, given how long the last data plane call took. Ignores calls that
+    /// serialized nothing.
     pub(super) fn took(&mut self, time: Duration) {
         if !core::mem::take(&mut self.taken) {
             return;
@@ -91,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pace_accumulates_whole_and_fractional_delays() {
+    fn per_key_save_delay_accumulates_whole_and_fractional_microseconds() {
         let mut pace = Pace::from(Instant::from_micros(1000));
         pace.spend(5, 0);
         assert_eq!(pace.next(0), Instant::ORIGIN);
@@ -113,14 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn stride_adapts_to_serialization_cost() {
+    fn snapshot_step_size_shrinks_when_serialization_is_slow_and_grows_when_fast() {
         assert_eq!(steady_state(Duration::from_micros(100)), 1024);
         assert_eq!(steady_state(Duration::from_micros(20)), 4096);
         assert_eq!(steady_state(Duration::from_nanos(10)), STEP_MAX);
     }
 
     #[test]
-    fn stride_ignores_calls_without_snapshot_work() {
+    fn snapshot_step_size_is_unchanged_by_slow_call_that_serialized_nothing() {
         let mut step_size = StepSize::default();
         step_size.took(Duration::from_secs(1));
         assert_eq!(step_size.take(), StepSize::default().bytes);

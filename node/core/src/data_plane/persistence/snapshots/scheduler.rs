@@ -17,7 +17,8 @@ use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessFacts,
 use crate::disk::{DiskOperation, Lane};
 
 context! {
-    /// Starts, advances and ends snapshots for saves, AOF rewrites and full resyncs.
+    /// A borrowed view of the data plane that starts, advances and ends the snapshots for saves,
+    /// AOF rewrites and full resyncs.
     pub(crate) struct Scheduler from DataPlane, FullResync<'_> {
         mut {
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
@@ -42,7 +43,7 @@ impl Scheduler<'_> {
         let pid = self.process.pid;
         let paths = match purpose {
             Purpose::Sync(_) => None,
-            // The AOF renames the file.
+            // No target path is needed, because the AOF rewrite renames the temporary file itself.
             Purpose::Rewrite => Some((path_of(self.config, &self.aof.rewrite_file()), None)),
             _ => {
                 let target = rdb_path(self.config);
@@ -69,7 +70,7 @@ impl Scheduler<'_> {
             pid,
         };
         self.snapshots.begin(new, self.keyspace, self.outbox);
-        // A small dataset is complete after this step.
+        // Run the first step at once, which is enough to serialize a small dataset completely.
         self.advance_snapshot();
     }
 
@@ -98,7 +99,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Serializes the next chunk of the running snapshot, if it is due and its consumer has room.
+    /// Serializes the next few keys of the running snapshot, if a step is due and the disk or the
+    /// replicas can accept more.
     pub(crate) fn advance_snapshot(&mut self) {
         let ended = self.snapshots.advance(
             self.keyspace,
@@ -111,7 +113,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Reports the result of a snapshot to its requester, and starts the next job.
+    /// Reports the result of a snapshot to the client, replicas or AOF rewrite that requested it,
+    /// and starts the next snapshot.
     pub(crate) fn snapshot_ended(&mut self, ended: Ended) {
         let Ended {
             purpose,
@@ -122,7 +125,8 @@ impl Scheduler<'_> {
         *self.dirty = self.dirty.saturating_sub(saved);
         match purpose {
             Purpose::Background | Purpose::Flush => {}
-            // These two followups start the next job themselves.
+            // `DEBUG RELOAD` and shutdown return early. Their follow-up handlers start the next
+            // snapshot when that is appropriate.
             Purpose::Reload(ticket, options) if done => {
                 return self.outbox.then(Followup::ReloadSnapshot(ticket, options));
             }
@@ -142,7 +146,8 @@ impl Scheduler<'_> {
                 self.outbox.log(LogLevel::Notice, text);
                 self.primary.snapshot_done(self.outbox.now);
             }
-            // All receivers may have disconnected in the meantime.
+            // Send the file only if a replica is still waiting for it. All of them may have
+            // disconnected during the save.
             Purpose::SyncByFile(_) if self.primary.snapshot_running() => {
                 let path = rdb_path(self.config);
                 self.snapshots.transfer.begin(path.clone(), self.outbox);
@@ -155,7 +160,8 @@ impl Scheduler<'_> {
         self.begin_next_job();
     }
 
-    /// Applies `rdb-del-sync-files` to the file of a full resync, unless a restart would load it.
+    /// Deletes the RDB file of a full resync if `rdb-del-sync-files` is set and persistence (save
+    /// points and the AOF) is disabled. Logs `text` if it does.
     pub(crate) fn remove_sync_file(&mut self, path: String, lane: Lane, text: &str) {
         let saving = &self.settings.saving;
         if saving.delete_sync_files && saving.points.is_empty() && !self.config.appendonly() {
@@ -166,7 +172,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Starts the next job: a queued snapshot, an AOF rewrite or a full resync, in this order.
+    /// Starts the next waiting snapshot. The order of priority is a queued save, an AOF rewrite,
+    /// and a full resync.
     pub(crate) fn begin_next_job(&mut self) {
         if self.scripts.is_suspended() {
             return;
@@ -182,8 +189,9 @@ impl Scheduler<'_> {
 
     /// Starts the snapshots that are due, including those postponed while a script was suspended.
     ///
-    /// A snapshot must not start between two slices of a script. It would contain the script's
-    /// first writes, which the AOF and the replicas receive again when the script ends.
+    /// A snapshot must not start while a long-running script is suspended partway. It would contain
+    /// the script's first writes, which the AOF and the replicas receive again when the script
+    /// ends.
     pub(crate) fn begin_due_snapshots(&mut self) {
         if self.scripts.is_suspended() || self.stream.is_open() {
             return;
@@ -271,7 +279,8 @@ impl Scheduler<'_> {
         if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(self.outbox);
-            // The next write may be the first one in the AOF.
+            // If this rewrite enables the AOF, commands must be recorded for propagation from the
+            // very next write on.
             self.effects.enabled |= self.aof.is_fed();
         }
     }

@@ -11,14 +11,15 @@ use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
 /// The size of one disk read, in bytes.
 const CHUNK: usize = 256 * 1024;
 
-/// A disk operation in sending the file.
+/// The kind of disk operation that has completed while an RDB file is being sent to replicas.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum TransferStep {
     Opened,
     Read,
 }
 
-/// The transfer of an RDB file. The file stays open, so a later save does not affect it.
+/// Sends an RDB file to replicas. The file stays open during the transfer, so a later save that
+/// replaces it has no effect on the data sent.
 #[derive(Debug, Default)]
 pub(crate) struct Transfer {
     file: Option<SentFile>,
@@ -53,7 +54,8 @@ impl Transfer {
         (!file.reading && primary.snapshot_room() > 0).then_some(now)
     }
 
-    /// Reads the next chunk if the replicas have room, or completes the transfer.
+    /// Reads the next chunk of the file if the replicas can accept more data, or completes the
+    /// transfer at the end of the file.
     pub(crate) fn advance(&mut self, primary: &mut Primary, outbox: &mut Outbox) {
         let Some(file) = self.file.as_mut().filter(|file| !file.reading) else {
             return;

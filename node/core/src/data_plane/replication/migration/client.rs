@@ -1,4 +1,5 @@
-//! A pipelining RESP client for the migration target, with flow control.
+//! A minimal RESP client that pipelines commands to the target node of a migration, and limits the
+//! amount of unwritten output.
 
 use std::collections::VecDeque;
 
@@ -8,9 +9,11 @@ use shoal_resp::write_command;
 
 use crate::data_plane::execution::call::parse_i64;
 
-/// The size of one write in bytes. The timeout of `MIGRATE` applies to each write.
+/// The largest single write to the socket, in bytes. The timeout of `MIGRATE` applies to each
+/// write.
 pub(super) const PIECE: usize = 64 * 1024;
-/// The maximum number of bytes in pending writes, which use memory and cannot be canceled.
+/// The maximum number of bytes that are handed to the driver but not yet written to the socket.
+/// Such bytes use memory and cannot be taken back.
 const WINDOW: usize = 4 * PIECE;
 /// The maximum length of a reply line in bytes. Redis' error replies are far shorter.
 const LINE_MAX: usize = 16 * 1024;
@@ -20,16 +23,18 @@ const LINE_MAX: usize = 16 * 1024;
 pub(super) enum Pending {
     /// A handshake command: `AUTH`, `SELECT` or `CLUSTER SLOTIMPORT BEGIN`.
     Handshake,
-    /// `RESTORE` of this key, and the server (Redis or Valkey) if only one reads the payload.
+    /// `RESTORE` of this key. The second field is set if only one kind of server (Redis or Valkey)
+    /// can read the payload's format.
     Key(Vec<u8>, Option<Family>),
     /// A command that transfers part of a large value.
     Piece,
-    /// A control command between keys, such as `SELECT` or `CLUSTER SLOTIMPORT COMMIT`.
+    /// A command that transfers no key, such as `SELECT` or `CLUSTER SLOTIMPORT COMMIT`.
     Control,
 }
 
-/// A single-line reply. Any other reply is a protocol error, whereas Redis treats it as success and
-/// deletes a key that the target may never have stored.
+/// A reply from the migration target. Only simple strings, errors and integers are expected, and
+/// anything else is a protocol error. Redis treats such a reply as success, and so deletes a key
+/// that the target may never have stored.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Reply {
     /// A simple string.
@@ -63,7 +68,8 @@ pub(super) struct Client {
     line: Vec<u8>,
     /// Output not yet passed to the driver.
     queue: VecDeque<Bytes>,
-    /// Output that follows `queue`, in which small commands are coalesced.
+    /// The newest output, which is sent after everything in `queue`. Small commands are collected
+    /// here so that they share one write.
     tail: Vec<u8>,
     /// The number of bytes passed to the driver but not yet written.
     unwritten: usize,
@@ -81,7 +87,8 @@ impl Client {
         self.pending.push_back(pending);
     }
 
-    /// Queues the command made of `head`, `payload` and `rest`, without copying a large payload.
+    /// Queues a command whose arguments are `head`, then `payload`, then `rest`. A large payload is
+    /// not copied.
     pub(super) fn enqueue_with_payload(
         &mut self,
         pending: Pending,
@@ -116,12 +123,14 @@ impl Client {
         self.tail.extend_from_slice(b"\r\n");
     }
 
-    /// Returns whether less than one write is queued and the send window is open.
+    /// Returns whether more commands should be queued: less than [`PIECE`] bytes are waiting here,
+    /// and less than [`WINDOW`] bytes are waiting in the driver.
     pub(super) fn has_room(&self) -> bool {
         self.unwritten < WINDOW && self.queue.is_empty() && self.tail.len() < PIECE
     }
 
-    /// Takes the next bytes to write, if the send window allows it.
+    /// Takes the next bytes to write to the socket, unless the driver already has [`WINDOW`]
+    /// unwritten bytes.
     pub(super) fn next_piece(&mut self) -> Option<Bytes> {
         if self.unwritten >= WINDOW {
             return None;
@@ -163,7 +172,7 @@ impl Client {
         Some((self.pending.pop_front(), answer))
     }
 
-    /// Returns whether the next reply belongs to the handshake.
+    /// Returns whether the next reply answers a handshake command, such as `AUTH`.
     pub(super) fn is_in_handshake(&self) -> bool {
         self.pending.front() == Some(&Pending::Handshake)
     }
@@ -179,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_parse_at_any_chunk_size() {
+    fn target_replies_are_parsed_however_the_input_is_split() {
         let text = b"+OK\r\n-BUSYKEY Target key name already exists.\r\n+\n";
         for step in 1..=text.len() {
             let (mut client, mut found) = (Client::default(), Vec::new());
@@ -201,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn unexpected_replies_are_protocol_errors() {
+    fn malformed_or_bulk_reply_from_target_is_a_protocol_error() {
         let endless = "+".repeat(LINE_MAX + 1);
         for text in [
             "HTTP/1.1 400 Bad Request\r\n",
@@ -216,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn large_payload_is_split_without_changing_encoding() {
+    fn large_restore_payload_is_split_into_writes_that_form_the_same_command() {
         for len in [0, 10, PIECE - 1, PIECE, 3 * PIECE + 7] {
             let mut client = Client::default();
             let mut restore = |key: &[u8], byte: u8, options: &[&[u8]]| {
@@ -241,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_output_is_limited_by_send_window() {
+    fn output_stops_at_the_unwritten_bytes_limit_and_resumes_once_written() {
         let mut client = Client::default();
         client.enqueue_with_payload(Pending::Piece, &[b"RESTORE"], vec![0; 20 * PIECE], &[]);
         let handed: usize = core::iter::from_fn(|| client.next_piece())

@@ -1,4 +1,4 @@
-//! Applies the results of migrations to the dataset.
+//! Advances the migrations, and deletes the keys that have moved to another node.
 
 use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
@@ -35,7 +35,7 @@ impl DataPlane {
     /// Deletes the keys of `slots` on this node and its replicas.
     pub(crate) fn drop_slots(&mut self, slots: &SlotSet) {
         if Propagator::of(self).is_recorded() {
-            // One `DEL` per key, as in Redis.
+            // Propagate one `DEL` per key, as Redis does.
             for db in 0..self.keyspace.database_count() {
                 for slot in slots.iter() {
                     for key in self.keyspace.keys_of(db, slot, usize::MAX) {
@@ -58,7 +58,9 @@ impl DataPlane {
     pub(crate) fn end_migrations_for_reload(&mut self) {
         self.migrations
             .fail_slots("Data was reloaded", &mut self.outbox);
-        // The control plane's cleanup would be too late to keep imported keys out of the file.
+        // Delete the keys of the aborted imports now. The control plane requests that too, but
+        // asynchronously, which would be too late to keep them out of the file that is saved and
+        // reloaded.
         let aborted = self.migrations.imports.aborted_slots();
         let is_copy = |slot: &Slot| self.view.importing(*slot).is_some();
         let copies: SlotSet = aborted.iter().filter(is_copy).collect();

@@ -8,12 +8,13 @@ use shoal_slots::{Slot, SlotSet};
 
 use crate::data_plane::execution::MAY_WRITE;
 
-/// The keys that must not be modified, with reference counts. The database is ignored, because
-/// commands such as `COPY … DB` involve two.
+/// The keys that are locked against writes while they are being migrated, each with the number of
+/// migrations that lock it. A key is locked in all databases, because commands such as `COPY … DB`
+/// involve two.
 #[derive(Debug, Default)]
 pub(super) struct HeldKeys {
     keys: BTreeMap<Vec<u8>, usize>,
-    /// The slots in the final phase of an atomic slot migration.
+    /// The slots whose writes are paused, because their atomic slot migration is about to complete.
     slots: Option<Box<SlotSet>>,
 }
 
@@ -25,7 +26,7 @@ impl HeldKeys {
         }
     }
 
-    /// Reverses [`Self::add`].
+    /// Releases one lock on each of `keys`, which [`Self::add`] has taken.
     pub(super) fn remove(&mut self, keys: &[Vec<u8>]) {
         for key in keys {
             if let Some(count) = self.keys.get_mut(key) {

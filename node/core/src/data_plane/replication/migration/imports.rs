@@ -1,11 +1,13 @@
-//! The target's side of `CLUSTER MIGRATESLOTS`: ties each import to the source's connection.
+//! The target's side of `CLUSTER MIGRATESLOTS`. Associates each slot import with the client
+//! connection on which the source node sends the keys.
 //!
 //! The control plane decides whether an import begins, commits or fails. The data plane ensures
 //! that a commit finds exactly the keys that the source sent:
 //!
-//! - An import begins only in slots without keys, so its cleanup deletes nothing but copies.
-//! - Only the source's connection can access the copies, and eviction skips them.
-//! - Any other event that removes copies fails the import, as does the end of the connection.
+//! - An import begins only in slots without keys, so cleaning up after a failure deletes nothing
+//!   but imported keys.
+//! - Only the source's connection can access the imported keys, and eviction skips them.
+//! - Any other event that removes imported keys fails the import, as does a disconnection.
 //! - After a failure the connection's commands are rejected with the reason, so that data still in
 //!   transit cannot overwrite keys that arrive later by other means.
 
@@ -28,15 +30,16 @@ struct Import {
     slots: SlotSet,
     /// Whether the control plane was asked to abort the import.
     aborted: bool,
-    /// Whether `COMMIT` was passed to the control plane before any abort, so that the keys may
-    /// already be the originals.
+    /// Whether `CLUSTER SLOTIMPORT COMMIT` was passed to the control plane before any abort. This
+    /// node may then already own the slots, so their keys must not be deleted.
     committing: bool,
 }
 
-/// The imports into this node.
+/// The atomic slot migrations for which this node is the target.
 #[derive(Debug, Default)]
 pub(crate) struct Imports {
-    /// Imports by name, from `BEGIN` until the control plane reports their end.
+    /// The imports by migration name, from `CLUSTER SLOTIMPORT BEGIN` until the control plane
+    /// reports that they have ended.
     running: BTreeMap<String, Import>,
     /// Open connections whose import has failed, with the reason.
     failed: BTreeMap<ClientId, String>,
@@ -58,7 +61,8 @@ impl Imports {
         if self.running.contains_key(name) || self.of(client).is_some() {
             return Err("ERR Slot import in progress.".into());
         }
-        // The control plane refuses the slots of this shard, with a more precise error.
+        // Skip the check for existing keys if this node is a replica or already owns the slot. The
+        // control plane refuses those cases with a more precise error.
         let is_foreign = |slot| view.my_role() == Role::Primary && !view.is_mine(slot);
         let has_keys = |slot: &Slot| is_foreign(*slot) && keyspace.count_keys_in_slot(*slot) > 0;
         if let Some(slot) = slots.difference(&self.slots()).iter().find(has_keys) {
@@ -86,7 +90,8 @@ impl Imports {
         }
     }
 
-    /// Removes an import that the control plane has refused, committed or undone.
+    /// Removes an import that the control plane has refused, committed or rolled back. After a
+    /// `failure`, further commands on the source's connection are rejected with that reason.
     pub(crate) fn end(&mut self, name: &str, failure: Option<String>, keyspace: &mut Keyspace) {
         let client = self.running.remove(name).and_then(|import| import.client);
         if let (Some(client), Some(reason)) = (client, failure) {
@@ -101,14 +106,14 @@ impl Imports {
         imports.fold(SlotSet::new(), |all, import| all.union(&import.slots))
     }
 
-    /// Returns the slots of the imports that can no longer commit.
+    /// Returns the slots of the imports that were aborted before the source sent `COMMIT`.
     pub(super) fn aborted_slots(&self) -> SlotSet {
         let imports = self.running.values();
         let aborted = imports.filter(|import| import.aborted && !import.committing);
         aborted.fold(SlotSet::new(), |all, import| all.union(&import.slots))
     }
 
-    /// Returns `true` if any import may still commit.
+    /// Returns `true` if any slot import is running and has not been aborted.
     pub(super) fn is_active(&self) -> bool {
         self.running.values().any(|import| !import.aborted)
     }
@@ -162,8 +167,9 @@ impl Imports {
         self.failed.remove(&client);
     }
 
-    /// Asks the control plane to undo the selected imports. The queue is ordered, so a later
-    /// `COMMIT` is refused and an earlier one still succeeds.
+    /// Asks the control plane to roll back the imports for which `select` returns `true`. The
+    /// control plane handles messages in order, so it refuses a `COMMIT` sent after this request,
+    /// but still accepts one that was sent before.
     fn abort(&mut self, select: impl Fn(&Import) -> bool, reason: &str, outbox: &mut Outbox) {
         for (name, import) in &mut self.running {
             if !import.aborted && select(import) {

@@ -56,7 +56,8 @@ pub(super) struct KeyMigration {
     sender: Sender,
     /// The index of the next key to send.
     next: usize,
-    /// Keys that must be sent again in another format.
+    /// Keys that the target rejected and that must be sent again in another form: with a single
+    /// `RESTORE`, or in the other (Redis or Valkey) payload format.
     again: Vec<Vec<u8>>,
     /// Keys that the target has stored and that are not yet deleted locally.
     migrated: Vec<Vec<u8>>,
@@ -66,7 +67,8 @@ pub(super) struct KeyMigration {
     /// Whether the connection is open and has received no unsolicited data.
     link_is_good: bool,
     deadline: Instant,
-    /// The result, once known. Keys in `migrated` may still have to be deleted.
+    /// The result of the `MIGRATE`, once it is known. Keys that the target has stored may still
+    /// have to be deleted locally.
     end: Option<Result<(), String>>,
 }
 
@@ -109,8 +111,9 @@ impl KeyMigration {
         };
     }
 
-    /// Handles a connection event. Returns `true` to request one reconnection, if the connection
-    /// closed before any key was answered, as a stale cached connection does.
+    /// Handles an event on the connection to the target. Returns `true` if the caller should
+    /// reconnect. That happens at most once, when the connection closes before any key is answered,
+    /// which is typical of a stale cached connection.
     pub(super) fn handle_link(&mut self, now: Instant, input: LinkInput<'_>) -> bool {
         match input {
             LinkInput::Connected => self.connected(now, None),
@@ -133,7 +136,9 @@ impl KeyMigration {
                 Response::HandshakeDone => self.stage = Stage::Moving,
                 Response::Key(key, Outcome::Migrated) => self.migrated.push(key),
                 Response::Key(_, Outcome::Refused(text)) => self.record_error(text),
-                // The target is old or restricts commands, so retry with a single `RESTORE`.
+                // The target rejected a command that extends a large value, because it is an old
+                // version or restricts commands. Send the whole value with a single `RESTORE`
+                // instead.
                 Response::Key(key, Outcome::Indivisible(_)) => {
                     self.order.restore.divides = false;
                     self.again.push(key);
@@ -148,7 +153,8 @@ impl KeyMigration {
             }
             self.end_if_answered();
         }
-        // Do not reuse the connection: the next command would take the extra bytes as replies.
+        // If bytes are left over, do not reuse the connection. The next `MIGRATE` would mistake
+        // them for its own replies.
         self.link_is_good &= bytes.is_empty();
     }
 
@@ -186,7 +192,8 @@ impl KeyMigration {
                 break;
             }
         }
-        // No reply is pending if the remaining keys had expired.
+        // If all remaining keys had expired, nothing was sent and no reply will arrive, so check
+        // for completion here.
         self.end_if_answered();
     }
 
@@ -252,7 +259,8 @@ impl KeyMigration {
         self.end.is_none().then_some(self.deadline)
     }
 
-    /// Takes the newly migrated keys. Returns `None` if there are none, or with `COPY`.
+    /// Takes the keys that the target has stored since the last call, which the caller must delete.
+    /// Returns `None` if there are none, or for `MIGRATE … COPY`.
     pub(super) fn take_migrated(&mut self) -> Option<Migrated> {
         let keys = core::mem::take(&mut self.migrated);
         let KeyMigrationSpec { client, db, .. } = self.order;
@@ -260,7 +268,8 @@ impl KeyMigration {
         wanted.then_some(Migrated { client, db, keys })
     }
 
-    /// Returns the result once the migration has ended and its keys have been taken for deletion.
+    /// Returns the result of the `MIGRATE`, once it has ended and the caller has taken all migrated
+    /// keys for deletion.
     pub(super) fn outcome(&self) -> Option<&Result<(), String>> {
         self.end.as_ref().filter(|_| self.migrated.is_empty())
     }

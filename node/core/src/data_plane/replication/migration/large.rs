@@ -1,10 +1,14 @@
-//! Migrates one large value in pieces, so that neither server blocks for long.
+//! Migrates one large value with several commands ("pieces"), so that neither server blocks for
+//! long.
 //!
 //! The first piece creates the key with `RESTORE-ASKING`, and the others extend it with ordinary
-//! commands that any Redis server supports. Clients are not redirected to the incomplete key, and
-//! it has a temporary TTL, so that it expires if the source fails. If it expires early, later
-//! pieces recreate it without a TTL. To detect that, the TTL is only ever updated (`XX`), and the
-//! last command must find one. That command sets the real TTL and completes the migration.
+//! commands that any Redis server supports. Clients are not redirected to the incomplete key. It
+//! has a temporary TTL, so that it expires if the source fails. The last command replaces that with
+//! the real TTL and completes the migration.
+//!
+//! If the incomplete key expires too early, later pieces recreate it with only part of the value
+//! and without a TTL. To detect that, the TTL is set only if the key already has one (`XX`), and
+//! the transfer fails if the last command finds none.
 
 use shoal_keyspace::{Keyspace, Piece, Pieces};
 use shoal_slots::UnixMillis;
@@ -12,21 +16,25 @@ use shoal_slots::UnixMillis;
 use super::client::{Client, Pending, Reply};
 use super::sender::Outcome;
 
-/// The temporary TTL of an incomplete key, in milliseconds.
+/// The TTL, in milliseconds, that a partly transferred key has on the target, so that it expires if
+/// the source fails.
 const TEMPORARY_TTL: &[u8] = b"60000";
-/// The number of bytes after which the temporary TTL is renewed.
+/// The temporary TTL of a partly transferred key is renewed each time this many bytes have been
+/// sent.
 const RENEWED_AFTER: usize = 1024 * 1024;
 const VANISHED: &[u8] = b"ERR the key vanished before it was complete";
 
 #[derive(Clone, Debug)]
 enum Stage {
-    /// Waiting for the reply to the first piece.
+    /// Waiting for the reply to the `RESTORE-ASKING` that creates the key with the first part of
+    /// the value.
     Opening,
-    /// Sending the remaining pieces.
+    /// Sending the commands that add the rest of the value.
     Flowing,
-    /// All pieces were sent.
+    /// The whole value has been sent. Waiting for the replies before the real TTL is set.
     Complete,
-    /// Waiting for the reply to the command that sets the real TTL.
+    /// Waiting for the reply to the last command, which replaces the temporary TTL with the key's
+    /// real one.
     Closing,
     /// Deleting the incomplete key on the target, before ending with `outcome`. `del_sent` is
     /// whether the `DEL` has been queued.
@@ -47,7 +55,8 @@ pub(super) struct Large {
 }
 
 impl Large {
-    /// Sends the first piece of a value. Returns `None` if the value should be sent whole.
+    /// Starts the transfer by queuing a `RESTORE-ASKING` with the first part of the value. Returns
+    /// `None` if the value should be sent whole instead.
     pub(super) fn begin(
         keyspace: &Keyspace,
         db: usize,
@@ -81,7 +90,8 @@ impl Large {
         }
     }
 
-    /// Queues commands while the client has room.
+    /// Queues the next commands of the transfer, until the connection's output queue is full or a
+    /// reply is needed.
     pub(super) fn pack(&mut self, keyspace: &Keyspace, now: UnixMillis, client: &mut Client) {
         while self.has_work() && client.has_room() {
             match self.stage {
@@ -147,7 +157,7 @@ impl Large {
     pub(super) fn answer(&mut self, answer: Reply) -> Option<Outcome> {
         self.awaited = self.awaited.saturating_sub(1);
         match (&self.stage, answer) {
-            // The key was not created, so there is nothing to delete.
+            // The first `RESTORE-ASKING` failed, so the target has no partial key to delete.
             (Stage::Opening, Reply::Error(text)) => return Some(Outcome::Refused(text)),
             (Stage::Opening, _) => self.stage = Stage::Flowing,
             (Stage::Undoing { outcome, del_sent }, _) => {

@@ -29,7 +29,8 @@ pub(super) struct IdleLink {
 }
 
 impl IdleLink {
-    /// Creates the cache entry for a connection that has just completed `order`.
+    /// Creates the cache entry for a connection that has just completed the `MIGRATE` described by
+    /// `order`.
     pub(super) fn of(link: DataLinkId, order: &KeyMigrationSpec, now: Instant) -> Self {
         Self {
             link,
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn take_returns_most_recently_used_connection() {
+    fn idle_migrate_connections_are_reused_most_recent_first() {
         let mut links = IdleLinks::default();
         for (number, port, second) in [(1, b"1", 5), (2, b"1", 7), (3, b"2", 9)] {
             assert_eq!(links.keep(idle(number, port, second)), None);
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn take_requires_matching_credentials() {
+    fn idle_migrate_connection_is_reused_only_with_the_same_credentials() {
         let credentials = |password: &[u8]| Credentials {
             user: None,
             password: password.to_vec(),
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_and_excess_connections_are_evicted() {
+    fn idle_migrate_connections_are_evicted_when_too_old_or_too_many() {
         let mut links = IdleLinks::default();
         for number in 0..KEPT_MAX as u64 {
             assert_eq!(links.keep(idle(number, b"1", number)), None);

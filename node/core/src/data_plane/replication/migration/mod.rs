@@ -16,10 +16,11 @@
 //! While writes are paused the replication offset must not change, so deletions wait. A node that
 //! is demoted abandons its migrations and keeps the keys not yet deleted, as if it had crashed.
 //!
-//! Atomic slot migration ([`slots`]) uses Valkey 9's command syntax. The command replies once the
-//! target has accepted or refused. Clients get no `ASK` or `TRYAGAIN`, only one short pause of
-//! writes to the slots. After a failure before the commit, the slots stay here unchanged and the
-//! target discards the keys that it received ([`imports`]).
+//! Atomic slot migration ([`slots`]) uses Valkey 9's command syntax, and is called an *export* on
+//! the source and an *import* on the target. The command replies once the target has accepted or
+//! refused. Clients get no `ASK` or `TRYAGAIN`, only one short pause of writes to the slots. After
+//! a failure before the commit, the slots stay here unchanged and the target discards the keys that
+//! it received ([`imports`]).
 
 mod client;
 mod driver;
@@ -89,7 +90,8 @@ impl Migrations {
         rows.any(|row| row.slots.intersects(slots))
     }
 
-    /// Returns `true` if the keyspace must report changed keys and flushes.
+    /// Returns `true` if an atomic slot migration is running in either direction. The keyspace must
+    /// then report every modified key and every flush.
     pub(crate) fn wants_touched(&self) -> bool {
         !self.slots.is_empty() || self.imports.is_active()
     }
@@ -232,7 +234,8 @@ impl Migrations {
         outbox.then(Followup::AdvanceMigrations);
     }
 
-    /// Fails the slot migrations in both directions, because keys were removed in bulk.
+    /// Fails all incoming and outgoing slot migrations. Called when keys are removed in bulk, for
+    /// example by a flush or a reload.
     pub(crate) fn fail_slots(&mut self, reason: &str, outbox: &mut Outbox) {
         self.cancel_exports("failed", reason, outbox);
         self.imports.abort_all(reason, outbox);
@@ -255,8 +258,9 @@ impl Migrations {
         self.keys.values_mut().find_map(KeyMigration::take_migrated)
     }
 
-    /// Sends pending output and completes finished migrations. A slot export may pause writes only
-    /// if `may_pause` is set, which means that no script is suspended.
+    /// Sends pending output and completes finished migrations. `may_pause` is whether an outgoing
+    /// slot migration may now pause writes to its slots, which is not allowed while a script is
+    /// suspended partway.
     pub(crate) fn advance(&mut self, keyspace: &Keyspace, may_pause: bool, outbox: &mut Outbox) {
         for (&link, migration) in &mut self.keys {
             loop {
@@ -345,7 +349,8 @@ impl Migrations {
         }
     }
 
-    /// Replies to `CLUSTER MIGRATESLOTS` once one target refuses, or all accept or time out.
+    /// Replies to a waiting `CLUSTER MIGRATESLOTS`: with an error as soon as one of its targets
+    /// refuses, or with `OK` once every target has accepted or has taken too long to answer.
     fn answer_requesters(&mut self, outbox: &mut Outbox) {
         let links: Vec<DataLinkId> = self.slots.keys().copied().collect();
         for link in links {

@@ -12,7 +12,8 @@ const KEY_WITH_KEYS_OPTION: &str =
 /// The timeout used if the argument is zero or negative.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 
-/// The unresolved host and port arguments, which are also the key of the connection cache.
+/// The host and port arguments of `MIGRATE`, exactly as given. Cached connections are looked up by
+/// them.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Target {
     pub(crate) host: Vec<u8>,
@@ -37,7 +38,8 @@ pub(crate) struct Credentials {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Request {
     pub(crate) target: Target,
-    /// The destination database, which the target validates.
+    /// The destination database. It is not range-checked here, because only the target knows its
+    /// number of databases.
     pub(crate) db: i64,
     /// The maximum time without I/O progress.
     pub(crate) timeout: Duration,
@@ -84,7 +86,8 @@ impl Request {
                 self.replace = true;
             } else if is_word(word, "AUTH") {
                 let password = following(1)?;
-                // As in Redis, the user name of an earlier `AUTH2` is kept.
+                // If `AUTH` follows `AUTH2` in the same command, it replaces only the password and
+                // keeps the user name, as in Redis.
                 let user = self.credentials.take().and_then(|given| given.user);
                 self.credentials = Some(Credentials { user, password });
                 at += 1;
@@ -234,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn parse_errors_have_same_precedence_as_redis() {
+    fn migrate_with_several_invalid_arguments_returns_the_same_error_as_redis() {
         for (args, text) in [
             ("migrate h 1 k x y auth", SYNTAX),
             ("migrate h 1 k x y auth2 a", SYNTAX),
@@ -248,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn options_parse_in_any_case_and_order() {
+    fn migrate_options_are_accepted_in_any_letter_case_and_order() {
         let request = parse("migrate h 7 k 3 -5 Replace auth secret COPY").unwrap();
         assert_eq!((request.db, request.timeout), (3, TIMEOUT_DEFAULT));
         assert!(request.copy && request.replace);

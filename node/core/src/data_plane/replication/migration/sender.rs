@@ -1,4 +1,5 @@
-//! Sends keys over one connection, each with a single `RESTORE` or, if large, in pieces.
+//! Sends keys over one connection to the target of a migration. Each key takes a single `RESTORE`
+//! or, if its value is large, several commands (see [`Large`]).
 
 use bytes::Bytes;
 use shoal_keyspace::Keyspace;
@@ -12,7 +13,8 @@ use super::request::Credentials;
 /// An RDB-encoded empty string. Restoring it with an expiry time in the past deletes a key.
 const EMPTY: [u8; 2] = [0, 0];
 const PAYLOAD_VERSION: u16 = 10;
-/// Parts of the errors with which Redis and Valkey reject each other's payload formats.
+/// Fragments of the error messages with which Redis and Valkey reject each other's `DUMP` payload
+/// formats.
 const UNREADABLE: [&str; 2] = ["DUMP payload version", "Bad data format"];
 
 /// The result of sending one key.
@@ -22,9 +24,11 @@ pub(super) enum Outcome {
     Migrated,
     /// The target replied with this error.
     Refused(Vec<u8>),
-    /// The target rejected a piece, but may accept the value in a single `RESTORE`.
+    /// The target rejected one of the commands that transfer a large value in parts. It may still
+    /// accept the whole value in a single `RESTORE`.
     Indivisible(Vec<u8>),
-    /// The target rejected the payload format, but may accept that of the other server family.
+    /// The target rejected the payload's format. It may accept the Redis format instead of the
+    /// Valkey one, or vice versa.
     Foreign(Vec<u8>),
     /// The key was deleted or modified locally during the transfer.
     Skipped,
@@ -37,9 +41,9 @@ pub(super) enum Response {
     HandshakeDone,
     /// The transfer of a key has ended.
     Key(Vec<u8>, Outcome),
-    /// A control command succeeded.
+    /// A command that transfers no key, such as `SELECT`, succeeded.
     Done,
-    /// A handshake or control command failed with this error.
+    /// A command that transfers no key, such as `AUTH` or `SELECT`, failed with this error.
     Refused(Vec<u8>),
     /// A reply arrived while no command was pending.
     Unsolicited,
@@ -52,7 +56,7 @@ pub(super) enum Response {
 pub(crate) struct RestoreOptions {
     pub(crate) command: &'static [u8],
     pub(crate) replace: bool,
-    /// Whether large values may be sent in pieces.
+    /// Whether a large value may be transferred with several commands instead of one `RESTORE`.
     pub(crate) divides: bool,
 }
 
@@ -60,13 +64,14 @@ pub(crate) struct RestoreOptions {
 #[derive(Debug, Default)]
 pub(super) struct Sender {
     client: Client,
-    /// The value being sent in pieces. No other key is sent until it is finished.
+    /// The large value that is being transferred with several commands. No other key is sent until
+    /// it is finished.
     large: Option<Large>,
     was_answered: bool,
-    /// The encoding (Redis or Valkey) for hash field TTLs, once the target has rejected the other.
-    /// `None` means this node's default.
+    /// The payload format (Redis or Valkey) to use for hashes with field TTLs. It is `None`, which
+    /// means this node's default, until the target rejects a format.
     family: Option<Family>,
-    /// The encoding that the target rejected last.
+    /// The payload format (Redis or Valkey) that the target rejected most recently.
     refused: Option<Family>,
 }
 
@@ -85,12 +90,13 @@ impl Sender {
         self.client.enqueue(Pending::Handshake, command);
     }
 
-    /// Queues a control command, which transfers no key.
+    /// Queues a command that transfers no key, such as `SELECT` or `CLUSTER SLOTIMPORT COMMIT`.
     pub(super) fn send_control(&mut self, command: &[&[u8]]) {
         self.client.enqueue(Pending::Control, command);
     }
 
-    /// Continues any large value, and returns whether another key can be sent.
+    /// Queues the next commands for the large value in progress, if there is one. Returns whether
+    /// the connection is ready for another key.
     pub(super) fn takes_key(&mut self, keyspace: &Keyspace, now: UnixMillis) -> bool {
         if !self.client.has_room() {
             return false;
@@ -101,7 +107,8 @@ impl Sender {
         self.large.is_none()
     }
 
-    /// Queues a key, or the first piece of its value. Returns `false` if the key does not exist.
+    /// Queues a `RESTORE` of `key`, or starts transferring it with several commands if its value is
+    /// large. Returns `false` if the key does not exist.
     pub(super) fn send(
         &mut self,
         keyspace: &Keyspace,
@@ -151,14 +158,16 @@ impl Sender {
             .enqueue_with_payload(pending, &head, payload, options);
     }
 
-    /// Records that `key` was modified, which abandons its transfer if it is being sent in pieces.
+    /// Records that `key` was modified. If it is the large value being transferred in parts, that
+    /// transfer is abandoned.
     pub(super) fn touch(&mut self, key: &[u8]) {
         if let Some(large) = self.large.as_mut().filter(|large| large.key == key) {
             large.undo(Outcome::Skipped);
         }
     }
 
-    /// Consumes replies from `input` until one produces an event.
+    /// Consumes replies from `input` until one needs the caller's attention, and returns its
+    /// meaning.
     pub(super) fn read_reply(&mut self, input: &mut &[u8]) -> Option<Response> {
         while !input.is_empty() {
             let Some((pending, answer)) = self.client.read_reply(input) else {
@@ -188,7 +197,8 @@ impl Sender {
         None
     }
 
-    /// Classifies a `RESTORE` error, and switches between Redis and Valkey encodings if needed.
+    /// Classifies a `RESTORE` error. If the target cannot read the payload's format, switches from
+    /// the Redis format to the Valkey one or vice versa, unless both have been rejected.
     fn key_refused(&mut self, family: Option<Family>, mut text: Vec<u8>) -> Outcome {
         let message = String::from_utf8_lossy(&text);
         let unreadable = UNREADABLE.iter().any(|args| message.contains(args));
@@ -208,7 +218,8 @@ impl Sender {
         Outcome::Foreign(text)
     }
 
-    /// Handles the reply to a piece. Returns the key and its outcome if the transfer has ended.
+    /// Handles the reply to a command that transfers part of a large value. Returns the key and its
+    /// outcome if the transfer has ended.
     fn piece_answered(&mut self, answer: Reply) -> Option<(Vec<u8>, Outcome)> {
         let outcome = self.large.as_mut()?.answer(answer)?;
         let large = self.large.take()?;
@@ -239,7 +250,7 @@ impl Sender {
         self.large.is_some()
     }
 
-    /// Returns whether the target has replied to any key or piece.
+    /// Returns whether the target has replied to any command that transfers data.
     pub(super) const fn was_answered(&self) -> bool {
         self.was_answered
     }

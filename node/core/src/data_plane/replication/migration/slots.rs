@@ -1,8 +1,8 @@
 //! The source's state machine for one atomic slot migration.
 //!
-//! All keys are sent slot by slot. A key that is modified afterwards is marked dirty and sent
-//! again, so the target differs from the source only in dirty keys. When no key is left, writes to
-//! the slots are paused and the last dirty keys are sent. Once all replies have arrived, the source
+//! All keys are sent slot by slot. A key that is modified afterward is marked dirty and sent again,
+//! so the target differs from the source only in dirty keys. When no key is left, writes to the
+//! slots are paused and the last dirty keys are sent. Once all replies have arrived, the source
 //! sends `CLUSTER SLOTIMPORT COMMIT`.
 //!
 //! A slot includes its keys in all databases, with `SELECT` sent as needed.
@@ -23,11 +23,12 @@ use crate::link::LinkInput;
 use crate::messages::Ticket;
 use crate::slot_migration::SlotMigration;
 
-/// The maximum time without I/O progress.
+/// The migration fails if nothing is sent to or received from the target for this long.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// The keepalive interval. The target aborts the import after ten intervals of silence.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum time to resend dirty keys before writes are paused regardless.
+/// How long the source keeps resending keys that were modified during the migration. After this
+/// time it pauses writes even if it has not caught up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(10);
 /// `CLUSTER MIGRATESLOTS` replies `OK` if the target has not refused within this time.
 const REFUSAL_MAX: Duration = Duration::from_secs(1);
@@ -37,14 +38,14 @@ const RESTORE: RestoreOptions = RestoreOptions {
     divides: true,
 };
 
-/// The parameters of a slot export.
+/// The parameters of an outgoing atomic slot migration.
 #[derive(Debug)]
 pub(crate) struct SlotExportSpec {
     pub(crate) row: SlotMigration,
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) credentials: Option<Credentials>,
-    /// The client that waits for the target to accept or refuse.
+    /// The `CLUSTER MIGRATESLOTS` request to answer once the target accepts or refuses.
     pub(crate) requester: Ticket,
     pub(crate) node_timeout: Duration,
 }
@@ -56,7 +57,7 @@ enum Stage {
     Handshake,
     /// Sending keys while writes continue.
     Sending,
-    /// Sending the last dirty keys while writes to the slots are paused.
+    /// Writes to the slots are paused, and the last modified keys are being sent.
     Paused,
     /// `COMMIT` has been sent.
     Committing,
@@ -77,11 +78,12 @@ pub(super) struct SlotExport {
     sender: Sender,
     /// The database selected on the connection.
     selected: usize,
-    /// When the first pass over all keys ended.
+    /// When every key had been sent once, so that only modified keys remained.
     walked: Option<Instant>,
     deadline: Instant,
     alive_at: Instant,
-    /// The deadline for learning the outcome, once `COMMIT` has been sent.
+    /// Set once `COMMIT` has been sent. The migration fails if the cluster view does not show the
+    /// target as the new owner by this time.
     outcome_by: Option<Instant>,
     node_timeout: Duration,
 }
@@ -113,12 +115,14 @@ impl SlotExport {
         self.row
     }
 
-    /// Returns the client that still waits for the reply to `CLUSTER MIGRATESLOTS`.
+    /// Returns the `CLUSTER MIGRATESLOTS` request that started this migration, if it has not been
+    /// answered yet.
     pub(super) const fn requester(&self) -> Option<Ticket> {
         self.requester
     }
 
-    /// Takes the waiting client once the target accepts or refuses, or after [`REFUSAL_MAX`].
+    /// Takes the `CLUSTER MIGRATESLOTS` request if it can be answered now: the target has accepted
+    /// or refused, or has not replied within [`REFUSAL_MAX`].
     pub(super) fn take_answered(&mut self, now: Now) -> Option<Ticket> {
         let preparing = matches!(self.stage, Stage::Connecting | Stage::Handshake);
         let answered = !preparing || self.refusal_by <= now.instant;
@@ -133,7 +137,7 @@ impl SlotExport {
         )
     }
 
-    /// Returns whether the target may already own the slots.
+    /// Returns whether `COMMIT` has been sent, so that the target may already own the slots.
     const fn is_decided(&self) -> bool {
         matches!(self.stage, Stage::Committing | Stage::Granted)
     }
@@ -151,7 +155,8 @@ impl SlotExport {
                 self.sender.written(count);
             }
             LinkInput::Bytes(bytes) => self.read(now, bytes),
-            // After `COMMIT` this has no effect, and the cluster view decides the outcome.
+            // Once `COMMIT` has been sent, `cancel` does nothing. The target may own the slots
+            // despite the disconnection, so the cluster view decides the outcome.
             LinkInput::Closed => self.cancel(now, "failed", "The connection to the target ended"),
         }
     }
@@ -181,9 +186,12 @@ impl SlotExport {
             match heard {
                 Response::HandshakeDone => self.enter(Stage::Sending, "snapshotting", now),
                 Response::Key(_, Outcome::Migrated) => {}
-                // No key is sent during a large value, so `selected` is still this key's database.
+                // The large value was modified during its transfer, so send it again later. No
+                // `SELECT` is sent during such a transfer, so `selected` is still the key's
+                // database.
                 Response::Key(key, Outcome::Skipped) => self.remaining.postpone(self.selected, key),
-                // There is no fallback format: only an older target rejects this node's payloads.
+                // Unlike `MIGRATE`, do not retry in another payload format. The target is a Shoal
+                // node too, so it rejects this node's format only if it is an older version.
                 Response::Key(
                     _,
                     Outcome::Refused(text) | Outcome::Indivisible(text) | Outcome::Foreign(text),
@@ -232,7 +240,8 @@ impl SlotExport {
             let node = owner(slot).and_then(|index| view.node(index));
             node.is_some_and(|node| node.id == self.row.target)
         };
-        // Without a commit, the target got the slots by other means and lacks some of the keys.
+        // The migration succeeded only if `COMMIT` was sent. A target that got the slots by other
+        // means, such as `CLUSTER SETSLOT`, lacks some of the keys.
         if self.is_decided() && self.row.slots.iter().all(target) {
             self.end(now, "success", "");
         } else if self
@@ -246,8 +255,9 @@ impl SlotExport {
         }
     }
 
-    /// Pauses writes or commits, if the current stage is complete. Writes are paused only if
-    /// `may_pause` is set, which means that no script is suspended.
+    /// Moves to the next stage when the current one is complete: pauses writes once the target has
+    /// nearly caught up, and sends `COMMIT` once it has everything. `may_pause` is `false` while a
+    /// script is suspended partway, which postpones the pause.
     pub(super) fn advance(&mut self, now: Now, may_pause: bool) {
         if !matches!(self.stage, Stage::Sending | Stage::Paused) || self.sender.is_dividing() {
             return;
@@ -362,14 +372,16 @@ impl SlotExport {
 /// A database number and a key.
 type Located = (usize, Vec<u8>);
 
-/// The keys still to send: first every key of the slots, then the dirty keys.
+/// The keys that remain to be sent to the target: first every key of the slots, then the keys that
+/// were modified meanwhile.
 #[derive(Debug)]
 struct Remaining {
-    /// Slots whose keys have not been listed yet.
+    /// The slots whose keys have not been queued for sending yet.
     ahead: SlotSet,
     /// Keys of the current slot that were not sent yet.
     listed: VecDeque<Located>,
-    /// Dirty keys, which were modified after their slot was listed.
+    /// The keys that were modified after their slot was queued for sending, and so must be sent
+    /// again.
     touched: BTreeSet<Located>,
 }
 
@@ -382,14 +394,15 @@ impl Remaining {
         }
     }
 
-    /// Marks a key as dirty, unless its slot has yet to be listed.
+    /// Records that a modified key must be sent again. That is unnecessary if the migration has not
+    /// reached the key's slot yet.
     fn touch(&mut self, slot: Slot, db: usize, key: &[u8]) {
         if !self.ahead.contains(slot) {
             self.touched.insert((db, key.to_vec()));
         }
     }
 
-    /// Marks a key as dirty because its transfer was abandoned.
+    /// Records that a key must be sent again, because its transfer was abandoned.
     fn postpone(&mut self, db: usize, key: Vec<u8>) {
         self.touched.insert((db, key));
     }
@@ -408,7 +421,7 @@ impl Remaining {
         self.listed.pop_front().or_else(|| self.touched.pop_first())
     }
 
-    /// Returns whether the first pass over all keys is complete.
+    /// Returns whether every key has been sent once, so that only modified keys remain.
     fn is_walked(&self) -> bool {
         self.ahead.is_empty() && self.listed.is_empty()
     }
