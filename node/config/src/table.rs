@@ -81,347 +81,564 @@ options! {
     // Has no `OptionId`, and shifts the row number of every option that has one.
     #[cfg(test)]
     (A_TEST_PERIOD: Duration, "a-test-period", "a-test-alias", EVEN_SECONDS, "2", MUTABLE),
+    /// Whether new ACL users may access all Pub/Sub channels (`allchannels`) or none
+    /// (`resetchannels`).
     (ACL_PUBSUB_DEFAULT: &str, "acl-pubsub-default", "", CHANNEL_DEFAULTS, "resetchannels", MUTABLE),
-    /// Path of the ACL file, if users are kept in one.
+    /// Path of the file that defines ACL users. If empty, no ACL file is used.
     (ACLFILE: Option<String>, "aclfile", "", TEXT_OR_NONE, "", IMMUTABLE) => aclfile,
+    /// Maximum number of entries that `ACL LOG` keeps.
     (ACLLOG_MAX_LEN: usize, "acllog-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
+    /// Has no effect, because Shoal does not defragment.
     (ACTIVE_DEFRAG_CYCLE_MAX: u32, "active-defrag-cycle-max", "", int(1, 99), "25", LATER),
+    /// Has no effect, because Shoal does not defragment.
     (ACTIVE_DEFRAG_CYCLE_MIN: u32, "active-defrag-cycle-min", "", int(1, 99), "1", LATER),
+    /// Has no effect, because Shoal does not defragment.
     (ACTIVE_DEFRAG_IGNORE_BYTES: u64, "active-defrag-ignore-bytes", "", memory(1, LONG_MAX), "104857600", LATER),
+    /// Has no effect, because Shoal does not defragment.
     (ACTIVE_DEFRAG_MAX_SCAN_FIELDS: u64, "active-defrag-max-scan-fields", "", int(1, LONG_MAX), "1000", LATER),
+    /// Has no effect, because Shoal does not defragment.
     (ACTIVE_DEFRAG_THRESHOLD_LOWER: u32, "active-defrag-threshold-lower", "", int(0, 1000), "10", LATER),
+    /// Has no effect, because Shoal does not defragment.
     (ACTIVE_DEFRAG_THRESHOLD_UPPER: u32, "active-defrag-threshold-upper", "", int(0, 1000), "100", LATER),
-    /// Effort of the active expiry cycle, from 1 to 10.
+    /// Effort spent on finding and deleting expired keys in the background. Higher values free
+    /// memory sooner and use more CPU.
     (ACTIVE_EXPIRE_EFFORT: u32, "active-expire-effort", "", int(1, 10), "1", MUTABLE) => active_expire_effort,
+    /// Has no effect, because Shoal does not defragment. `CONFIG SET activedefrag yes` returns the
+    /// same error as a redis-server built without defragmentation.
     (ACTIVEDEFRAG: bool, "activedefrag", "", BOOL, "no", LATER),
+    /// Has no effect. Hash tables grow incrementally with each write, so no background rehashing is
+    /// needed.
     (ACTIVEREHASHING: bool, "activerehashing", "", BOOL, "yes", LATER),
-    /// Whether the logo is also written to a log file.
+    /// Whether the startup logo is printed even if the server log does not go to a terminal.
     (ALWAYS_SHOW_LOGO: bool, "always-show-logo", "", BOOL, "no", IMMUTABLE) => always_show_logo,
+    /// Whether AOF files that a rewrite has made obsolete are kept instead of deleted. For tests.
     (AOF_DISABLE_AUTO_GC: bool, "aof-disable-auto-gc", "", BOOL, "no", HIDDEN),
+    /// Whether an AOF that ends in the middle of a command is repaired at startup. With `no`,
+    /// startup fails.
     (AOF_LOAD_TRUNCATED: bool, "aof-load-truncated", "", BOOL, "yes", MUTABLE),
+    /// Whether an AOF rewrite syncs its file at intervals, instead of only at the end.
     (AOF_REWRITE_INCREMENTAL_FSYNC: bool, "aof-rewrite-incremental-fsync", "", BOOL, "yes", MUTABLE),
+    /// Whether timestamp annotations are written to the AOF, for point-in-time recovery.
     (AOF_TIMESTAMP_ENABLED: bool, "aof-timestamp-enabled", "", BOOL, "no", MUTABLE),
+    /// Whether an AOF rewrite writes its base file in RDB format instead of as commands.
     (AOF_USE_RDB_PREAMBLE: bool, "aof-use-rdb-preamble", "", BOOL, "yes", MUTABLE),
+    /// CPUs for the thread that writes snapshots and AOF base files, if `bgsave_cpulist` is empty.
     (AOF_REWRITE_CPULIST: Option<String>, "aof_rewrite_cpulist", "", optional_text(Check::Any), "", IMMUTABLE),
+    /// Name of the directory, inside `dir`, that contains the AOF files.
     (APPENDDIRNAME: String, "appenddirname", "", text(Check::DirNameNotEmpty), "appendonlydir", IMMUTABLE),
+    /// Prefix of the names of the AOF files.
     (APPENDFILENAME: String, "appendfilename", "", text(Check::FileNameNotEmpty), "appendonly.aof", IMMUTABLE),
+    /// When the AOF is synced to disk: once per second, before each write is acknowledged, or when
+    /// the operating system decides.
     (APPENDFSYNC: AppendFsync, "appendfsync", "", FSYNC_POLICIES, "everysec", MUTABLE),
     /// Whether writes are appended to the AOF.
     (APPENDONLY: bool, "appendonly", "", BOOL, "no", DENY_LOADING) => appendonly,
+    /// Size that the AOF must reach before it is rewritten automatically.
     (AUTO_AOF_REWRITE_MIN_SIZE: u64, "auto-aof-rewrite-min-size", "", memory(0, LONG_MAX), "67108864", MUTABLE),
+    /// Growth of the AOF since its last rewrite, in percent, that triggers a new rewrite. `0`
+    /// disables automatic rewrites.
     (AUTO_AOF_REWRITE_PERCENTAGE: u64, "auto-aof-rewrite-percentage", "", int(0, INT_MAX), "100", MUTABLE),
+    /// CPUs for the thread that writes snapshots and AOF base files.
     (BGSAVE_CPULIST: Option<String>, "bgsave_cpulist", "", optional_text(Check::Any), "", IMMUTABLE),
-    /// Addresses to listen on, as written: `*`, `-::1` (optional), `127.0.0.1`.
+    /// Addresses to listen on. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An
+    /// address with the prefix `-` is skipped if it is unavailable.
     (BIND: Vec<String>, "bind", "", ADDRESSES, "* -::*", MULTI) => bind,
-    /// Source address of outgoing connections; `None`: the system chooses.
+    /// Source address of outgoing connections. If empty, the operating system chooses the address.
     (BIND_SOURCE_ADDR: Option<String>, "bind-source-addr", "", optional_text(Check::Any), "", MUTABLE) => bind_source_addr,
-    /// CPUs for the threads that write the AOF and free memory.
+    /// CPUs for the background threads that write the AOF and free memory.
     (BIO_CPULIST: Option<String>, "bio_cpulist", "", optional_text(Check::Any), "", IMMUTABLE) => bio_cpulist,
+    /// Milliseconds that a script may run before other clients receive `BUSY` errors. `0` means no
+    /// limit.
     (BUSY_REPLY_THRESHOLD: Duration, "busy-reply-threshold", "lua-time-limit", millis(0, LONG_MAX), "5000", MUTABLE),
+    /// Has no effect. The option applies only to a Redis build that validates its own replies.
     (CLIENT_DEFAULT_RESP: u32, "client-default-resp", "", int(2, 3), "2", IMMUTABLE | HIDDEN | LATER),
-    /// Limits for normal clients, replicas and subscribers, in this order.
+    /// Limits on a client's unsent output, per class of client (`normal`, `replica` or `pubsub`). A
+    /// client is disconnected if it exceeds the hard limit, or exceeds the soft limit for the given
+    /// number of seconds. `0` disables a limit.
+    ///
+    /// The array holds the limits for normal clients, replicas and subscribers, in this order.
     (CLIENT_OUTPUT_BUFFER_LIMIT: [BufferLimit; 3], "client-output-buffer-limit", "", BUFFER_LIMITS, "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", MULTI) => output_buffer_limits,
-    /// Maximum bytes of unprocessed input per client.
+    /// Maximum size of a client's unprocessed input. A client that exceeds the limit is
+    /// disconnected.
     (CLIENT_QUERY_BUFFER_LIMIT: u64, "client-query-buffer-limit", "", memory(1 << 20, LONG_MAX), "1073741824", MUTABLE) => client_query_buffer_limit,
+    /// Whether a command, transaction or script may use keys in several slots, provided that one
+    /// node owns all of these slots.
     (CLUSTER_ALLOW_CROSS_SLOT_KEYS: bool, "cluster-allow-cross-slot-keys", "", BOOL, "no", MUTABLE),
-    /// Whether sharded pub/sub continues while the cluster is down.
+    /// Whether sharded Pub/Sub keeps working while the cluster is down.
     (CLUSTER_ALLOW_PUBSUBSHARD_WHEN_DOWN: bool, "cluster-allow-pubsubshard-when-down", "", BOOL, "yes", MUTABLE) => cluster_allow_pubsubshard_when_down,
-    /// Whether reads continue while the cluster is down.
+    /// Whether a node keeps serving reads while the cluster is down.
     (CLUSTER_ALLOW_READS_WHEN_DOWN: bool, "cluster-allow-reads-when-down", "", BOOL, "no", MUTABLE) => cluster_allow_reads_when_down,
-    /// Whether replicas migrate to orphaned primaries.
+    /// Whether a replica may move automatically to a primary that has no replicas.
     (CLUSTER_ALLOW_REPLICA_MIGRATION: bool, "cluster-allow-replica-migration", "", BOOL, "yes", MUTABLE) => cluster_allow_replica_migration,
-    /// Bus port to announce; `None`: the listening port.
+    /// Cluster bus port that this node advertises to other nodes. `0` advertises the port that the
+    /// node listens on.
     (CLUSTER_ANNOUNCE_BUS_PORT: Option<u16>, "cluster-announce-bus-port", "", int(0, 65535), "0", MUTABLE) => cluster_announce_bus_port,
-    /// Host name to announce.
+    /// Host name that this node advertises to other nodes and to clients.
     (CLUSTER_ANNOUNCE_HOSTNAME: Option<String>, "cluster-announce-hostname", "", optional_text(Check::Hostname), "", MUTABLE) => cluster_announce_hostname,
-    /// Human-readable node name to announce.
+    /// Human-readable name that this node advertises in addition to its node ID.
     (CLUSTER_ANNOUNCE_HUMAN_NODENAME: Option<String>, "cluster-announce-human-nodename", "", optional_text(Check::NodeName), "", MUTABLE) => cluster_announce_human_nodename,
-    /// IP address to announce instead of the node's own.
+    /// IP address that this node advertises instead of its detected address, for example behind
+    /// NAT.
     (CLUSTER_ANNOUNCE_IP: Option<String>, "cluster-announce-ip", "", optional_text(Check::Any), "", MUTABLE) => cluster_announce_ip,
-    /// Client port to announce; `None`: the listening port.
+    /// Client port that this node advertises. `0` advertises the port that the node listens on.
     (CLUSTER_ANNOUNCE_PORT: Option<u16>, "cluster-announce-port", "", int(0, 65535), "0", MUTABLE) => cluster_announce_port,
-    /// TLS port to announce; `None`: the listening port.
+    /// TLS client port that this node advertises. `0` advertises the port that the node listens on.
     (CLUSTER_ANNOUNCE_TLS_PORT: Option<u16>, "cluster-announce-tls-port", "", int(0, 65535), "0", MUTABLE) => cluster_announce_tls_port,
-    /// Whether peers must authenticate on the cluster bus.
+    /// Authentication on the cluster bus. `require` admits only nodes that have
+    /// `cluster-auth-secret`, and `prefer` is the intermediate step toward `require`. Use this
+    /// option if the cluster bus has no TLS.
     (CLUSTER_AUTH: ClusterAuth, "cluster-auth", "", AUTH_MODES, "off", MUTABLE) => cluster_auth,
+    /// A second secret that `cluster-auth` accepts, for use while the secret is rotated.
     (CLUSTER_AUTH_OTHER_SECRET: Option<Vec<u8>>, "cluster-auth-other-secret", "", CREDENTIAL, "", SENSITIVE),
+    /// The shared secret for `cluster-auth`, which must be the same on every node.
     (CLUSTER_AUTH_SECRET: Option<Vec<u8>>, "cluster-auth-secret", "", CREDENTIAL, "", SENSITIVE),
-    /// Time during which a forgotten node cannot rejoin.
+    /// Seconds during which a node removed with `CLUSTER FORGET` cannot rejoin. As in Valkey.
     (CLUSTER_BLACKLIST_TTL: Duration, "cluster-blacklist-ttl", "", seconds(0, INT_MAX), "60", MUTABLE) => cluster_blacklist_ttl,
+    /// Path of the file in which the node stores its ID, its epochs and its view of the cluster.
     (CLUSTER_CONFIG_FILE: Option<String>, "cluster-config-file", "", TEXT_OR_NONE, "nodes.conf", IMMUTABLE),
+    /// Number of databases in cluster mode, as in Valkey 9. Use the same number on every node. An
+    /// empty database takes about 800 kB, and a node refuses to start if the databases do not fit
+    /// in memory. With 1, `SELECT` and `MOVE` are refused as in Redis.
     (CLUSTER_DATABASES: u32, "cluster-databases", "", int(1, INT_MAX), "1", IMMUTABLE | HIDDEN),
-    /// Fixed delay before an election; `None`: derived from the node timeout.
+    /// Fixed delay in milliseconds before a replica of a failed primary requests votes. `0` means
+    /// 500 or a quarter of the node timeout, whichever is less.
     (CLUSTER_ELECTION_DELAY: Option<Duration>, "cluster-election-delay", "", nonzero_millis(0, INT_MAX), "0", MUTABLE) => cluster_election_delay,
-    /// Whether the best-ranked replica may skip the fixed election delay.
+    /// Whether a replica that is known to rank first among its primary's replicas skips the
+    /// election delay. `no` selects the election timing of Redis, including its fixed delays in
+    /// place of those derived from the node timeout.
     (CLUSTER_ELECTION_EARLY_START: bool, "cluster-election-early-start", "", BOOL, "yes", MUTABLE) => cluster_election_early_start,
-    /// Maximum random election delay; `None`: derived from the node timeout.
+    /// Maximum random addition to the election delay, in milliseconds. `0` means 500 or a quarter
+    /// of the node timeout, whichever is less.
     (CLUSTER_ELECTION_JITTER: Option<Duration>, "cluster-election-jitter", "", nonzero_millis(0, INT_MAX), "0", MUTABLE) => cluster_election_jitter,
-    /// Election delay per better replica; `None`: derived from the node timeout.
+    /// Milliseconds added to a replica's election delay for each better-ranked replica of the same
+    /// primary. `0` means 1000 or half the node timeout, whichever is less.
     (CLUSTER_ELECTION_RANK_DELAY: Option<Duration>, "cluster-election-rank-delay", "", nonzero_millis(0, INT_MAX), "0", MUTABLE) => cluster_election_rank_delay,
-    /// Minimum time for collecting votes; `None`: derived from the node timeout.
+    /// Minimum time in milliseconds for which a candidate collects votes. `0` means 500. A
+    /// candidate waits for twice the node timeout if that is longer.
     (CLUSTER_ELECTION_TIMEOUT: Option<Duration>, "cluster-election-timeout", "", nonzero_millis(0, INT_MAX), "0", MUTABLE) => cluster_election_timeout,
     /// Whether the node runs in cluster mode.
     (CLUSTER_ENABLED: bool, "cluster-enabled", "", BOOL, "no", IMMUTABLE) => cluster_enabled,
-    /// Maximum bytes queued on a bus link; `None`: no limit.
+    /// Maximum size of the unsent output of one cluster bus connection. `0` means no limit.
     (CLUSTER_LINK_SENDBUF_LIMIT: Option<u64>, "cluster-link-sendbuf-limit", "", memory(0, ULONG_MAX), "0", MUTABLE) => cluster_link_sendbuf_limit,
-    /// Time that a primary without its data waits for a replica that has it; zero: no wait.
+    /// Seconds for which a primary that starts without its data waits for a replica that still has
+    /// the data. With `0`, the primary immediately serves an empty dataset.
     (CLUSTER_LOST_DATA_PATIENCE: Duration, "cluster-lost-data-patience", "", seconds(0, INT_MAX), "60", MUTABLE) => cluster_lost_data_patience,
-    /// Time limit of a manual failover.
+    /// Time limit in milliseconds for `CLUSTER FAILOVER`, as in Valkey. Raise the limit for slow
+    /// links.
     (CLUSTER_MANUAL_FAILOVER_TIMEOUT: Duration, "cluster-manual-failover-timeout", "", millis(1, INT_MAX), "5000", MUTABLE) => cluster_manual_failover_timeout,
-    /// Number of replicas that must remain with a primary when one migrates.
+    /// Number of replicas that a primary must keep when one of its replicas moves to a primary
+    /// without replicas.
     (CLUSTER_MIGRATION_BARRIER: u32, "cluster-migration-barrier", "", int(0, INT_MAX), "1", MUTABLE) => cluster_migration_barrier,
-    /// Name of the cluster. Nodes with a different name cannot join.
+    /// Name of the cluster. Nodes with different cluster names reject each other. Set a name if two
+    /// clusters can reach each other.
     (CLUSTER_NAME: Option<String>, "cluster-name", "", optional_text(Check::Any), "", MUTABLE) => cluster_name,
-    /// Time without a reply after which a peer is marked PFAIL.
+    /// Milliseconds for which a node may be unreachable before other nodes flag it PFAIL (suspected
+    /// down).
     (CLUSTER_NODE_TIMEOUT: Duration, "cluster-node-timeout", "", millis(0, LONG_MAX), "15000", MUTABLE) => cluster_node_timeout,
-    /// Host at which clients in other networks reach every node.
+    /// Host at which clients in other networks reach every node, for example through published
+    /// container ports. Those clients receive this host, and clients in the nodes' own network
+    /// receive the usual addresses.
     (CLUSTER_OUTSIDE_HOST: Option<String>, "cluster-outside-host", "", optional_text(Check::Hostname), "", MUTABLE) => cluster_outside_host,
-    /// Overrides the interval between pings, for tests.
+    /// Milliseconds after a peer's last PONG at which the peer is pinged again. `0` means half the
+    /// node timeout. For tests.
     (CLUSTER_PING_INTERVAL: Option<Duration>, "cluster-ping-interval", "", nonzero_millis(0, LONG_MAX), "0", HIDDEN) => cluster_ping_interval,
+    /// Port of the cluster bus. `0` means the client port plus 10000.
     (CLUSTER_PORT: Option<u16>, "cluster-port", "", int(0, 65535), "0", IMMUTABLE),
-    /// Kind of address that redirects and topology replies contain.
+    /// Kind of node address that redirections and topology replies contain.
     (CLUSTER_PREFERRED_ENDPOINT_TYPE: EndpointType, "cluster-preferred-endpoint-type", "", ENDPOINT_TYPES, "ip", MUTABLE) => cluster_preferred_endpoint_type,
-    /// Time of refused connections before PFAIL; `None`: the node timeout.
+    /// Milliseconds for which a node's port must refuse connections before the node is flagged
+    /// PFAIL, without waiting for the node timeout. `0` disables this check; 500 gives fast
+    /// failovers after a process crash.
     (CLUSTER_REFUSED_TIMEOUT: Option<Duration>, "cluster-refused-timeout", "", nonzero_millis(0, LONG_MAX), "0", MUTABLE) => cluster_refused_timeout,
-    /// Time that a primary must be orphaned before a replica migrates to it.
+    /// Milliseconds for which a shard must be without replicas before a replica from another shard
+    /// moves to it.
     (CLUSTER_REPLICA_MIGRATION_DELAY: Duration, "cluster-replica-migration-delay", "", millis(0, INT_MAX), "5000", MUTABLE) => cluster_replica_migration_delay,
-    /// Whether automatic failover is disabled on this replica.
+    /// Whether this replica refrains from automatic failover. Manual failover remains possible.
     (CLUSTER_REPLICA_NO_FAILOVER: bool, "cluster-replica-no-failover", "cluster-slave-no-failover", BOOL, "no", MUTABLE) => cluster_replica_no_failover,
-    /// Maximum age of a candidate's data, in node timeouts; 0: no limit.
+    /// Maximum time, as a multiple of the node timeout, for which a replica may be disconnected
+    /// from its primary and still start an election. `0` means no limit.
     (CLUSTER_REPLICA_VALIDITY_FACTOR: u32, "cluster-replica-validity-factor", "cluster-slave-validity-factor", int(0, INT_MAX), "10", MUTABLE) => cluster_replica_validity_factor,
-    /// Whether one unserved slot takes the cluster down.
+    /// Whether the whole cluster stops serving keys if any slot has no working primary.
     (CLUSTER_REQUIRE_FULL_COVERAGE: bool, "cluster-require-full-coverage", "", BOOL, "yes", MUTABLE) => cluster_require_full_coverage,
-    /// Whether nodes exchange rosters (last-seen vectors) instead of pinging every peer.
+    /// Whether nodes exchange rosters (vectors of when each peer was last seen) instead of pinging
+    /// every peer. `no` selects the heartbeats of Redis.
     (CLUSTER_ROSTERS: bool, "cluster-rosters", "", BOOL, "yes", MUTABLE) => cluster_rosters,
-    /// Addresses at which to find cluster members that have moved.
+    /// Host names at which to find cluster members whose addresses have changed, such as
+    /// `db1 db2:7000`.
     (CLUSTER_SEEDS: Vec<NamedPlace>, "cluster-seeds", "", SEEDS, "", MULTI) => cluster_seeds,
+    /// Whether CPU time and network traffic are recorded per slot for `CLUSTER SLOT-STATS`, as in
+    /// Valkey. Adds a small cost to each command.
     (CLUSTER_SLOT_STATS_ENABLED: bool, "cluster-slot-stats-enabled", "", BOOL, "no", MUTABLE),
+    /// Number of commands with large replies that `COMMANDLOG` keeps. As in Valkey.
     (COMMANDLOG_LARGE_REPLY_MAX_LEN: usize, "commandlog-large-reply-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
+    /// Number of large requests that `COMMANDLOG` keeps.
     (COMMANDLOG_LARGE_REQUEST_MAX_LEN: usize, "commandlog-large-request-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
+    /// Reply size in bytes above which `COMMANDLOG` records a command. `-1` disables this log. As
+    /// in Valkey.
     (COMMANDLOG_REPLY_LARGER_THAN: i64, "commandlog-reply-larger-than", "", int(-1, LONG_MAX), "1048576", MUTABLE),
+    /// Request size in bytes above which `COMMANDLOG` records a command. `-1` disables this log.
+    /// Pipelines longer than this size execute slightly more slowly.
     (COMMANDLOG_REQUEST_LARGER_THAN: i64, "commandlog-request-larger-than", "", int(-1, LONG_MAX), "1048576", MUTABLE),
-    /// Whether a crash writes a detailed report.
+    /// Whether a crash writes a detailed report to the server log.
     (CRASH_LOG_ENABLED: bool, "crash-log-enabled", "", BOOL, "yes", MUTABLE) => crash_log_enabled,
+    /// Has no effect. Shoal logs a crash report, but runs no memory test.
     (CRASH_MEMCHECK_ENABLED: bool, "crash-memcheck-enabled", "", BOOL, "yes", LATER),
-    /// Whether the process runs in the background.
+    /// Whether the process detaches from its terminal and runs in the background.
     (DAEMONIZE: bool, "daemonize", "", BOOL, "no", IMMUTABLE) => daemonize,
+    /// Number of databases outside cluster mode. In cluster mode, `cluster-databases` applies.
     (DATABASES: u32, "databases", "", int(1, INT_MAX), "16", IMMUTABLE),
-    /// Name of the RDB file.
+    /// Name of the RDB snapshot file, inside `dir`.
     (DBFILENAME: String, "dbfilename", "", text(Check::FileName), "dump.rdb", PROTECTED) => dbfilename,
-    /// Working directory.
+    /// Working directory, in which the node stores its data files.
     (DIR: String, "dir", "", DIRECTORY, ".", PROTECTED | DENY_LOADING) => dir,
     /// Whether transparent huge pages are disabled for the process.
     (DISABLE_THP: bool, "disable-thp", "", BOOL, "yes", IMMUTABLE) => disable_thp,
+    /// Has no effect. Idle clients cost no CPU time, so `hz` is never scaled.
     (DYNAMIC_HZ: bool, "dynamic-hz", "", BOOL, "yes", LATER),
-    /// Clients that may use DEBUG.
+    /// Which clients may run `DEBUG`: none, all, or those on this machine.
     (ENABLE_DEBUG_COMMAND: Allowed, "enable-debug-command", "", ACCESS_LEVELS, "no", IMMUTABLE) => enable_debug_command,
-    /// Clients that may load modules.
+    /// Which clients may run the `MODULE` subcommands that load and unload modules: none, all, or
+    /// those on this machine. Loading always fails, because Shoal does not support modules.
     (ENABLE_MODULE_COMMAND: Allowed, "enable-module-command", "", ACCESS_LEVELS, "no", IMMUTABLE) => enable_module_command,
-    /// Clients that may set protected options.
+    /// Which clients may change protected options, such as `dir`, with `CONFIG SET`: none, all, or
+    /// those on this machine.
     (ENABLE_PROTECTED_CONFIGS: Allowed, "enable-protected-configs", "", ACCESS_LEVELS, "no", IMMUTABLE) => enable_protected_configs,
+    /// Server version whose encodings Shoal imitates. `7.0` selects the encodings and number
+    /// formatting of Redis 7.0, for clients that depend on those. `9.0` writes files and `DUMP`
+    /// payloads for Valkey 9.
     (ENCODING_VERSION: &str, "encoding-version", "", ENCODING_VERSIONS, "7.2", MUTABLE),
-    /// Maximum number of fields in a listpack-encoded hash.
+    /// Maximum number of fields in a hash with the compact `listpack` encoding.
     (HASH_MAX_LISTPACK_ENTRIES: u64, "hash-max-listpack-entries", "hash-max-ziplist-entries", int(0, LONG_MAX), "512", MUTABLE) => hash_max_listpack_entries,
-    /// Maximum bytes of a field or value in a listpack-encoded hash.
+    /// Maximum size of a field or value in a hash with the compact `listpack` encoding.
     (HASH_MAX_LISTPACK_VALUE: u64, "hash-max-listpack-value", "hash-max-ziplist-value", memory(0, LONG_MAX), "64", MUTABLE) => hash_max_listpack_value,
+    /// Maximum size of a HyperLogLog in the sparse representation. A larger one is converted to the
+    /// dense representation.
     (HLL_SPARSE_MAX_BYTES: usize, "hll-sparse-max-bytes", "", memory(0, LONG_MAX), "3000", MUTABLE),
+    /// Percentage of commands that are sampled to find hot keys. As in Valkey 9.2.
     (HOTKEY_SAMPLING_PERCENTAGE: u64, "hotkey-sampling-percentage", "", int(1, 100), "1", MUTABLE),
+    /// Number of most-used keys that `HOTKEYS GET` returns. `0` disables hot key detection. As in
+    /// Valkey 9.2.
     (HOTKEY_TOP_K: usize, "hotkey-top-k", "", int(0, 1000), "0", MUTABLE),
+    /// Seconds over which key accesses are counted before `HOTKEYS GET` reports the counts.
     (HOTKEY_WINDOW_SECONDS: Duration, "hotkey-window-seconds", "", seconds(1, 86400), "10", MUTABLE),
-    /// Cron ticks per second.
+    /// Number of times per second that periodic tasks, such as active expiry, run. The value is
+    /// clamped to the range 1 to 500.
     (HZ: u32, "hz", "", int(0, INT_MAX), "10", MUTABLE) => hz,
+    /// Has no effect. The warning that this option suppresses in Redis concerns a kernel bug that
+    /// affects only programs that fork.
     (IGNORE_WARNINGS: String, "ignore-warnings", "", text(Check::Any), "", LATER),
-    /// Number of threads that serve clients, including the data thread; `None`: `auto`.
+    /// Number of threads that perform client I/O, including the data thread, which executes
+    /// commands. `auto` derives the number from the available CPUs.
     (IO_THREADS: Option<usize>, "io-threads", "", int(1, 128), "1", AUTO) => io_threads,
-    /// Whether all I/O threads serve clients regardless of load.
+    /// Whether all I/O threads stay active regardless of load, for tests and benchmarks. As in
+    /// Valkey 9.1.
     (IO_THREADS_ALWAYS_ACTIVE: bool, "io-threads-always-active", "", BOOL, "no", HIDDEN) => io_threads_always_active,
+    /// Has no effect, because I/O threads always perform both reads and writes.
     (IO_THREADS_DO_READS: bool, "io-threads-do-reads", "", BOOL, "no", IMMUTABLE | LATER),
-    /// Whether client sockets use io_uring where it is available.
+    /// Whether io_uring is used to read all ready client sockets with one system call, and to write
+    /// them with another. Shoal falls back to ordinary system calls before Linux 6.1, and where
+    /// io_uring is denied (most containers). Set `no` if a system call filter kills processes that
+    /// try io_uring.
     (IO_URING: bool, "io-uring", "", BOOL, "yes", MUTABLE) => io_uring,
-    /// Whether jemalloc runs background threads.
+    /// Whether the jemalloc allocator runs background threads, which release unused memory.
     (JEMALLOC_BG_THREAD: bool, "jemalloc-bg-thread", "", BOOL, "yes", MUTABLE) => jemalloc_bg_thread,
+    /// Artificial delay in microseconds per loaded key, for tests. A value of `-N` means one
+    /// microsecond per N keys.
     (KEY_LOAD_DELAY: i64, "key-load-delay", "", int(INT_MIN, INT_MAX), "0", HIDDEN),
+    /// Duration in milliseconds from which an event is recorded as a spike for the `LATENCY`
+    /// command. `0` disables the latency monitor.
     (LATENCY_MONITOR_THRESHOLD: Option<u64>, "latency-monitor-threshold", "", int(0, LONG_MAX), "0", MUTABLE),
+    /// Whether a latency histogram is kept for each command, for `LATENCY HISTOGRAM` and
+    /// `INFO latencystats`.
     (LATENCY_TRACKING: bool, "latency-tracking", "", BOOL, "yes", MUTABLE),
-    /// Percentiles that `INFO latencystats` reports.
+    /// Percentiles of command latency that `INFO latencystats` reports.
     (LATENCY_TRACKING_INFO_PERCENTILES: Vec<f64>, "latency-tracking-info-percentiles", "", PERCENTILES, "50 99 99.9", MULTI) => percentiles,
+    /// Whether evictions are sent to replicas and the AOF as `UNLINK` instead of `DEL`. Large
+    /// values are always freed in the background.
     (LAZYFREE_LAZY_EVICTION: bool, "lazyfree-lazy-eviction", "", BOOL, "no", MUTABLE),
+    /// Whether expirations are sent to replicas and the AOF as `UNLINK` instead of `DEL`. Large
+    /// values are always freed in the background.
     (LAZYFREE_LAZY_EXPIRE: bool, "lazyfree-lazy-expire", "", BOOL, "no", MUTABLE),
+    /// Whether a deletion that is a side effect of a command is sent to replicas and the AOF as
+    /// `UNLINK` instead of `DEL`. Large values are always freed in the background.
     (LAZYFREE_LAZY_SERVER_DEL: bool, "lazyfree-lazy-server-del", "", BOOL, "no", MUTABLE),
+    /// In Redis, makes `DEL` free values in the background. Shoal frees large values in the
+    /// background with either setting.
     (LAZYFREE_LAZY_USER_DEL: bool, "lazyfree-lazy-user-del", "", BOOL, "no", MUTABLE),
+    /// In Redis, makes `FLUSHALL` and `FLUSHDB` default to `ASYNC`. Shoal ignores the setting, and
+    /// always frees large values in the background.
     (LAZYFREE_LAZY_USER_FLUSH: bool, "lazyfree-lazy-user-flush", "", BOOL, "no", MUTABLE),
+    /// Minutes without an access after which a key's LFU counter is decremented. `0` disables the
+    /// decay.
     (LFU_DECAY_TIME: u32, "lfu-decay-time", "", int(0, INT_MAX), "1", MUTABLE),
+    /// Scale of the logarithmic LFU counter. With a higher factor, each increment of the counter
+    /// takes more accesses.
     (LFU_LOG_FACTOR: u32, "lfu-log-factor", "", int(0, INT_MAX), "10", MUTABLE),
+    /// Has no effect. Lists are not compressed, so all positions in a list have the same cost.
     (LIST_COMPRESS_DEPTH: usize, "list-compress-depth", "", int(0, INT_MAX), "0", LATER),
-    /// Size of a list node: elements if positive, a size class if negative.
+    /// Maximum size of one node of a list. A positive value is a number of elements, and `-1` to
+    /// `-5` mean 4, 8, 16, 32 and 64 KiB.
     (LIST_MAX_LISTPACK_SIZE: i64, "list-max-listpack-size", "list-max-ziplist-size", int(INT_MIN, INT_MAX), "-2", MUTABLE) => list_max_listpack_size,
+    /// Number of bytes that are loaded from a data file before clients are served again.
     (LOADING_PROCESS_EVENTS_INTERVAL_BYTES: u64, "loading-process-events-interval-bytes", "", int(1024, INT_MAX), "2097152", HIDDEN),
+    /// Has no effect, because `SORT … ALPHA` compares bytes.
     (LOCALE_COLLATE: String, "locale-collate", "", text(Check::Any), "", LATER),
-    /// Path of the log file; `None`: standard output.
+    /// Path of the server log. If empty, the log goes to standard output.
     (LOGFILE: Option<String>, "logfile", "", TEXT_OR_NONE, "", IMMUTABLE) => logfile,
-    /// Minimum severity of logged messages.
+    /// Minimum severity of the messages in the server log.
     (LOGLEVEL: LogLevel, "loglevel", "", LOG_LEVELS, "notice", MUTABLE) => loglevel,
-    /// Password for authenticating to the primary.
+    /// Password with which a replica authenticates to its primary.
     (MASTERAUTH: Option<Vec<u8>>, "masterauth", "", CREDENTIAL, "", SENSITIVE) => masterauth,
-    /// User name for authenticating to the primary.
+    /// ACL user as which a replica authenticates to its primary. If empty, the `default` user is
+    /// used.
     (MASTERUSER: Option<Vec<u8>>, "masteruser", "", CREDENTIAL, "", SENSITIVE) => masteruser,
     /// Maximum number of connected clients.
     (MAXCLIENTS: u32, "maxclients", "", int(1, UINT_MAX), "10000", MUTABLE) => maxclients,
-    /// Memory limit in bytes; 0: no limit.
+    /// Limit on `used_memory`, above which `maxmemory-policy` applies. `0` means no limit.
     (MAXMEMORY: u64, "maxmemory", "", memory(0, ULONG_MAX), "0", MUTABLE) => maxmemory,
-    /// Limit for all clients: bytes, or a percentage of `maxmemory` if negative; 0: no limit.
+    /// Limit on the total memory of all client connections, as a size or a percentage of
+    /// `maxmemory`. Above the limit, the clients that use the most memory are disconnected. `0`
+    /// means no limit.
+    ///
+    /// A percentage is read as a negative number.
     (MAXMEMORY_CLIENTS: i64, "maxmemory-clients", "", MEMORY_OR_PERCENT, "0", MUTABLE),
+    /// Amount of eviction work that is done at a time. Higher values bring memory usage below
+    /// `maxmemory` sooner, at the cost of latency.
     (MAXMEMORY_EVICTION_TENACITY: u32, "maxmemory-eviction-tenacity", "", int(0, 100), "10", MUTABLE),
+    /// Which keys are evicted when `maxmemory` is exceeded. The `volatile` policies evict only keys
+    /// with a TTL. `noeviction` instead rejects commands that need more memory.
     (MAXMEMORY_POLICY: &str, "maxmemory-policy", "", EVICTION_POLICIES, "noeviction", MUTABLE),
+    /// Number of keys that are sampled to choose a key to evict. More samples are more accurate and
+    /// use more CPU.
     (MAXMEMORY_SAMPLES: usize, "maxmemory-samples", "", int(1, INT_MAX), "5", MUTABLE),
-    /// Port of the Prometheus endpoint; 0: disabled.
+    /// HTTP port for Prometheus metrics and health probes, on the `bind` addresses. `0` disables
+    /// the port.
     (METRICS_PORT: u16, "metrics-port", "", int(0, 65535), "0", MUTABLE) => metrics_port,
-    /// Maximum age of a replica's last acknowledgment for `min-replicas-to-write`.
+    /// Maximum number of seconds since a replica's last acknowledgment for the replica to count
+    /// toward `min-replicas-to-write`.
     (MIN_REPLICAS_MAX_LAG: Duration, "min-replicas-max-lag", "min-slaves-max-lag", seconds(0, INT_MAX), "10", MUTABLE) => min_replicas_max_lag,
-    /// Number of replicas required to accept writes.
+    /// Number of replicas that must be connected, and within `min-replicas-max-lag`, for a primary
+    /// to accept writes. `0` disables the check.
     (MIN_REPLICAS_TO_WRITE: u32, "min-replicas-to-write", "min-slaves-to-write", int(0, INT_MAX), "0", MUTABLE) => min_replicas_to_write,
+    /// Whether syncing of the AOF is suspended while a snapshot or an AOF rewrite is in progress.
     (NO_APPENDFSYNC_ON_REWRITE: bool, "no-appendfsync-on-rewrite", "", BOOL, "no", MUTABLE),
-    /// Letters of the enabled event classes, with `A` expanded.
+    /// Classes of keyspace notifications to publish, one letter per class. If empty, notifications
+    /// are disabled.
+    ///
+    /// The value is read as the letters of the enabled classes, with `A` expanded.
     (NOTIFY_KEYSPACE_EVENTS: Vec<u8>, "notify-keyspace-events", "", EVENTS, "", MUTABLE) => notify_keyspace_events,
+    /// Whether the node sets its Linux OOM score adjustment from `oom-score-adj-values`. `yes` and
+    /// `relative` add the value to the initial adjustment, and `absolute` replaces the initial
+    /// adjustment.
     (OOM_SCORE_ADJ: &str, "oom-score-adj", "", OOM_MODES, "no", MUTABLE),
+    /// OOM score adjustments for a primary, a replica and a child process. The third value is
+    /// unused, because Shoal does not fork.
     (OOM_SCORE_ADJ_VALUES: [i32; 3], "oom-score-adj-values", "", OOM_VALUES, "0 200 800", MULTI),
-    /// Path of the PID file.
+    /// Path of the file to which the process ID is written.
     (PIDFILE: Option<String>, "pidfile", "", optional_text(Check::Any), "", IMMUTABLE) => pidfile,
-    /// Client port; 0: disabled.
+    /// TCP port for clients without TLS. `0` disables the port.
     (PORT: u16, "port", "", int(0, 65535), "6379", MUTABLE) => port,
+    /// Template for the process title that `ps` shows. The variables are `{title}`,
+    /// `{listen-addr}`, `{server-mode}`, `{port}`, `{tls-port}`, `{unixsocket}` and
+    /// `{config-file}`.
     (PROC_TITLE_TEMPLATE: String, "proc-title-template", "", text(Check::ProcTitle), "{title} {listen-addr} {server-mode}", MUTABLE),
+    /// Action when a command from the primary or the AOF fails, so that the data may have diverged.
+    /// `resync` (not in Redis) makes a replica do a full resync, and `ignore`, the Redis default,
+    /// continues. `panic` crashes the process, and `panic-on-replicas` does so only for commands
+    /// from the primary.
     (PROPAGATION_ERROR_BEHAVIOR: &str, "propagation-error-behavior", "", ERROR_BEHAVIORS, "resync", MUTABLE),
+    /// Whether only clients on this machine are accepted while the `default` user has no password.
     (PROTECTED_MODE: bool, "protected-mode", "", BOOL, "yes", MUTABLE),
-    /// Maximum bytes of one request argument.
+    /// Maximum size of one request argument, and of a string value.
     (PROTO_MAX_BULK_LEN: u64, "proto-max-bulk-len", "", memory(1 << 20, LONG_MAX), "536870912", MUTABLE) => proto_max_bulk_len,
+    /// Whether the RDB file of a full resync is deleted after use. Applies only if both `save` and
+    /// `appendonly` are off.
     (RDB_DEL_SYNC_FILES: bool, "rdb-del-sync-files", "", BOOL, "no", MUTABLE),
+    /// Artificial delay in microseconds per key that a snapshot writes, for tests. A value of `-N`
+    /// means one microsecond per N keys.
     (RDB_KEY_SAVE_DELAY: i64, "rdb-key-save-delay", "", int(INT_MIN, INT_MAX), "0", HIDDEN),
+    /// Whether an RDB file is synced at intervals while it is written, instead of only at the end.
     (RDB_SAVE_INCREMENTAL_FSYNC: bool, "rdb-save-incremental-fsync", "", BOOL, "yes", MUTABLE),
-    /// Whether loading an RDB file skips unsupported values instead of failing.
+    /// Whether loading a snapshot skips and logs keys with unsupported values (module types, types
+    /// of newer servers) instead of failing. A replica that skipped keys does not start elections.
     (RDB_SKIP_UNKNOWN: bool, "rdb-skip-unknown", "", BOOL, "no", MUTABLE) => rdb_skip_unknown,
+    /// Whether RDB files are written with a CRC64 checksum, and whether loading verifies the
+    /// checksum.
     (RDBCHECKSUM: bool, "rdbchecksum", "", BOOL, "yes", IMMUTABLE),
+    /// Whether strings in RDB files are compressed with LZF.
     (RDBCOMPRESSION: bool, "rdbcompression", "", BOOL, "yes", MUTABLE),
-    /// Size of the replication backlog in bytes.
+    /// Size of the replication backlog, which allows a disconnected replica to resume with a
+    /// partial resync. `CONFIG SET` raises a smaller value to 16kb.
     (REPL_BACKLOG_SIZE: u64, "repl-backlog-size", "", memory(1, LONG_MAX), "1048576", MUTABLE) => repl_backlog_size,
-    /// Time to keep the backlog after the last replica disconnects; `None`: forever.
+    /// Seconds for which a primary keeps the replication backlog after its last replica
+    /// disconnects. `0` keeps the backlog indefinitely.
     (REPL_BACKLOG_TTL: Option<Duration>, "repl-backlog-ttl", "", nonzero_seconds(0, LONG_MAX), "3600", MUTABLE) => repl_backlog_ttl,
-    /// Whether replica connections use Nagle's algorithm.
+    /// Whether connections to replicas use Nagle's algorithm, which sends fewer packets but adds
+    /// replication lag.
     (REPL_DISABLE_TCP_NODELAY: bool, "repl-disable-tcp-nodelay", "", BOOL, "no", MUTABLE) => repl_disable_tcp_nodelay,
-    /// How a replica loads the snapshot of a full resync.
+    /// How a replica loads the snapshot of a full resync. `disabled`, the Redis default, writes a
+    /// file first. The other modes load from the socket: `on-empty-db` only if the replica has no
+    /// keys, `swapdb` while keeping the old data, and `flush-before-load` after deleting the old
+    /// data.
     (REPL_DISKLESS_LOAD: DisklessLoad, "repl-diskless-load", "", LOAD_MODES, "on-empty-db", DENY_LOADING) => repl_diskless_load,
+    /// Whether a primary streams the snapshot of a full resync directly to its replicas, instead of
+    /// writing a file first.
     (REPL_DISKLESS_SYNC: bool, "repl-diskless-sync", "", BOOL, "yes", MUTABLE),
+    /// Seconds for which a primary delays a diskless full resync, so that more replicas can share
+    /// the snapshot.
     (REPL_DISKLESS_SYNC_DELAY: Duration, "repl-diskless-sync-delay", "", seconds(0, INT_MAX), "5", MUTABLE),
+    /// Number of waiting replicas at which a diskless full resync starts without the rest of
+    /// `repl-diskless-sync-delay`. `0` always waits for the whole delay.
     (REPL_DISKLESS_SYNC_MAX_REPLICAS: usize, "repl-diskless-sync-max-replicas", "", int(0, INT_MAX), "0", MUTABLE),
-    /// Time that writers wait for a silent replica near its output limit; zero: no wait.
+    /// While a replica is near its output buffer limit, the primary pauses writing clients instead
+    /// of disconnecting the replica, provided that the replica has responded within this many
+    /// milliseconds. `0` disables pausing. Use 10000 if full resyncs repeat.
     (REPL_LAG_PATIENCE: Duration, "repl-lag-patience", "", millis(0, LONG_MAX), "0", MUTABLE) => repl_lag_patience,
-    /// Interval between a primary's pings to its replicas.
+    /// Seconds between the pings that a primary sends to its replicas.
     (REPL_PING_REPLICA_PERIOD: Duration, "repl-ping-replica-period", "repl-ping-slave-period", seconds(1, INT_MAX), "10", MUTABLE) => repl_ping_replica_period,
-    /// Time without traffic after which a replication link is closed.
+    /// Seconds without traffic after which a replication connection is closed.
     (REPL_TIMEOUT: Duration, "repl-timeout", "", seconds(1, INT_MAX), "60", MUTABLE) => repl_timeout,
-    /// IP address that a replica announces to its primary.
+    /// IP address that a replica advertises to its primary instead of its detected address.
     (REPLICA_ANNOUNCE_IP: Option<String>, "replica-announce-ip", "slave-announce-ip", optional_text(Check::Any), "", MUTABLE) => replica_announce_ip,
-    /// Port that a replica announces to its primary.
+    /// Port that a replica advertises to its primary. `0` advertises the port that the replica
+    /// listens on.
     (REPLICA_ANNOUNCE_PORT: Option<u16>, "replica-announce-port", "slave-announce-port", int(0, 65535), "0", MUTABLE) => replica_announce_port,
-    /// Whether Sentinel lists this replica.
+    /// Whether Sentinel includes this replica in its replies to clients.
     (REPLICA_ANNOUNCED: bool, "replica-announced", "", BOOL, "yes", MUTABLE) => replica_announced,
+    /// Has no effect. A replica keeps running when its disk fails, as with `yes`.
     (REPLICA_IGNORE_DISK_WRITE_ERRORS: bool, "replica-ignore-disk-write-errors", "", BOOL, "no", LATER),
+    /// Whether a replica ignores `maxmemory`, and leaves eviction to its primary.
     (REPLICA_IGNORE_MAXMEMORY: bool, "replica-ignore-maxmemory", "slave-ignore-maxmemory", BOOL, "yes", MUTABLE),
+    /// In Redis, makes a full resync free the replica's old data in the background. Shoal ignores
+    /// the setting, and always frees large values in the background.
     (REPLICA_LAZY_FLUSH: bool, "replica-lazy-flush", "slave-lazy-flush", BOOL, "no", MUTABLE),
-    /// Sentinel's promotion priority for this replica.
+    /// Priority of this replica when Sentinel chooses a replica to promote. Lower values are
+    /// preferred, and `0` prevents promotion.
     (REPLICA_PRIORITY: u32, "replica-priority", "slave-priority", int(0, INT_MAX), "100", MUTABLE) => replica_priority,
-    /// Whether a replica rejects writes.
+    /// Whether a replica rejects writes from clients.
     (REPLICA_READ_ONLY: bool, "replica-read-only", "slave-read-only", BOOL, "yes", MUTABLE) => replica_read_only,
-    /// Whether a replica serves clients while its link is down.
+    /// Whether a replica serves its possibly outdated data while it is disconnected from its
+    /// primary or still synchronizing.
     (REPLICA_SERVE_STALE_DATA: bool, "replica-serve-stale-data", "slave-serve-stale-data", BOOL, "yes", MUTABLE) => replica_serve_stale_data,
-    /// Host and port of the primary, outside cluster mode.
+    /// Primary from which this server replicates. Not allowed in cluster mode. At run time, use the
+    /// `REPLICAOF` command.
     (REPLICAOF: Option<(String, u16)>, "replicaof", "slaveof", PRIMARY, "no one", IMMUTABLE | MULTI) => replicaof,
+    /// Has no effect. The option applies only to a Redis build that validates its own replies.
     (REQ_RES_LOGFILE: Option<String>, "req-res-logfile", "", optional_text(Check::Any), "", IMMUTABLE | HIDDEN | LATER),
-    /// Password of the default user.
+    /// Password of the `default` user. If empty, that user needs no password.
     (REQUIREPASS: Option<Vec<u8>>, "requirepass", "", CREDENTIAL, "", SENSITIVE) => requirepass,
+    /// In Redis, selects which RDB and `RESTORE` payloads are fully validated. Shoal validates
+    /// every loaded value with any setting.
     (SANITIZE_DUMP_PAYLOAD: &str, "sanitize-dump-payload", "", SANITIZE_MODES, "no", MUTABLE),
-    /// Pairs of seconds and changes that trigger a snapshot.
+    /// Conditions for automatic snapshots. A snapshot starts when, for any pair, that many seconds
+    /// have passed and that many changes were made since the last snapshot. An empty value disables
+    /// automatic snapshots.
     (SAVE: Vec<(u64, u64)>, "save", "", SAVE_POINTS, "3600 1 300 100 60 10000", MULTI) => save_points,
     /// CPUs for the threads that serve clients and the cluster bus.
     (SERVER_CPULIST: Option<String>, "server_cpulist", "", optional_text(Check::Any), "", IMMUTABLE) => server_cpulist,
-    /// Maximum number of members in an intset-encoded set.
+    /// Maximum number of members in a set of integers with the compact `intset` encoding.
     (SET_MAX_INTSET_ENTRIES: u64, "set-max-intset-entries", "", int(0, LONG_MAX), "512", MUTABLE) => set_max_intset_entries,
-    /// Maximum number of members in a listpack-encoded set.
+    /// Maximum number of members in a set with the compact `listpack` encoding.
     (SET_MAX_LISTPACK_ENTRIES: u64, "set-max-listpack-entries", "", int(0, LONG_MAX), "128", MUTABLE) => set_max_listpack_entries,
-    /// Maximum bytes of a member in a listpack-encoded set.
+    /// Maximum size in bytes of a member in a set with the compact `listpack` encoding.
     (SET_MAX_LISTPACK_VALUE: u64, "set-max-listpack-value", "", int(0, LONG_MAX), "64", MUTABLE) => set_max_listpack_value,
+    /// Whether the process title that `ps` shows is set from `proc-title-template`.
     (SET_PROC_TITLE: bool, "set-proc-title", "", BOOL, "yes", IMMUTABLE),
-    /// Shutdown flags for SIGINT.
+    /// Options of the `SHUTDOWN` command that apply when the process receives SIGINT.
     (SHUTDOWN_ON_SIGINT: ShutdownFlags, "shutdown-on-sigint", "", SHUTDOWN_FLAGS, "default", MULTI) => shutdown_on_sigint,
-    /// Shutdown flags for SIGTERM.
+    /// Options of the `SHUTDOWN` command that apply when the process receives SIGTERM.
     (SHUTDOWN_ON_SIGTERM: ShutdownFlags, "shutdown-on-sigterm", "", SHUTDOWN_FLAGS, "default", MULTI) => shutdown_on_sigterm,
+    /// Maximum number of seconds for which a primary that shuts down waits for its replicas to
+    /// catch up.
     (SHUTDOWN_TIMEOUT: Duration, "shutdown-timeout", "", seconds(0, INT_MAX), "10", MUTABLE),
+    /// Execution time in microseconds from which a command is recorded in the slow log. `-1`
+    /// disables the slow log.
     (SLOWLOG_LOG_SLOWER_THAN: i64, "slowlog-log-slower-than", "", int(-1, LONG_MAX), "10000", MUTABLE),
+    /// Maximum number of entries that the slow log keeps.
     (SLOWLOG_MAX_LEN: usize, "slowlog-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
-    /// Routing mark of listening sockets.
+    /// Mark (`SO_MARK`) that is set on listening sockets, for routing and firewall rules. `0` sets
+    /// no mark.
     (SOCKET_MARK_ID: Option<u32>, "socket-mark-id", "", int(0, UINT_MAX), "0", IMMUTABLE) => socket_mark,
+    /// Whether writes are rejected while `save` is set and the last snapshot has failed.
     (STOP_WRITES_ON_BGSAVE_ERROR: bool, "stop-writes-on-bgsave-error", "", BOOL, "yes", MUTABLE),
+    /// Maximum size of one node of a stream, which stores a block of consecutive entries. `0` means
+    /// no limit.
     (STREAM_NODE_MAX_BYTES: usize, "stream-node-max-bytes", "", memory(0, LONG_MAX), "4096", MUTABLE),
+    /// Maximum number of entries in one node of a stream. `0` means no limit.
     (STREAM_NODE_MAX_ENTRIES: usize, "stream-node-max-entries", "", int(0, LONG_MAX), "100", MUTABLE),
-    /// Service manager that supervises the process.
+    /// Service manager that the process notifies when it is ready. `auto` detects the service
+    /// manager from environment variables.
     (SUPERVISED: Supervised, "supervised", "", SUPERVISORS, "no", IMMUTABLE) => supervised,
+    /// Whether log messages are also sent to syslog.
     (SYSLOG_ENABLED: bool, "syslog-enabled", "", BOOL, "no", IMMUTABLE),
+    /// Facility of the messages that are sent to syslog.
+    ///
+    /// The value is read as the facility code of RFC 3164.
     (SYSLOG_FACILITY: u8, "syslog-facility", "", FACILITIES, "local0", IMMUTABLE),
+    /// Program name in the messages that are sent to syslog.
     (SYSLOG_IDENT: String, "syslog-ident", "", text(Check::Any), "redis", IMMUTABLE),
-    /// Length of the accept queue.
+    /// Maximum number of connections that wait to be accepted on a listening socket.
     (TCP_BACKLOG: u32, "tcp-backlog", "", int(0, INT_MAX), "511", IMMUTABLE) => tcp_backlog,
-    /// Interval between keepalive probes of idle connections.
+    /// Seconds for which a connection must be idle before TCP keepalive probes are sent. `0`
+    /// disables keepalive.
     (TCP_KEEPALIVE: Option<Duration>, "tcp-keepalive", "", nonzero_seconds(0, INT_MAX), "300", MUTABLE) => tcp_keepalive,
-    /// Time after which an idle client is closed.
+    /// Seconds after which an idle client is disconnected. `0` means never.
     (TIMEOUT: Option<Duration>, "timeout", "", nonzero_seconds(0, INT_MAX), "0", MUTABLE) => timeout,
-    /// Whether clients must present a certificate.
+    /// Whether TLS clients must present a valid certificate. With `optional`, a certificate is
+    /// verified only if one is presented.
     (TLS_AUTH_CLIENTS: TlsAuthClients, "tls-auth-clients", "", CLIENT_AUTH_MODES, "yes", MUTABLE) => tls_auth_clients,
-    /// Directory of trusted CA certificates.
+    /// Path of a directory of trusted CA certificates.
     (TLS_CA_CERT_DIR: Option<String>, "tls-ca-cert-dir", "", optional_text(Check::Any), "", VOLATILE) => tls_ca_cert_dir,
-    /// File of trusted CA certificates.
+    /// Path of a file of trusted CA certificates.
     (TLS_CA_CERT_FILE: Option<String>, "tls-ca-cert-file", "", optional_text(Check::Any), "", VOLATILE) => tls_ca_cert_file,
-    /// Server certificate.
+    /// Path of the server's TLS certificate.
     (TLS_CERT_FILE: Option<String>, "tls-cert-file", "", optional_text(Check::Any), "", VOLATILE) => tls_cert_file,
-    /// TLS 1.2 ciphers, in OpenSSL's syntax.
+    /// Enabled TLS 1.2 ciphers, in the syntax of OpenSSL.
     (TLS_CIPHERS: Option<String>, "tls-ciphers", "", optional_text(Check::Any), "", MUTABLE) => tls_ciphers,
-    /// TLS 1.3 cipher suites, separated by colons.
+    /// Enabled TLS 1.3 cipher suites, separated by colons.
     (TLS_CIPHERSUITES: Option<String>, "tls-ciphersuites", "", optional_text(Check::Any), "", MUTABLE) => tls_ciphersuites,
-    /// Certificate for outgoing connections; `None`: the server certificate.
+    /// Path of the certificate for outgoing TLS connections. If empty, `tls-cert-file` is used.
     (TLS_CLIENT_CERT_FILE: Option<String>, "tls-client-cert-file", "", optional_text(Check::Any), "", VOLATILE) => tls_client_cert_file,
-    /// Private key for `tls-client-cert-file`.
+    /// Path of the private key for `tls-client-cert-file`.
     (TLS_CLIENT_KEY_FILE: Option<String>, "tls-client-key-file", "", optional_text(Check::Any), "", VOLATILE) => tls_client_key_file,
-    /// Passphrase of `tls-client-key-file`.
+    /// Passphrase of `tls-client-key-file`, if the key is encrypted.
     (TLS_CLIENT_KEY_FILE_PASS: Option<String>, "tls-client-key-file-pass", "", optional_text(Check::Any), "", SENSITIVE) => tls_client_key_file_pass,
     /// Whether the cluster bus uses TLS.
     (TLS_CLUSTER: bool, "tls-cluster", "", BOOL, "no", MUTABLE) => tls_cluster,
+    /// Has no effect, because no supported cipher suite needs DH parameters.
     (TLS_DH_PARAMS_FILE: Option<String>, "tls-dh-params-file", "", optional_text(Check::Any), "", LATER),
-    /// Private key for `tls-cert-file`.
+    /// Path of the private key for `tls-cert-file`.
     (TLS_KEY_FILE: Option<String>, "tls-key-file", "", optional_text(Check::Any), "", VOLATILE) => tls_key_file,
-    /// Passphrase of `tls-key-file`.
+    /// Passphrase of `tls-key-file`, if the key is encrypted.
     (TLS_KEY_FILE_PASS: Option<String>, "tls-key-file-pass", "", optional_text(Check::Any), "", SENSITIVE) => tls_key_file_pass,
-    /// Client port for TLS; 0: disabled.
+    /// TCP port for TLS clients. `0` disables the port.
     (TLS_PORT: u16, "tls-port", "", int(0, 65535), "0", MUTABLE) => tls_port,
-    /// Whether the server's cipher order overrides the client's.
+    /// Whether the server's order of ciphers takes precedence over the client's.
     (TLS_PREFER_SERVER_CIPHERS: bool, "tls-prefer-server-ciphers", "", BOOL, "no", MUTABLE) => tls_prefer_server_ciphers,
-    /// Enabled TLS versions, separated by spaces; `None`: all supported versions.
+    /// Enabled TLS versions, such as `"TLSv1.2 TLSv1.3"`. If empty, all supported versions are
+    /// enabled.
     (TLS_PROTOCOLS: Option<String>, "tls-protocols", "", optional_text(Check::Any), "", MUTABLE) => tls_protocols,
-    /// Whether replication uses TLS.
+    /// Whether a replica connects to its primary with TLS.
     (TLS_REPLICATION: bool, "tls-replication", "", BOOL, "no", MUTABLE) => tls_replication,
-    /// Maximum number of cached TLS sessions; 0: no limit.
+    /// Maximum number of cached TLS sessions. `0` means no limit.
     (TLS_SESSION_CACHE_SIZE: u64, "tls-session-cache-size", "", int(0, INT_MAX), "20480", MUTABLE) => tls_session_cache_size,
-    /// Lifetime of a cached TLS session.
+    /// Seconds for which a cached TLS session can be resumed.
     (TLS_SESSION_CACHE_TIMEOUT: Duration, "tls-session-cache-timeout", "", seconds(0, INT_MAX), "300", MUTABLE) => tls_session_cache_timeout,
     /// Whether clients may resume TLS sessions.
     (TLS_SESSION_CACHING: bool, "tls-session-caching", "", BOOL, "yes", MUTABLE) => tls_session_caching,
+    /// Maximum number of keys that are tracked for client-side caching. Above the limit, keys are
+    /// invalidated even if unchanged. `0` means no limit.
     (TRACKING_TABLE_MAX_KEYS: usize, "tracking-table-max-keys", "", int(0, LONG_MAX), "1000000", MUTABLE),
-    /// Path of the Unix socket.
+    /// Path of a Unix socket to listen on. If empty, no Unix socket is created.
     (UNIXSOCKET: Option<String>, "unixsocket", "", optional_text(Check::Any), "", IMMUTABLE) => unixsocket,
-    /// File mode of the Unix socket; `None`: determined by the umask.
+    /// File permissions of the Unix socket. With `0`, the umask determines the permissions.
     (UNIXSOCKETPERM: Option<u32>, "unixsocketperm", "", FILE_MODE, "0", IMMUTABLE) => unixsocketperm,
     /// Whether a crash exits with an error status instead of dumping core.
     (USE_EXIT_ON_PANIC: bool, "use-exit-on-panic", "", BOOL, "no", HIDDEN) => use_exit_on_panic,
+    /// Has no effect. The cluster bus thread reports a stalled data thread without this option.
     (WATCHDOG_PERIOD: Duration, "watchdog-period", "", millis(0, INT_MAX), "0", HIDDEN | LATER),
-    /// Maximum number of members in a listpack-encoded sorted set.
+    /// Maximum number of members in a sorted set with the compact `listpack` encoding.
     (ZSET_MAX_LISTPACK_ENTRIES: u64, "zset-max-listpack-entries", "zset-max-ziplist-entries", int(0, LONG_MAX), "128", MUTABLE) => zset_max_listpack_entries,
-    /// Maximum bytes of a member in a listpack-encoded sorted set.
+    /// Maximum size of a member in a sorted set with the compact `listpack` encoding.
     (ZSET_MAX_LISTPACK_VALUE: u64, "zset-max-listpack-value", "zset-max-ziplist-value", memory(0, LONG_MAX), "64", MUTABLE) => zset_max_listpack_value,
 }
