@@ -8,21 +8,21 @@ use bitflags::bitflags;
 pub enum Group {
     /// Commands for keys of any type.
     Generic,
-    /// Strings.
+    /// Commands for strings.
     String,
-    /// Hashes.
+    /// Commands for hashes.
     Hash,
-    /// Lists.
+    /// Commands for lists.
     List,
     /// Bit operations on strings.
     Bitmap,
     /// HyperLogLog cardinality estimation.
     HyperLogLog,
-    /// Sets.
+    /// Commands for sets.
     Set,
-    /// Streams.
+    /// Commands for streams.
     Stream,
-    /// Sorted sets.
+    /// Commands for sorted sets.
     SortedSet,
     /// Geospatial indexes.
     Geo,
@@ -74,9 +74,11 @@ pub struct ArgSpec {
     pub display: Option<&'static str>,
     /// The type of the argument.
     pub kind: ArgKind,
-    /// The index of the key specification that locates this argument.
+    /// For a key or key pattern, the index into [`Command::key_specs`](crate::Command::key_specs)
+    /// of the specification that locates the argument.
     pub key_spec: Option<u8>,
-    /// The literal keyword that precedes the argument or, for a pure token, is the argument.
+    /// The literal keyword that precedes the argument's value, such as `EX` in `EX seconds`. An
+    /// [`ArgKind::PureToken`] consists of this keyword alone.
     pub token: Option<&'static str>,
     /// The version that added the argument, if it is newer than the command.
     pub since: Option<&'static str>,
@@ -137,7 +139,7 @@ bitflags! {
         const OPTIONAL = 1;
         /// The argument may be repeated.
         const MULTIPLE = 2;
-        /// Each repetition includes the argument's token.
+        /// Each repetition of the argument also repeats its keyword, as in `GET a GET b`.
         const MULTIPLE_TOKEN = 4;
     }
 }

@@ -5,8 +5,8 @@ use bitflags::bitflags;
 use crate::rows::ATTRIBUTES;
 
 bitflags! {
-    /// The special cases that apply to a command, from the `with` clause of its row in
-    /// [`table`](crate::table).
+    /// Special cases in how a server handles a command. They are declared in the `with` clause of
+    /// the command's entry in the [command table](crate::table).
     ///
     /// Unlike [`CommandFlags`](crate::CommandFlags), attributes are not part of the Redis protocol.
     /// A server tests them instead of comparing command names.
@@ -20,13 +20,16 @@ bitflags! {
         const ALLOW_PAUSED = 1 << 2;
         /// Fails if cluster mode is off.
         const CLUSTER_ONLY = 1 << 3;
-        /// Only reads the state of the node, so the node's own monitoring may run it at any time.
+        /// The command only reads the state of the node. The node's own metrics and health probes
+        /// may therefore run the command even while client commands would be refused.
         const INTERNAL_QUERY = 1 << 4;
-        /// Fails while persistence fails, like a write, so that health checks notice.
+        /// The command is used as a health check, like `PING`. While a disk error makes the node
+        /// reject writes, the node rejects this command too, so that monitoring notices the error.
         const HEALTH_CHECK = 1 << 5;
         /// Executed immediately inside `MULTI` instead of being queued.
         const NOT_QUEUED = 1 << 6;
-        /// Queued inside `MULTI` even if memory is exhausted.
+        /// The command is queued inside `MULTI` even if `maxmemory` is exceeded, when other
+        /// commands are rejected with an OOM error.
         const QUEUED_WHEN_OOM = 1 << 7;
         /// Executes the queued transaction.
         const RUNS_TRANSACTION = 1 << 8;
@@ -38,25 +41,31 @@ bitflags! {
         const RUNS_FUNCTION = 1 << 11;
         /// Reads or changes the function libraries.
         const MANAGES_FUNCTIONS = 1 << 12;
-        /// Takes serialized function libraries after the subcommand.
+        /// The argument after the subcommand is a `FUNCTION DUMP` payload.
         const RESTORES_FUNCTIONS = 1 << 13;
         /// Not allowed in scripts, although the command lacks the flag `noscript`.
         const DENY_SCRIPT = 1 << 14;
-        /// Not allowed in scripts from a primary or the AOF, which cannot wait for a reply.
+        /// The command is not allowed in a script that is replayed from the replication stream or
+        /// the AOF. Its result arrives asynchronously, and a replayed script cannot wait for that
+        /// result.
         const DENY_REPLAYED_SCRIPT = 1 << 15;
-        /// Blocks only with the option `BLOCK`, so even Redis 7.0 allows the command in scripts.
+        /// The command blocks only if the request has the option `BLOCK`. Redis 7.0 forbids
+        /// blocking commands in scripts, but allows commands of this kind.
         const OPTIONAL_BLOCKING = 1 << 16;
-        /// A scripting command that Redis before 7.0 writes to the replication stream and the AOF.
+        /// A scripting command, such as `EVAL`, that Redis before 7.0 writes unchanged to the
+        /// replication stream and the AOF. A node must be able to replay the command from either.
         const REPLAYED = 1 << 17;
         /// Sent by a primary to ask one of its replicas to take over.
         const STARTS_FAILOVER = 1 << 18;
         /// Sent by a primary to replicate the migration state or the owner of a slot.
         const SETS_SLOT = 1 << 19;
-        /// Scans arbitrary keys. Their expirations are propagated without `MULTI`.
+        /// The command walks the keyspace, like `SCAN`, and may expire unrelated keys on the way.
+        /// These deletions are independent, so they are replicated without `MULTI` and `EXEC`.
         const SCANS_KEYS = 1 << 20;
         /// Selects the database of the connection.
         const SELECTS_DATABASE = 1 << 21;
-        /// Takes only database indexes, and does not access the selected database.
+        /// Every argument is a database index, as in `SELECT` and `SWAPDB`. The command does not
+        /// access the currently selected database.
         const DATABASE_ARGS = 1 << 22;
         /// Takes the index of a target database as its second argument.
         const TARGET_DATABASE_ARG = 1 << 23;
@@ -64,17 +73,20 @@ bitflags! {
         const TARGET_DATABASE_OPTION = 1 << 24;
         /// Accesses every database.
         const ALL_DATABASES = 1 << 25;
-        /// May read keys that are not among its arguments.
+        /// The command may read keys that are not among its arguments, as the `BY` and `GET`
+        /// patterns of `SORT` do.
         const READS_UNNAMED_KEYS = 1 << 26;
         /// Updates the access time of keys even under `CLIENT NO-TOUCH`.
         const ALWAYS_TOUCHES = 1 << 27;
-        /// Moves keys to another node, so it runs in an open slot even if keys are missing.
+        /// The command moves keys to another node, like `MIGRATE`. In a migrating or importing
+        /// slot, it is executed locally instead of being redirected when its keys are missing.
         const MIGRATES_KEYS = 1 << 28;
-        /// Takes a serialized value as its third argument.
+        /// The third argument is a `DUMP` payload, as in `RESTORE`.
         const TAKES_PAYLOAD = 1 << 29;
-        /// Returns the serialized value of its key.
+        /// The reply is a `DUMP` payload of the command's key.
         const RETURNS_PAYLOAD = 1 << 30;
-        /// Does not use up a preceding `CLIENT CACHING`.
+        /// `CLIENT CACHING` normally applies only to the next command. A command with this
+        /// attribute does not count as that next command.
         const KEEPS_CACHING = 1 << 31;
         /// Publishes to the channel in its first argument.
         const PUBLISHES = 1 << 32;
@@ -82,24 +94,29 @@ bitflags! {
         const SUBSCRIBES_CHANNELS = 1 << 33;
         /// Subscribes to the patterns in its arguments.
         const SUBSCRIBES_PATTERNS = 1 << 34;
-        /// Timed like a command with the flag `fast`.
+        /// The command is usually fast, although it lacks the flag `fast`. Its execution time may
+        /// be measured together with other fast commands, to avoid reading the clock for each.
         const QUICK = 1 << 35;
-        /// Has only secret arguments, which logs and `MONITOR` redact.
+        /// All arguments are secret, as for `AUTH`, and are redacted in the slow log and `MONITOR`.
         const SECRET_ARGS = 1 << 36;
-        /// Takes pairs of option names and values; the values of sensitive options are secret.
+        /// The arguments are pairs of option names and values, as for `CONFIG SET`. The values of
+        /// sensitive options are redacted in the slow log and `MONITOR`.
         const SECRET_CONFIG_VALUES = 1 << 37;
-        /// Takes the options of `HELLO`, of which `AUTH` is secret.
+        /// The arguments are those of `HELLO`. The credentials after `AUTH` are redacted in the
+        /// slow log and `MONITOR`.
         const SECRET_HELLO_OPTIONS = 1 << 38;
-        /// Takes the options of `MIGRATE`, of which `AUTH` and `AUTH2` are secret.
+        /// The arguments are those of `MIGRATE`. The credentials after `AUTH` and `AUTH2` are
+        /// redacted in the slow log and `MONITOR`.
         const SECRET_MIGRATE_OPTIONS = 1 << 39;
-        /// Takes another command, which begins at its last required argument.
+        /// The trailing arguments are another command with its arguments, as in `ACL DRYRUN`. The
+        /// name of the inner command is the last argument that the arity requires.
         const WRAPS_COMMAND = 1 << 40;
     }
 }
 
 impl Attributes {
-    /// Returns the attributes of the command with this [number](crate::Table::number_of). They are
-    /// empty if there is no such command.
+    /// Returns the attributes of the command at index `number` of the command table (see
+    /// [`Table::number_of`](crate::Table::number_of)). Returns no attributes for an invalid index.
     ///
     /// ```
     /// use shoal_commands::{Attributes, TABLE};

@@ -11,7 +11,7 @@ use crate::rows::TABLE;
 /// `H` is application data attached to the command, such as the function that executes it.
 #[derive(Clone, Copy, Debug)]
 pub struct Command<H: 'static = ()> {
-    /// The lowercase name. Subcommands are named `container|sub`.
+    /// The lowercase name. The name of a subcommand includes its container, as in `config|get`.
     pub name: &'static str,
     /// The number of arguments, including the command and subcommand names. `-N` means at least N.
     pub arity: i8,
@@ -31,7 +31,8 @@ pub struct Command<H: 'static = ()> {
     pub complexity: &'static str,
     /// A one-line description.
     pub summary: &'static str,
-    /// Hints for clients and proxies.
+    /// Hints for clients and proxies, which `COMMAND` reports as tips, such as
+    /// `request_policy:all_shards`.
     pub tips: &'static [&'static str],
     /// The changes to the command, as (version, description) pairs.
     pub history: &'static [(&'static str, &'static str)],
@@ -221,7 +222,8 @@ impl<H> Command<H> {
         }
     }
 
-    /// Returns the number of the command with this name, or 0 if there is none.
+    /// Returns the index of this command in the command table, found by name. Returns 0 if the
+    /// table has no command with this name.
     ///
     /// [`Table::number_of`](crate::Table::number_of) is faster if the table is known.
     #[inline(never)]

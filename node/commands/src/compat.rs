@@ -1,17 +1,18 @@
-//! Deprecated items, kept for programs written against earlier releases.
+//! Deprecated items, kept so that existing programs compile.
 //!
 //! The enums are frozen: a new variant would break exhaustive matches, so new commands get none.
 
 #![allow(deprecated)]
 
-use crate::const_str::same;
+use crate::const_str::str_eq;
 
 macro_rules! frozen_enums {
     (
         node { $($node:ident,)* }
         $($kind:ident $container:ident($enum:ident) { $($subcommand:ident,)* })*
     ) => {
-        /// The commands that the node executes, as of the release that froze this enum.
+        /// The commands that the node executes itself, as opposed to those that only access keys.
+        /// Commands added in later releases have no variant.
         #[deprecated(note = "has no variants for new commands; use `Command::name` or `Attributes`")]
         #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         #[expect(missing_docs, reason = "named after the commands")]
@@ -29,18 +30,18 @@ macro_rules! frozen_enums {
         )*
 
         impl NodeCommand {
-            /// Returns the variant for a row of the table, or `None` if the row is newer than this
-            /// enum.
+            /// Returns the variant for the command table entry with this kind and name, or `None`
+            /// if the command was added after this enum was frozen.
             #[doc(hidden)]
             #[must_use]
             pub const fn of_row(kind: &str, name: &str) -> Option<Self> {
-                if same(kind, "node") {
-                    $(if same(name, stringify!($node)) {
+                if str_eq(kind, "node") {
+                    $(if str_eq(name, stringify!($node)) {
                         return Some(Self::$node);
                     })*
                 }
-                $(if same(kind, stringify!($kind)) {
-                    $(if same(name, stringify!($subcommand)) {
+                $(if str_eq(kind, stringify!($kind)) {
+                    $(if str_eq(name, stringify!($subcommand)) {
                         return Some(Self::$container($enum::$subcommand));
                     })*
                 })*

@@ -1,5 +1,6 @@
 //! `const` replacements for `str` methods that are not yet available at compile time.
 
+/// A `const` iterator over the space-separated words of a string.
 pub(crate) struct Words {
     text: &'static str,
     at: usize,
@@ -22,17 +23,17 @@ impl Words {
         if start == self.at {
             None
         } else {
-            Some(part(self.text, start, self.at))
+            Some(substring(self.text, start, self.at))
         }
     }
 }
 
 /// Returns `text[start..end]`.
-pub(crate) const fn part(text: &'static str, start: usize, end: usize) -> &'static str {
+pub(crate) const fn substring(text: &'static str, start: usize, end: usize) -> &'static str {
     text.split_at(end).0.split_at(start).1
 }
 
-pub(crate) const fn same(one: &str, other: &str) -> bool {
+pub(crate) const fn str_eq(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
     let mut at = 0;
     while at < one.len() && at < other.len() && one[at] == other[at] {
@@ -41,11 +42,11 @@ pub(crate) const fn same(one: &str, other: &str) -> bool {
     at == one.len() && at == other.len()
 }
 
-/// Returns `text.split(between).count()`.
-pub(crate) const fn parts(text: &str, between: u8) -> usize {
+/// Returns the number of fields in `text`, like `text.split(separator).count()`.
+pub(crate) const fn count_fields(text: &str, separator: u8) -> usize {
     let (mut parts, mut at) = (1, 0);
     while at < text.len() {
-        parts += (text.as_bytes()[at] == between) as usize;
+        parts += (text.as_bytes()[at] == separator) as usize;
         at += 1;
     }
     parts

@@ -12,10 +12,11 @@ use shoal_resp::ReplyWriter;
 pub enum CommandError {
     /// The command does not exist.
     Unknown {
-        /// The quoted name and first arguments, truncated. Not necessarily valid UTF-8.
+        /// The part of the error message that quotes the command name and its first arguments. The
+        /// text is truncated, and is not necessarily valid UTF-8.
         shown: Vec<u8>,
     },
-    /// The container has no such subcommand.
+    /// A container command, such as `CONFIG`, has no subcommand with the requested name.
     UnknownSubcommand {
         /// The name of the container command.
         container: &'static str,

@@ -2,7 +2,7 @@
 
 use bitflags::bitflags;
 
-use crate::const_str::{Words, same};
+use crate::const_str::{Words, str_eq};
 
 bitflags! {
     /// Flags that describe a command's effects and when it may run.
@@ -30,7 +30,7 @@ bitflags! {
         const SKIP_MONITOR = 1 << 9;
         /// Not recorded in the slow log.
         const SKIP_SLOWLOG = 1 << 10;
-        /// Implies ASKING.
+        /// The command is routed as if the client had sent `ASKING` before it.
         const ASKING = 1 << 11;
         /// Runs in constant or nearly constant time.
         const FAST = 1 << 12;
@@ -42,11 +42,14 @@ bitflags! {
         const NO_ASYNC_LOADING = 1 << 15;
         /// Not allowed in a transaction.
         const NO_MULTI = 1 << 16;
-        /// The first-key, last-key and step values of `COMMAND` do not locate all keys.
+        /// The positions of the keys depend on the arguments, so the first-key, last-key and step
+        /// values that `COMMAND` reports do not locate all keys.
         const MOVABLEKEYS = 1 << 17;
-        /// Allowed while a script has exceeded `busy-reply-threshold`.
+        /// Allowed even while other commands receive `BUSY` because a script has run for longer
+        /// than `busy-reply-threshold`.
         const ALLOW_BUSY = 1 << 18;
-        /// May be replicated although it is not a write. As in Redis, `COMMAND` omits this flag.
+        /// The command is not a write, but may be sent to replicas, like `PUBLISH`. As in Redis,
+        /// `COMMAND` does not report this flag.
         const MAY_REPLICATE = 1 << 19;
     }
 }
@@ -61,23 +64,23 @@ bitflags! {
         const READ = 1 << 1;
         /// Writes data.
         const WRITE = 1 << 2;
-        /// Sets.
+        /// Commands for sets.
         const SET = 1 << 3;
-        /// Sorted sets.
+        /// Commands for sorted sets.
         const SORTEDSET = 1 << 4;
-        /// Lists.
+        /// Commands for lists.
         const LIST = 1 << 5;
-        /// Hashes.
+        /// Commands for hashes.
         const HASH = 1 << 6;
-        /// Strings.
+        /// Commands for strings.
         const STRING = 1 << 7;
-        /// Bitmaps.
+        /// Commands for bitmaps.
         const BITMAP = 1 << 8;
         /// HyperLogLog cardinality estimation.
         const HYPERLOGLOG = 1 << 9;
         /// Geospatial indexes.
         const GEO = 1 << 10;
-        /// Streams.
+        /// Commands for streams.
         const STREAM = 1 << 11;
         /// Publish and subscribe.
         const PUBSUB = 1 << 12;
@@ -93,9 +96,9 @@ bitflags! {
         const DANGEROUS = 1 << 17;
         /// Connection management.
         const CONNECTION = 1 << 18;
-        /// Transactions.
+        /// Commands for transactions, such as `MULTI` and `WATCH`.
         const TRANSACTION = 1 << 19;
-        /// Scripts.
+        /// Commands for scripts and functions.
         const SCRIPTING = 1 << 20;
     }
 }
@@ -124,12 +127,14 @@ bitflags! {
         const NOT_KEY = 1 << 8;
         /// The key specification may not find all keys.
         const INCOMPLETE = 1 << 9;
-        /// The actual flags depend on the arguments.
+        /// The way the key is accessed depends on the other arguments, as for `SET` with or without
+        /// `GET`. [`Command::flags_of`](crate::Command::flags_of) returns the flags for a request.
         const VARIABLE_FLAGS = 1 << 10;
     }
 }
 
-/// Defines the names that `COMMAND` uses for the flags of a type.
+/// Maps each flag of a bitflags type to its name in the reply to `COMMAND`, and implements
+/// formatting and parsing of these names. The flags after `but for` are never reported.
 macro_rules! names {
     ($flags:ty, $prefix:literal, but for $hidden:expr, [$($flag:ident => $name:literal),+ $(,)?]) => {
         impl $flags {
@@ -141,12 +146,13 @@ macro_rules! names {
                 Self::NAMES.iter().filter(move |(flag, _)| shown.contains(*flag)).map(|(_, name)| *name)
             }
 
-            /// Parses space-separated flag names from a table row. Panics on an unknown name.
+            /// Parses a list of flag names such as `"write denyoom"`, as written in the command
+            /// table. Panics on an unknown name.
             pub(crate) const fn named(names: &'static str) -> Self {
                 let (mut flags, mut words) = (Self::empty(), Words::of(names));
                 while let Some(word) = words.next() {
                     let mut at = 0;
-                    while !same(Self::NAMES[at].1, word) {
+                    while !str_eq(Self::NAMES[at].1, word) {
                         at += 1;
                         assert!(at < Self::NAMES.len(), "{}", word);
                     }

@@ -3,7 +3,8 @@
 //! The matcher is not recursive and only needs to backtrack to the last `*`, so it takes at most
 //! O(pattern length × text length) steps. A step limit bounds the remaining worst cases.
 
-/// Maximum number of steps before a match is abandoned as failed. Real patterns need far fewer.
+/// Maximum number of matching steps, after which a pattern is treated as not matching. The limit
+/// bounds the CPU time of hostile patterns; ordinary patterns need far fewer steps.
 const STEPS_MAX: usize = 4_000_000;
 
 /// A glob pattern, for matching against many texts.
@@ -76,7 +77,8 @@ fn matches(pattern: &[u8], text: &[u8]) -> bool {
     false
 }
 
-/// Matches one byte against the pattern element at `p`. Returns the start of the next element.
+/// Matches one byte against the literal, `?` or character class at offset `p` of the pattern. On a
+/// match, returns the offset of the next pattern element.
 fn match_one(pattern: &[u8], p: usize, byte: u8) -> Option<usize> {
     match pattern.get(p..)? {
         [b'?', ..] => Some(p + 1),
@@ -129,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_match_as_in_redis() {
+    fn glob_patterns_match_same_texts_as_in_redis() {
         for (pattern, text, expected) in [
             ("*", "", true),
             ("h?llo", "hello", true),
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn row_31_pattern_with_many_stars_terminates() {
+    fn row_31_glob_with_many_stars_terminates_without_matching() {
         let pattern: Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
         assert!(!matches(&pattern, &[b'a'; 10_000]));
         assert!(!matches(&pattern, &vec![b'a'; 10_000_000]));

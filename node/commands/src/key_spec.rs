@@ -9,9 +9,10 @@ pub struct KeySpec {
     pub notes: Option<&'static str>,
     /// The kind of access to the keys.
     pub flags: KeyFlags,
-    /// The step that finds the position where the keys begin.
+    /// The first stage of the key search, which finds the argument position where the keys begin.
     pub begin: BeginSearch,
-    /// The step that selects the keys, starting from that position.
+    /// The second stage of the key search, which selects the keys relative to the position that
+    /// `begin` found.
     pub find: FindKeys,
 }
 
@@ -22,11 +23,13 @@ pub enum BeginSearch {
     Unknown,
     /// The keys begin at a fixed position.
     Index(u16),
-    /// The key follows the last occurrence of an option, if any. `COMMAND` does not report this.
+    /// The key is the argument after the last occurrence of an option, such as `STORE` in `SORT`.
+    /// Without the option, there is no key. `COMMAND` has no notation for this kind of search.
     Option {
         /// The name of the option, matched case-insensitively.
         word: &'static str,
-        /// The other options and their argument counts, so that the search can skip their values.
+        /// The command's other options, each with the number of values that it takes. The search
+        /// skips these values, so that it does not mistake one for the option `word`.
         others: &'static [(&'static str, u16)],
     },
     /// The keys begin after a keyword.
@@ -45,20 +48,22 @@ pub enum FindKeys {
     Unknown,
     /// Every `step`-th argument up to `last` is a key.
     Range {
-        /// The offset of the last key from the first or, if negative, from the end of the request.
+        /// The position of the last key. A non-negative value is an offset from the first key. A
+        /// negative value counts from the end of the request, where -1 is the last argument.
         last: i16,
-        /// The distance between keys.
+        /// The number of arguments from one key to the next, such as 2 for key-value pairs.
         step: u16,
-        /// If `last` is -1, only the first `1/limit` of the remainder is keys. 0 and 1 mean all.
+        /// Restricts the keys to the first `1/limit` of the remaining arguments if `last` is -1.
+        /// `XREAD` uses 2, because its keys are followed by as many IDs. 0 and 1 mean no limit.
         limit: u16,
     },
     /// An argument such as `numkeys` gives the number of keys.
     KeyNum {
-        /// The offset of the key count from the begin position.
+        /// The offset of the `numkeys` argument from the position found by [`BeginSearch`].
         number_at: u16,
-        /// The offset of the first key from the begin position.
+        /// The offset of the first key from the position found by [`BeginSearch`].
         first: u16,
-        /// The distance between keys.
+        /// The number of arguments from one key to the next, such as 2 for key-value pairs.
         step: u16,
     },
 }
@@ -100,7 +105,8 @@ impl KeySpec {
         }
     }
 
-    /// Creates a specification for the key after the keyword `word`, searched from `start_from`.
+    /// Creates a specification for the single key that follows the keyword `word`. The search for
+    /// the keyword starts at position `start_from`.
     #[must_use]
     pub const fn behind(word: &'static str, start_from: i16, flags: KeyFlags) -> Self {
         let begin = BeginSearch::Keyword { word, start_from };
@@ -115,7 +121,7 @@ impl KeySpec {
         matches!(self.begin, BeginSearch::Keyword { .. }) && self.flags.contains(KeyFlags::OW)
     }
 
-    /// Sets the note that `COMMAND` reports.
+    /// Sets the human-readable note that `COMMAND` reports for this key specification.
     #[must_use]
     pub const fn noting(self, notes: &'static str) -> Self {
         Self {

@@ -24,13 +24,14 @@ pub type KeyFinder = fn(Args<'_>) -> Option<(usize, usize)>;
 #[derive(Clone, Debug)]
 pub struct Keys<'a> {
     args: Args<'a>,
-    /// The remaining positions for the current key specification.
+    /// The argument positions that the current key specification has yet to yield.
     span: Span,
-    /// The current key specification, followed by the remaining ones.
+    /// The current key specification, followed by those that have not been evaluated yet.
     rules: &'static [KeySpec],
 }
 
-/// Positions `next`, `next + step`, … up to `last`.
+/// A range of argument positions that hold keys: `next`, `next + step`, … up to and including
+/// `last`.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     next: usize,
@@ -47,8 +48,11 @@ impl Span {
 }
 
 impl<H> Command<H> {
-    /// Returns the keys of a request. The iterator is empty if a required key specification does
-    /// not match the arguments, because the command itself reports that error.
+    /// Returns the keys of a request.
+    ///
+    /// The iterator is empty if the request is malformed, so that a required key specification does
+    /// not match. No error is returned here, because executing the command reports the syntax
+    /// error.
     #[inline]
     #[must_use]
     pub fn keys<'a>(&self, args: Args<'a>) -> Keys<'a> {
@@ -63,14 +67,14 @@ impl<H> Command<H> {
             return Keys { args, span, rules };
         }
         let first = rules.first().and_then(|rule| locate(rule, args));
-        let others_fit = || {
+        let other_specs_match = || {
             rules
                 .iter()
                 .skip(1)
                 .all(|rule| rule.is_optional() || locate(rule, args).is_some())
         };
         match first {
-            Some(span) if others_fit() => Keys { args, span, rules },
+            Some(span) if other_specs_match() => Keys { args, span, rules },
             _ => Keys {
                 args,
                 span: Span::EMPTY,
@@ -79,7 +83,9 @@ impl<H> Command<H> {
         }
     }
 
-    /// Returns the access flags of a key, using the arguments to resolve `VARIABLE_FLAGS`.
+    /// Returns the access flags of a key in a request. For a key specification with
+    /// `VARIABLE_FLAGS`, the flags depend on the other arguments: `SET` reads its key only with an
+    /// option such as `GET`.
     #[must_use]
     pub fn flags_of(&self, found: &KeyPosition<'_>, args: Args<'_>) -> KeyFlags {
         let flags = found.rule.flags;
@@ -87,7 +93,8 @@ impl<H> Command<H> {
             return flags;
         }
         match self.name {
-            // SET reads the old value only to return or compare it.
+            // Without `GET` or a comparison such as `IFEQ`, SET overwrites the key without reading
+            // it.
             "set" if !args.iter().skip(3).any(reveals_old_value) => {
                 KeyFlags::OW.union(KeyFlags::UPDATE)
             }
@@ -111,7 +118,7 @@ impl<'a> Iterator for Keys<'a> {
                 return Some(KeyPosition { index, key, rule });
             }
             self.rules = later;
-            // An optional specification that does not match yields no keys.
+            // An optional key, such as a `STORE` destination, may be absent from the request.
             self.span = locate(later.first()?, self.args).unwrap_or(Span::EMPTY);
         }
     }
@@ -153,7 +160,7 @@ fn locate(rule: &KeySpec, args: Args<'_>) -> Option<Span> {
             Some(at) => at,
             None => return Some(Span::EMPTY),
         },
-        // These keys are only known during execution.
+        // The keys depend on stored data, as for the patterns of `SORT`, so the request has none.
         BeginSearch::Unknown => return Some(Span::EMPTY),
     };
     let span = match rule.find {
@@ -225,8 +232,11 @@ fn after_keyword(word: &str, start_from: i16, args: Args<'_>) -> Option<usize> {
 /// Options of GEORADIUS and GEORADIUSBYMEMBER that take arguments.
 const GEORADIUS_OPTIONS: &[(&str, u16)] = &[("COUNT", 1), ("STORE", 1), ("STOREDIST", 1)];
 
-/// Returns the position after the last occurrence of the option `word`, searching from `from`. Like
-/// the command's own parser, skips option values even if they resemble an option name.
+/// Returns the position of the argument after the last occurrence of the option `word`, searching
+/// from position `from`.
+///
+/// `others` lists the command's other options with the number of values that each takes. These
+/// values are skipped, because a value may be spelled like `word`.
 fn after_option(word: &str, from: usize, others: &[(&str, u16)], args: Args<'_>) -> Option<usize> {
     let is = |arg: &[u8], word: &str| arg.eq_ignore_ascii_case(word.as_bytes());
     let (mut at, mut found) = (from, None);
@@ -243,8 +253,9 @@ fn after_option(word: &str, from: usize, others: &[(&str, u16)], args: Args<'_>)
     found
 }
 
-/// Locates the keys of `XREAD` and `XREADGROUP`. A plain search for `STREAMS` is not enough,
-/// because a group or consumer can have that name.
+/// Returns the first and last key position of an `XREAD` or `XREADGROUP` request. The options must
+/// be parsed to find the `STREAMS` keyword, because a group or consumer can also be named
+/// `streams`.
 pub(crate) fn keys_of_read(args: Args<'_>) -> Option<(usize, usize)> {
     let mut at = 1;
     while let Some(option) = args.get(at) {
@@ -267,8 +278,8 @@ pub(crate) fn keys_of_migrate(args: Args<'_>) -> Option<(usize, usize)> {
     let mut at = 6;
     while let Some(option) = args.get(at) {
         if option.eq_ignore_ascii_case(b"KEYS") {
-            let named_twice = args.get(3).is_some_and(|key| !key.is_empty());
-            return (!named_twice).then(|| (at + 1, args.len() - 1));
+            let has_key_argument = args.get(3).is_some_and(|key| !key.is_empty());
+            return (!has_key_argument).then(|| (at + 1, args.len() - 1));
         }
         at += match option {
             _ if option.eq_ignore_ascii_case(b"AUTH") => 2,
@@ -287,11 +298,12 @@ mod tests {
     use crate::arguments::Group;
     use crate::rows::TABLE;
 
-    /// Returns the key positions that `rules` find in a space-separated request.
-    fn positions(rules: &'static [KeySpec], words: &str) -> Vec<usize> {
+    /// Returns the key positions that the key specifications `rules` find in a space-separated
+    /// request.
+    fn positions(rules: &'static [KeySpec], line: &str) -> Vec<usize> {
         let spec = Command::new("x", -1, Group::Generic, "1.0.0", ()).keys_at(rules);
-        let words: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
-        spec.keys(Args::from_slices(&words))
+        let request: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        spec.keys(Args::from_slices(&request))
             .map(|found| found.index)
             .collect()
     }
@@ -312,7 +324,7 @@ mod tests {
     };
 
     #[test]
-    fn keynum_spec_reads_key_count_from_argument() {
+    fn key_spec_with_numkeys_reads_key_count_from_request() {
         const RULES: &[KeySpec] = &[spec(
             BeginSearch::Index(2),
             FindKeys::KeyNum {
@@ -336,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn keyword_spec_finds_keys_after_keyword() {
+    fn key_spec_with_keyword_finds_keys_after_that_keyword() {
         const HALF: FindKeys = FindKeys::Range {
             last: -1,
             step: 1,
@@ -368,10 +380,10 @@ mod tests {
     }
 
     #[test]
-    fn ranges_end_at_their_last_key() {
-        const BUT_ONE: &[KeySpec] = &[KeySpec::range(1, -2, 1, KeyFlags::RO)];
-        assert_eq!(positions(BUT_ONE, "blpop a b 0"), [1, 2]);
-        assert_eq!(positions(BUT_ONE, "blpop a"), []);
+    fn key_range_with_negative_last_counts_from_end_of_request() {
+        const ALL_BUT_LAST: &[KeySpec] = &[KeySpec::range(1, -2, 1, KeyFlags::RO)];
+        assert_eq!(positions(ALL_BUT_LAST, "blpop a b 0"), [1, 2]);
+        assert_eq!(positions(ALL_BUT_LAST, "blpop a"), []);
         const PAIRS: &[KeySpec] = &[KeySpec::range(1, -1, 2, KeyFlags::OW)];
         assert_eq!(positions(PAIRS, "mset a 1 b 2"), [1, 3]);
         assert_eq!(positions(PAIRS, "mset a 1 b"), [1, 3]);
@@ -379,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn unmatched_required_spec_yields_no_keys() {
+    fn missing_required_key_yields_no_keys_but_missing_store_key_is_skipped() {
         const TWO: &[KeySpec] = &[KeySpec::one(1, KeyFlags::RO), KeySpec::one(2, KeyFlags::OW)];
         assert_eq!(positions(TWO, "copy a b"), [1, 2]);
         assert_eq!(positions(TWO, "copy a"), []);
@@ -398,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn option_spec_finds_key_after_last_occurrence() {
+    fn repeated_store_option_yields_key_after_last_occurrence() {
         const RULES: &[KeySpec] = &[
             KeySpec::one(1, KeyFlags::RO),
             spec(BeginSearch::Unknown, FindKeys::Unknown),
@@ -428,7 +440,7 @@ mod tests {
     #[test]
     fn migrate_keys_come_from_key_argument_or_keys_option() {
         let migrate = TABLE.lookup(b"migrate").unwrap();
-        for (words, expected) in [
+        for (line, expected) in [
             ("migrate h 1 k 0 9", &[3][..]),
             ("migrate h 1 k 0 9 copy replace auth keys", &[3]),
             ("migrate h 1  0 9 keys a b", &[7, 8]),
@@ -438,16 +450,16 @@ mod tests {
             ("migrate h 1  0 9", &[3]),
             ("migrate h", &[]),
         ] {
-            let request: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
+            let request: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             let found = migrate.keys(Args::from_slices(&request));
             let found: Vec<usize> = found.map(|found| found.index).collect();
-            assert_eq!(found, expected, "{words}");
+            assert_eq!(found, expected, "{line}");
         }
     }
 
     #[test]
-    fn key_search_ignores_values_that_resemble_keywords() {
-        for (words, expected) in [
+    fn key_extraction_ignores_values_spelled_like_store_or_streams() {
+        for (line, expected) in [
             ("pfmerge a", &[1][..]),
             ("pfmerge a b c", &[1, 2, 3]),
             ("sort a store store desc", &[1, 3]),
@@ -457,18 +469,18 @@ mod tests {
             ("xreadgroup group g streams streams k l > >", &[5, 6]),
             ("xread block 0 streams streams $", &[4]),
         ] {
-            let request: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
+            let request: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             let spec = TABLE.lookup(request[0]).unwrap();
             let found = spec.keys(Args::from_slices(&request));
             let found: Vec<usize> = found.map(|found| found.index).collect();
-            assert_eq!(found, expected, "{words}");
+            assert_eq!(found, expected, "{line}");
         }
     }
 
     #[test]
-    fn found_key_has_index_name_and_flags() {
-        let words: [&[u8]; 3] = [b"SET", b"k\0", b"v"];
-        let (args, set) = (Args::from_slices(&words), TABLE.lookup(b"set").unwrap());
+    fn key_of_plain_set_has_position_name_and_overwrite_flags() {
+        let request: [&[u8]; 3] = [b"SET", b"k\0", b"v"];
+        let (args, set) = (Args::from_slices(&request), TABLE.lookup(b"set").unwrap());
         let found: Vec<_> = set.keys(args).collect();
         assert_eq!(
             (found.len(), found[0].index, found[0].key),

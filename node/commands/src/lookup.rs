@@ -9,38 +9,41 @@ const SIZE: usize = 1024;
 
 /// A hash table from name to command, using open addressing with linear probing.
 #[derive(Debug)]
-pub(crate) struct Names<H: 'static>([Option<Bucket<H>>; SIZE]);
+pub(crate) struct NameIndex<H: 'static>([Option<Bucket<H>>; SIZE]);
 
 #[derive(Debug)]
 struct Bucket<H: 'static> {
-    name: Folded,
+    name: PackedName,
     command: &'static Command<H>,
 }
 
-/// A lowercase name, packed for fast comparison as its length and its first and last eight bytes.
-/// Names longer than 16 bytes also need a full comparison.
+/// A lowercase command name, reduced to its length and its first and last eight bytes so that it
+/// can be compared as three integers. This identifies a name of up to 16 bytes; a longer name also
+/// needs a full comparison.
 #[derive(Clone, Copy, Debug)]
-struct Folded {
+struct PackedName {
     first: u64,
     last: u64,
     len: usize,
 }
 
-impl<H> Names<H> {
-    /// Builds the table. `home` is the static that will hold `commands`; entries point into it.
+impl<H> NameIndex<H> {
+    /// Builds the hash table of all top-level commands. `commands` is a temporary value during
+    /// const evaluation, so the buckets point into `destination`, the static that will hold these
+    /// commands.
     pub(crate) const fn new(
         commands: &[Command<H>; NUMBERS],
-        home: &'static [Command<H>; NUMBERS],
+        destination: &'static [Command<H>; NUMBERS],
     ) -> Self {
         let mut buckets = [const { None }; SIZE];
         let (mut number, mut used) = (0, 0);
         while number < NUMBERS {
-            let name = Folded::new(commands[number].name.as_bytes());
+            let name = PackedName::new(commands[number].name.as_bytes());
             let mut at = name.hash();
             while buckets[at % SIZE].is_some() {
                 at += 1;
             }
-            let command = &home[number];
+            let command = &destination[number];
             buckets[at % SIZE] = Some(Bucket { name, command });
             used += 1;
             number += 1 + commands[number].subcommands.len();
@@ -52,11 +55,11 @@ impl<H> Names<H> {
 
     #[inline]
     pub(crate) fn get(&self, name: &[u8]) -> Option<&'static Command<H>> {
-        let folded = Folded::new(name);
-        let mut at = folded.hash();
+        let packed = PackedName::new(name);
+        let mut at = packed.hash();
         // The table is never full, so probing always reaches an empty bucket.
         while let Some(bucket) = &self.0[at % SIZE] {
-            if bucket.name.same(folded)
+            if bucket.name.is_equal(packed)
                 && (name.len() <= 16 || name_matches(bucket.command.name, name))
             {
                 return Some(bucket.command);
@@ -72,7 +75,7 @@ fn name_matches(known: &str, name: &[u8]) -> bool {
     known.as_bytes().eq_ignore_ascii_case(name)
 }
 
-impl Folded {
+impl PackedName {
     #[inline]
     const fn new(name: &[u8]) -> Self {
         let len = name.len();
@@ -88,21 +91,23 @@ impl Folded {
     }
 
     #[inline]
-    const fn same(self, other: Self) -> bool {
+    const fn is_equal(self, other: Self) -> bool {
         self.first == other.first && self.last == other.last && self.len == other.len
     }
 
     #[inline]
     const fn hash(self) -> usize {
-        // An odd multiplier, found by search, that distributes the Redis 7.2 command names well.
-        const SPREAD: u64 = 0xa8b3_b3de_efbf_fa3d;
+        // The multiplier of the hash function. This odd constant was found by a search for few
+        // collisions among the command names of Redis 7.2.
+        const MULTIPLIER: u64 = 0xa8b3_b3de_efbf_fa3d;
         let word = self.first ^ self.last.rotate_left(29) ^ self.len as u64;
-        (word.wrapping_mul(SPREAD) >> 54) as usize
+        (word.wrapping_mul(MULTIPLIER) >> 54) as usize
     }
 }
 
-/// Packs fewer than eight bytes into an integer that, with the length, identifies them. Four or
-/// more bytes are stored as two overlapping halves.
+/// Encodes a name of fewer than eight bytes as one integer. Different names of the same length give
+/// different integers. A name of four to seven bytes is stored as its first four and its last four
+/// bytes, which overlap.
 #[inline]
 const fn pack_short(name: &[u8]) -> u64 {
     match (name.first_chunk::<4>(), name.last_chunk::<4>(), name) {
@@ -116,10 +121,10 @@ const fn pack_short(name: &[u8]) -> u64 {
     }
 }
 
-/// Converts eight packed bytes to ASCII lowercase without branches.
+/// Converts the eight bytes of `word` to ASCII lowercase at the same time, without branches.
 ///
-/// Adding a constant to the low seven bits of a byte sets the top bit exactly if the byte reaches a
-/// threshold. Uppercase letters reach the threshold `A` but not `Z + 1`.
+/// Adding `0x80 - n` to a 7-bit value sets its top bit exactly if the value is at least `n`. A byte
+/// is an uppercase letter if it is at least `A` but not at least `Z + 1`.
 #[inline]
 const fn to_lowercase(word: u64) -> u64 {
     const EACH: u64 = 0x0101_0101_0101_0101;
@@ -128,7 +133,8 @@ const fn to_lowercase(word: u64) -> u64 {
     let beyond_z = low + EACH * (0x7f - b'Z' as u64);
     let ascii = !word & (EACH * 0x80);
     let capitals = ascii & (from_a ^ beyond_z);
-    // Shift each marker from bit 7 to bit 5, the ASCII case bit.
+    // `capitals` has bit 7 set in each uppercase byte. Shifting it to bit 5 gives the bit that
+    // makes an ASCII letter lowercase.
     word | (capitals >> 2)
 }
 
@@ -141,7 +147,7 @@ mod tests {
     use crate::rows::TABLE;
 
     #[test]
-    fn every_command_is_found_in_any_case() {
+    fn lookup_finds_every_command_by_uppercase_name() {
         for spec in TABLE.commands() {
             let upper = spec.name.to_ascii_uppercase();
             assert_eq!(
@@ -152,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn command_numbers_are_unique_and_contiguous() {
+    fn command_table_indexes_are_unique_and_contiguous() {
         let all = TABLE
             .commands()
             .flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
@@ -162,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn near_miss_names_are_not_found() {
+    fn lookup_of_empty_truncated_or_extended_name_finds_nothing() {
         for spec in TABLE.commands() {
             let longer = format!("{}~", spec.name);
             assert!(TABLE.lookup(longer.as_bytes()).is_none(), "{longer}");
@@ -173,9 +179,9 @@ mod tests {
     }
 
     #[test]
-    fn most_commands_are_found_on_first_probe() {
+    fn lookup_finds_over_90_percent_of_commands_in_first_hash_bucket() {
         let direct = TABLE.commands().filter(|spec| {
-            let first = &TABLE.names().0[Folded::new(spec.name.as_bytes()).hash() % SIZE];
+            let first = &TABLE.names().0[PackedName::new(spec.name.as_bytes()).hash() % SIZE];
             first
                 .as_ref()
                 .is_some_and(|found| core::ptr::eq(found.command, *spec))
@@ -183,7 +189,7 @@ mod tests {
         let all = TABLE.commands().count();
         assert!(
             direct.count() * 10 > all * 9,
-            "the hash spreads {all} names badly"
+            "too many hash collisions among {all} command names"
         );
     }
 
@@ -202,17 +208,17 @@ mod tests {
     }
 
     #[test]
-    fn lookup_compares_every_byte_of_name() {
+    fn lookup_rejects_name_with_any_one_byte_changed_except_for_case() {
         for spec in TABLE.commands() {
             for at in 0..spec.name.len() {
                 for byte in 0..=u8::MAX {
                     let mut name = spec.name.as_bytes().to_vec();
                     name[at] = byte;
-                    let same = TABLE
+                    let is_equal = TABLE
                         .lookup(&name)
                         .is_some_and(|found| found.name == spec.name);
                     assert_eq!(
-                        same,
+                        is_equal,
                         name.eq_ignore_ascii_case(spec.name.as_bytes()),
                         "{}",
                         name.escape_ascii()

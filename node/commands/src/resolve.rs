@@ -7,22 +7,25 @@ use shoal_resp::Args;
 
 use crate::command::Command;
 use crate::error::CommandError;
-use crate::lookup::Names;
+use crate::lookup::NameIndex;
 use crate::rows::{self, NUMBERS};
 
-/// Maximum number of bytes of a name, or of the arguments, that an error message echoes.
+/// Maximum number of bytes of client input that an unknown-command error quotes. The limit applies
+/// separately to the command name and to the list of arguments.
 const ECHO_LEN_MAX: usize = 128;
 
 /// All commands, each with a handler of type `H`. [`TABLE`](crate::TABLE) has no handlers.
 #[derive(Debug)]
 pub struct Table<H: 'static = ()> {
     commands: [Command<H>; NUMBERS],
-    names: Names<H>,
+    names: NameIndex<H>,
 }
 
 impl<H: Copy> Table<H> {
-    /// Creates a table with one handler per command. `itself` must be the static that is being
-    /// initialized, because containers hold references to their subcommands:
+    /// Creates a table with one handler per command, in table order.
+    ///
+    /// `itself` must be the static that is being initialized. A container command such as `CONFIG`
+    /// holds references to its subcommands, which are stored in the same table:
     ///
     /// ```
     /// use shoal_commands::{NUMBERS, Table};
@@ -33,18 +36,19 @@ impl<H: Copy> Table<H> {
     #[must_use]
     pub const fn new(handlers: [H; NUMBERS], itself: &'static Self) -> Self {
         let commands = rows::commands(handlers, &itself.commands);
-        let names = Names::new(&commands, &itself.commands);
+        let names = NameIndex::new(&commands, &itself.commands);
         Self { commands, names }
     }
 }
 
 impl<H> Table<H> {
     #[cfg(test)]
-    pub(crate) const fn names(&self) -> &Names<H> {
+    pub(crate) const fn names(&self) -> &NameIndex<H> {
         &self.names
     }
 
-    /// Returns all commands, indexed by command number. Subcommands follow their container.
+    /// Returns all commands and subcommands, in the order of [`number_of`](Self::number_of).
+    /// Subcommands directly follow their container command.
     #[must_use]
     pub const fn all(&'static self) -> &'static [Command<H>; NUMBERS] {
         &self.commands
@@ -74,8 +78,9 @@ impl<H> Table<H> {
         self.names.get(name)
     }
 
-    /// Returns the command number: the index of a command or subcommand in the table, below
-    /// [`NUMBERS`]. Numbers are not stable between builds and must not be persisted.
+    /// Returns the command number, which is the index of a command or subcommand in this table. The
+    /// number is less than [`NUMBERS`]. Numbers are not stable between builds and must not be
+    /// persisted.
     #[inline]
     #[must_use]
     pub fn number_of(&'static self, command: &Command<H>) -> usize {
@@ -100,7 +105,8 @@ impl<H> Table<H> {
         self.resolve_with(args, |name| self.lookup(name))
     }
 
-    /// Like [`resolve`](Self::resolve), but finds the command with `lookup`, to support renaming.
+    /// Like [`resolve`](Self::resolve), but maps the command name to a command with `lookup`. A
+    /// server uses this to support `rename-command`.
     ///
     /// # Errors
     /// See [`resolve`](Self::resolve).

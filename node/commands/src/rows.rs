@@ -1,25 +1,28 @@
-//! Compile-time conversion of the rows in `table.rs` to [`Command`] values.
+//! Compile-time conversion of the command table in `table.rs` to [`Command`] values.
+//!
+//! The table has one entry per command or subcommand. The index of an entry is its *command
+//! number*. A *container* is a command that has subcommands, such as `CONFIG`.
 
 use crate::arguments::{ArgFlags, ArgKind, ArgSpec, Group};
 use crate::attributes::Attributes;
 use crate::command::Command;
-use crate::const_str::{part, parts, same};
+use crate::const_str::{count_fields, str_eq, substring};
 use crate::flags::{AclCategories, CommandFlags, KeyFlags};
 use crate::key_spec::{BeginSearch, FindKeys, KeySpec};
 use crate::keys::{KeyFinder, keys_of_migrate, keys_of_read};
 use crate::resolve::Table;
-use crate::syntax::{Arguments, Reader};
+use crate::syntax::{Arguments, SyntaxParser};
 
 /// The metadata of all commands, without handlers.
 pub static TABLE: Table = Table::new([(); NUMBERS], &TABLE);
 
-/// The total number of commands and subcommands. Every command number is less than this.
-pub const NUMBERS: usize = ROWS.len();
+/// The total number of commands and subcommands in the command table.
+pub const NUMBERS: usize = ENTRIES.len();
 
-/// A row of the command table, as written in `table.rs`.
+/// The definition of one command or subcommand, as written in the command table in `table.rs`.
 #[derive(Clone, Copy)]
-pub(crate) struct Row {
-    /// The command's name and its arguments.
+pub(crate) struct Entry {
+    /// The command's name followed by its arguments, such as `GETRANGE key start end`.
     pub(crate) syntax: &'static str,
     /// A one-line description. Starts with a space, because it comes from a doc comment.
     summary: &'static str,
@@ -30,18 +33,22 @@ pub(crate) struct Row {
     flags: &'static str,
     /// The ACL categories not implied by the flags. Defaults to the category of the group.
     acl: &'static str,
-    /// Comma-separated flags for each key specification. The syntax determines the positions.
+    /// The access flags of the command's key arguments, such as `"OW update, RO access"`. Each
+    /// comma-separated group describes one key argument of `syntax`, in order.
     keys: &'static str,
-    /// A note on the first key specification.
+    /// The human-readable note that `COMMAND` reports for the command's first key specification.
     note: &'static str,
-    /// Explicit key specifications, for keys that the syntax does not locate.
+    /// Explicit key specifications, for a command whose key positions cannot be derived from
+    /// `syntax`.
     rules: &'static [KeySpec],
     finder: Option<KeyFinder>,
     /// The arity, or 0 to derive it from the syntax.
     arity: i8,
-    /// The versions that added arguments, as in `2.6.12 EX PX; 6.0.0 KEEPTTL`.
+    /// The Redis versions that added arguments to the command. Each version is followed by its
+    /// arguments, as in `2.6.12 EX PX; 6.0.0 KEEPTTL`.
     pub(crate) added: &'static str,
-    /// The versions that deprecated arguments, in the same format as `added`.
+    /// The Redis versions that deprecated arguments of the command. Each version is followed by its
+    /// arguments, as in `2.8.12 ip:port`.
     pub(crate) dropped: &'static str,
     tips: &'static [&'static str],
     history: &'static [(&'static str, &'static str)],
@@ -50,7 +57,7 @@ pub(crate) struct Row {
     attributes: Attributes,
 }
 
-const BLANK: Row = Row {
+const BLANK: Entry = Entry {
     syntax: "",
     summary: "",
     group: Group::Generic,
@@ -78,9 +85,9 @@ macro_rules! rows {
         $(=> $module:ident::$handler:ident $(($argument:expr))?)?
         { $($field:ident: $value:expr,)* } $(with $($attribute:ident)|+)?
     )*) => {
-        static ROWS: [Row; [$($syntax),*].len()] = {
+        static ENTRIES: [Entry; [$($syntax),*].len()] = {
             use Group::*;
-            [$(Row {
+            [$(Entry {
                 syntax: $syntax,
                 summary: $summary,
                 $($field: $value,)*
@@ -93,12 +100,13 @@ macro_rules! rows {
 
 crate::full_table!(rows);
 
-/// The attributes of each command, by number.
+/// The attributes of each command, indexed like the command table. Attributes declared on a
+/// container command, such as `CLUSTER`, apply to its subcommands instead.
 pub(crate) static ATTRIBUTES: [Attributes; NUMBERS] = {
     let mut all = [Attributes::empty(); NUMBERS];
     let (mut number, mut inherited) = (0, Attributes::empty());
     while number < NUMBERS {
-        let own = ROWS[number].attributes;
+        let own = ENTRIES[number].attributes;
         if is_subcommand(number) {
             all[number] = own.union(inherited);
         } else if subcommands(number) > 0 {
@@ -116,7 +124,7 @@ const OVERWRITTEN: KeyFlags = KeyFlags::named("OW update");
 const MOVED: KeyFlags = KeyFlags::named("RW access delete");
 
 /// The key specification for the `BY` and `GET` patterns of `SORT`.
-const SORTED_BY: KeySpec = KeySpec {
+const SORT_PATTERN_KEYS: KeySpec = KeySpec {
     notes: Some(
         "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of \
          the key we sort",
@@ -125,19 +133,20 @@ const SORTED_BY: KeySpec = KeySpec {
     begin: BeginSearch::Unknown,
     find: FindKeys::Unknown,
 };
-const SORTED_INTO: KeySpec = KeySpec {
+const SORT_STORE_KEY: KeySpec = KeySpec {
     notes: Some(
         "For the optional STORE keyword. It is marked 'unknown' because the keyword can appear anywhere in the \
          argument array",
     ),
     begin: BeginSearch::Option {
-        word: "STORE",
+        first_word: "STORE",
         others: &[("LIMIT", 2), ("GET", 1), ("BY", 1)],
     },
     ..KeySpec::one(0, OVERWRITTEN)
 };
 
-/// Returns a specification for the first half of the arguments after the `STREAMS` keyword.
+/// Returns the key specification of `XREAD` and `XREADGROUP`. The keys are the first half of the
+/// arguments after `STREAMS`; the second half holds the IDs.
 const fn streams_after(start_from: i16) -> KeySpec {
     KeySpec {
         find: FindKeys::Range {
@@ -149,7 +158,7 @@ const fn streams_after(start_from: i16) -> KeySpec {
     }
 }
 
-const MIGRATED: &[KeySpec] = &[
+const MIGRATE_KEYS: &[KeySpec] = &[
     KeySpec::one(3, MOVED),
     KeySpec {
         find: FindKeys::Range {
@@ -161,26 +170,27 @@ const MIGRATED: &[KeySpec] = &[
     },
 ];
 
-impl Row {
-    /// Returns the name of the command, or of the container for a subcommand.
-    const fn word(&self) -> &'static str {
+impl Entry {
+    /// Returns the first word of the syntax: `GET` for `GET key`, and `CONFIG` for `CONFIG SET`.
+    const fn first_word(&self) -> &'static str {
         let mut end = 0;
         while end < self.syntax.len() && self.syntax.as_bytes()[end] != b' ' {
             end += 1;
         }
-        part(self.syntax, 0, end)
+        substring(self.syntax, 0, end)
     }
 
-    const fn key_rules(&self) -> usize {
+    const fn key_spec_count(&self) -> usize {
         match (self.rules.len(), self.keys.is_empty()) {
             (0, true) => 0,
-            (0, false) => parts(self.keys, b','),
+            (0, false) => count_fields(self.keys, b','),
             (rules, _) => rules,
         }
     }
 
-    /// Returns the explicit ACL categories, or else the default for the group. A container has no
-    /// default, because it does nothing itself.
+    /// Returns the ACL categories that the entry lists or, if it lists none, the category of its
+    /// command group. A container command such as `CLIENT` gets no default category, because only
+    /// its subcommands can be executed.
     const fn categories(&self, is_container: bool) -> AclCategories {
         if !self.acl.is_empty() {
             return AclCategories::named(self.acl);
@@ -205,13 +215,18 @@ impl Row {
     }
 }
 
-/// Returns whether a row is a subcommand, meaning that the previous row has the same first word.
+/// Returns whether the command table entry at index `number` is a subcommand. Subcommands directly
+/// follow their container, so the previous entry then starts with the same word.
 const fn is_subcommand(number: usize) -> bool {
-    number > 0 && same(ROWS[number].word(), ROWS[number - 1].word())
+    number > 0
+        && str_eq(
+            ENTRIES[number].first_word(),
+            ENTRIES[number - 1].first_word(),
+        )
 }
 
 /// Returns the number of arguments that form the command name: 2 for a subcommand, otherwise 1.
-const fn name_words(number: usize) -> usize {
+const fn name_arg_count(number: usize) -> usize {
     1 + is_subcommand(number) as usize
 }
 
@@ -223,19 +238,22 @@ const fn subcommands(container: usize) -> usize {
     next - container - 1
 }
 
-/// The concatenated syntax strings of all rows in lowercase, with `|` between container and
-/// subcommand. Command and token names are slices of this text.
+/// The syntax strings of all command table entries, concatenated and converted to lowercase. The
+/// space before a subcommand is replaced by `|`, as in `config|get`.
+///
+/// Const code cannot allocate, so the lowercase names of commands and keywords are slices of this
+/// text.
 static LOWERCASE: [u8; lowercase_len()] = {
     let mut text = [0; lowercase_len()];
     let (mut number, mut at) = (0, 0);
     while number < NUMBERS {
-        let (syntax, start) = (ROWS[number].syntax.as_bytes(), at);
+        let (syntax, start) = (ENTRIES[number].syntax.as_bytes(), at);
         while at - start < syntax.len() {
             text[at] = syntax[at - start].to_ascii_lowercase();
             at += 1;
         }
         if is_subcommand(number) {
-            text[start + ROWS[number].word().len()] = b'|';
+            text[start + ENTRIES[number].first_word().len()] = b'|';
         }
         number += 1;
     }
@@ -245,43 +263,46 @@ static LOWERCASE: [u8; lowercase_len()] = {
 const fn lowercase_len() -> usize {
     let (mut len, mut number) = (0, 0);
     while number < NUMBERS {
-        len += ROWS[number].syntax.len();
+        len += ENTRIES[number].syntax.len();
         number += 1;
     }
     len
 }
 
-/// The arguments of all commands, and the (start, count) range of each command.
+/// The parsed arguments of all commands. `ranges[i]` is the first index and the count of the
+/// top-level arguments of command `i` in `arguments`.
 struct AllArguments<const N: usize> {
     arguments: Arguments<N>,
-    of: [(usize, usize); NUMBERS],
+    ranges: [(usize, usize); NUMBERS],
 }
 
-static ARGUMENTS: AllArguments<ARGUMENT_COUNT> = read_arguments(Some(&ARGUMENTS));
-const ARGUMENT_COUNT: usize = read_arguments::<4096>(None).arguments.len();
+static ARGUMENTS: AllArguments<ARGUMENT_COUNT> = parse_arguments(Some(&ARGUMENTS));
+const ARGUMENT_COUNT: usize = parse_arguments::<4096>(None).arguments.len();
 
-const fn read_arguments<const N: usize>(home: Option<&'static AllArguments<N>>) -> AllArguments<N> {
-    let (mut arguments, mut of) = (Arguments::new(), [(0, 0); NUMBERS]);
+const fn parse_arguments<const N: usize>(
+    destination: Option<&'static AllArguments<N>>,
+) -> AllArguments<N> {
+    let (mut arguments, mut ranges) = (Arguments::new(), [(0, 0); NUMBERS]);
     let (mut number, mut at) = (0, 0);
     while number < NUMBERS {
-        let row = &ROWS[number];
-        let end = row.syntax.len();
-        let mut reader = Reader {
+        let entry = &ENTRIES[number];
+        let end = entry.syntax.len();
+        let mut parser = SyntaxParser {
             into: &mut arguments,
-            home: match home {
-                Some(home) => Some(&home.arguments),
+            destination: match destination {
+                Some(destination) => Some(&destination.arguments),
                 None => None,
             },
-            row,
+            entry,
             lowercase: lowercase(at, at + end),
-            key_rules: row.key_rules(),
+            key_spec_count: entry.key_spec_count(),
             next_rule: 0,
         };
-        of[number] = reader.list(name(number, at).len(), end);
+        ranges[number] = parser.list(name(number, at).len(), end);
         number += 1;
         at += end;
     }
-    AllArguments { arguments, of }
+    AllArguments { arguments, ranges }
 }
 
 const fn lowercase(start: usize, end: usize) -> &'static str {
@@ -295,58 +316,60 @@ const fn lowercase(start: usize, end: usize) -> &'static str {
 /// Returns the name of the command whose syntax starts at offset `at` in [`LOWERCASE`].
 const fn name(number: usize, at: usize) -> &'static str {
     let mut end = at;
-    while end < at + ROWS[number].syntax.len() && LOWERCASE[end] != b' ' {
+    while end < at + ENTRIES[number].syntax.len() && LOWERCASE[end] != b' ' {
         end += 1;
     }
     lowercase(at, end)
 }
 
-/// The key specifications derived from the syntax strings.
-static KEY_RULES: [KeySpec; key_rule_count()] = {
-    let mut rules = [KeySpec::one(0, KeyFlags::empty()); key_rule_count()];
+/// The key specifications of all commands that have no explicit ones, derived from their syntax
+/// strings and stored in command table order.
+static DERIVED_KEY_SPECS: [KeySpec; derived_key_spec_count()] = {
+    let mut rules = [KeySpec::one(0, KeyFlags::empty()); derived_key_spec_count()];
     let (mut number, mut next) = (0, 0);
     while number < NUMBERS {
-        let row = &ROWS[number];
-        if row.rules.is_empty() && !row.keys.is_empty() {
-            next = derive_rules(number, &mut rules, next);
+        let entry = &ENTRIES[number];
+        if entry.rules.is_empty() && !entry.keys.is_empty() {
+            next = derive_key_specs(number, &mut rules, next);
         }
         number += 1;
     }
     rules
 };
 
-const fn key_rule_count() -> usize {
+const fn derived_key_spec_count() -> usize {
     let (mut count, mut number) = (0, 0);
     while number < NUMBERS {
-        if ROWS[number].rules.is_empty() {
-            count += ROWS[number].key_rules();
+        if ENTRIES[number].rules.is_empty() {
+            count += ENTRIES[number].key_spec_count();
         }
         number += 1;
     }
     count
 }
 
-/// Writes a command's key specifications to `rules[first..]`. Returns the next free index.
-const fn derive_rules(number: usize, rules: &mut [KeySpec], first: usize) -> usize {
-    let (row, arguments) = (&ROWS[number], arguments_of(number));
-    let (mut next, mut position, mut at) = (first, name_words(number), 0);
-    let mut flags = row.keys;
+/// Derives the key specifications of the command at index `number` from its syntax, and writes them
+/// to `rules[first..]`. Returns the index after the last one written.
+const fn derive_key_specs(number: usize, rules: &mut [KeySpec], first: usize) -> usize {
+    let (entry, arguments) = (&ENTRIES[number], arguments_of(number));
+    let (mut next, mut position, mut at) = (first, name_arg_count(number), 0);
+    let mut flags = entry.keys;
     while at < arguments.len() {
         let arg = &arguments[at];
         let is_pair =
             matches!(arg.kind, ArgKind::Block) && matches!(arg.arguments[0].kind, ArgKind::Key);
         if matches!(arg.kind, ArgKind::Key) || is_pair {
-            let comma = parts(flags, b',') > 1;
+            let comma = count_fields(flags, b',') > 1;
             let mut end = 0;
             while end < flags.len() && flags.as_bytes()[end] != b',' {
                 end += 1;
             }
-            let key_flags = KeyFlags::named(part(flags, 0, end));
-            flags = part(flags, end + comma as usize, flags.len());
+            let key_flags = KeyFlags::named(substring(flags, 0, end));
+            flags = substring(flags, end + comma as usize, flags.len());
             let step = if is_pair { arg.arguments.len() } else { 1 } as u16;
             let last = -1 - min_len(arguments, at + 1) as i16;
             let position = position as u16;
-            rules[next] = if at > 0 && same(arguments[at - 1].name, "numkeys") {
+            rules[next] = if at > 0 && str_eq(arguments[at - 1].name, "numkeys") {
                 let find = FindKeys::KeyNum {
                     number_at: 0,
                     first: 1,
@@ -369,26 +392,26 @@ const fn derive_rules(number: usize, rules: &mut [KeySpec], first: usize) -> usi
         position += min_len_of(arg);
         at += 1;
     }
-    assert!(next - first == row.key_rules(), "{}", row.syntax);
-    if !row.note.is_empty() {
-        rules[first] = rules[first].noting(row.note);
+    assert!(next - first == entry.key_spec_count(), "{}", entry.syntax);
+    if !entry.note.is_empty() {
+        rules[first] = rules[first].noting(entry.note);
     }
     next
 }
 
 const fn arguments_of(number: usize) -> &'static [ArgSpec] {
-    let (first, count) = ARGUMENTS.of[number];
+    let (first, count) = ARGUMENTS.ranges[number];
     ARGUMENTS.arguments.slice(first, count)
 }
 
 /// Returns the minimum number of request arguments needed to match `arguments[from..]`.
 const fn min_len(arguments: &[ArgSpec], mut from: usize) -> usize {
-    let mut words = 0;
+    let mut count = 0;
     while from < arguments.len() {
-        words += min_len_of(&arguments[from]);
+        count += min_len_of(&arguments[from]);
         from += 1;
     }
-    words
+    count
 }
 
 const fn min_len_of(arg: &ArgSpec) -> usize {
@@ -401,8 +424,8 @@ const fn min_len_of(arg: &ArgSpec) -> usize {
         ArgKind::OneOf => {
             let (mut fewest, mut at) = (usize::MAX, 0);
             while at < arg.arguments.len() {
-                let words = min_len_of(&arg.arguments[at]);
-                fewest = if words < fewest { words } else { fewest };
+                let count = min_len_of(&arg.arguments[at]);
+                fewest = if count < fewest { count } else { fewest };
                 at += 1;
             }
             fewest
@@ -424,8 +447,8 @@ const fn is_fixed(arg: &ArgSpec) -> bool {
 }
 
 const fn arity(number: usize) -> i8 {
-    if ROWS[number].arity != 0 {
-        return ROWS[number].arity;
+    if ENTRIES[number].arity != 0 {
+        return ENTRIES[number].arity;
     }
     if subcommands(number) > 0 {
         return -2;
@@ -436,49 +459,55 @@ const fn arity(number: usize) -> i8 {
         fixed &= is_fixed(&arguments[at]);
         at += 1;
     }
-    let words = (name_words(number) + min_len(arguments, 0)) as i8;
-    if fixed { words } else { -words }
+    let count = (name_arg_count(number) + min_len(arguments, 0)) as i8;
+    if fixed { count } else { -count }
 }
 
-/// Builds all commands. `home` is the static that will hold the result, and is needed for the
-/// references from containers to their subcommands.
+/// Builds a [`Command`] for every entry of the command table.
+///
+/// `destination` is the static that will hold the result. A container command such as `CONFIG`
+/// refers to its subcommands as a slice of that static.
 pub(crate) const fn commands<H: Copy>(
     handlers: [H; NUMBERS],
-    home: &'static [Command<H>; NUMBERS],
+    destination: &'static [Command<H>; NUMBERS],
 ) -> [Command<H>; NUMBERS] {
     let mut commands = [Command::new("", 0, Group::Generic, "", handlers[0]); NUMBERS];
     let (mut number, mut at, mut next_rule) = (0, 0, 0);
     while number < NUMBERS {
-        let row = &ROWS[number];
-        let mut key_specs = row.rules;
+        let entry = &ENTRIES[number];
+        let mut key_specs = entry.rules;
         if key_specs.is_empty() {
-            let rules: &'static [KeySpec] = &KEY_RULES;
-            key_specs = rules.split_at(next_rule).1.split_at(row.key_rules()).0;
+            let rules: &'static [KeySpec] = &DERIVED_KEY_SPECS;
+            key_specs = rules
+                .split_at(next_rule)
+                .1
+                .split_at(entry.key_spec_count())
+                .0;
             next_rule += key_specs.len();
         }
         let subcommand_count = subcommands(number);
-        let all: &'static [Command<H>] = home;
+        let all: &'static [Command<H>] = destination;
         commands[number] = Command {
             name: name(number, at),
             arity: arity(number),
-            flags: CommandFlags::named(row.flags),
-            acl: row.categories(subcommand_count > 0 && row.flags.is_empty()),
+            flags: CommandFlags::named(entry.flags),
+            acl: entry.categories(subcommand_count > 0 && entry.flags.is_empty()),
             key_specs,
-            key_finder: row.finder,
-            since: row.since,
-            group: row.group,
-            complexity: row.cost,
-            summary: part(row.summary, 1, row.summary.len()),
-            tips: row.tips,
-            history: row.history,
-            deprecated: row.deprecated,
-            internal: row.internal,
+            key_finder: entry.finder,
+            since: entry.since,
+            group: entry.group,
+            complexity: entry.cost,
+            summary: substring(entry.summary, 1, entry.summary.len()),
+            tips: entry.tips,
+            history: entry.history,
+            deprecated: entry.deprecated,
+            internal: entry.internal,
             arguments: arguments_of(number),
             subcommands: all.split_at(number + 1).1.split_at(subcommand_count).0,
             handler: handlers[number],
         };
         number += 1;
-        at += row.syntax.len();
+        at += entry.syntax.len();
     }
     commands
 }

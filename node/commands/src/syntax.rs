@@ -13,10 +13,11 @@
 //! | `by=(…)`, `auth=password` | An explicit name, for cases where none can be inferred. |
 
 use crate::arguments::{ArgKind, ArgSpec};
-use crate::const_str::{Words, part, same};
-use crate::rows::Row;
+use crate::const_str::{Words, str_eq, substring};
+use crate::rows::Entry;
 
-/// An arena of parsed arguments. The children of each group are contiguous.
+/// Fixed-size storage for the parsed arguments of all commands. The children of each block or
+/// choice are stored next to each other, so that their parent can refer to them as a slice.
 pub(crate) struct Arguments<const N: usize> {
     all: [ArgSpec; N],
     len: usize,
@@ -39,22 +40,26 @@ impl<const N: usize> Arguments<N> {
     }
 }
 
-pub(crate) struct Reader<'a, const N: usize> {
-    /// The arena that receives the parsed arguments.
+/// Parses the syntax string of one command table entry into [`ArgSpec`] values.
+pub(crate) struct SyntaxParser<'a, const N: usize> {
+    /// The storage to which the parsed arguments are appended.
     pub(crate) into: &'a mut Arguments<N>,
-    /// The static that will hold `into`, so that groups can reference their children.
-    pub(crate) home: Option<&'static Arguments<N>>,
-    pub(crate) row: &'static Row,
-    /// The syntax in lowercase, from which the names of tokens are sliced.
+    /// The static that will finally hold the contents of `into`. A block or choice refers to its
+    /// children as a slice of this static. `None` in the first pass, which only counts arguments.
+    pub(crate) destination: Option<&'static Arguments<N>>,
+    pub(crate) entry: &'static Entry,
+    /// The command's syntax string in lowercase. A keyword such as `NX` gets its argument name
+    /// (`nx`) as a slice of this string.
     pub(crate) lowercase: &'static str,
     /// The number of key specifications of the command.
-    pub(crate) key_rules: usize,
+    pub(crate) key_spec_count: usize,
     /// The index of the key specification for the next key argument.
-    pub(crate) next_rule: usize,
+    pub(crate) next_key_spec: usize,
 }
 
-impl<const N: usize> Reader<'_, N> {
-    /// Parses the arguments in the byte range `at..end`. Returns their first arena index and count.
+impl<const N: usize> SyntaxParser<'_, N> {
+    /// Parses the sequence of arguments in the byte range `at..end` of the syntax string. Returns
+    /// the index in `into` of the first parsed argument, and the number of arguments.
     pub(crate) const fn list(&mut self, mut at: usize, end: usize) -> (usize, usize) {
         let (first, count) = (self.into.len, self.count(at, end));
         self.into.len += count;
@@ -70,15 +75,15 @@ impl<const N: usize> Reader<'_, N> {
     }
 
     const fn argument(&mut self, at: usize, end: usize) -> ArgSpec {
-        let word_end = self.end_of_piece(at, end);
+        let word_end = self.end_of_element(at, end);
         let (mut arg, mut at) = (ArgSpec::new("", ArgKind::PureToken), at);
         if self.is_token(at, word_end) {
             let word_at = self.after_name(at, word_end);
-            let word = part(self.row.syntax, word_at, word_end);
+            let word = substring(self.entry.syntax, word_at, word_end);
             arg.token = Some(word);
             arg.name = match self.name(at, word_end) {
                 Some(name) => name,
-                None => name_of_token(word, part(self.lowercase, word_at, word_end)),
+                None => name_of_token(word, substring(self.lowercase, word_at, word_end)),
             };
             if word_end == end {
                 return self.with_versions(arg);
@@ -86,7 +91,7 @@ impl<const N: usize> Reader<'_, N> {
             at = word_end + 1;
         }
         let body = self.after_name(at, end);
-        let text = self.row.syntax.as_bytes();
+        let text = self.entry.syntax.as_bytes();
         let repeated = end > body + 3 && text[end - 1] == b'.';
         let end = if repeated { end - 3 } else { end };
         if matches!(text[body], b'[' | b'(') {
@@ -108,15 +113,15 @@ impl<const N: usize> Reader<'_, N> {
             };
             arg.name = match (self.name(at, end), arg.token) {
                 (Some(name), _) => name,
-                (None, Some(_)) => part(self.lowercase, self.token_before(at), at - 1),
+                (None, Some(_)) => substring(self.lowercase, self.token_before(at), at - 1),
                 (None, None) => name_of_group(self.first_word(from, to)),
             };
             if text[body] == b'[' {
                 arg = arg.optional();
             }
             let (first, count) = self.list(from, to);
-            if let Some(home) = self.home {
-                arg.arguments = home.slice(first, count);
+            if let Some(destination) = self.destination {
+                arg.arguments = destination.slice(first, count);
             }
         } else {
             self.value(&mut arg, at, body, end);
@@ -127,21 +132,22 @@ impl<const N: usize> Reader<'_, N> {
         self.with_versions(arg)
     }
 
-    /// Parses a placeholder such as `count` or `min:string` into `arg`.
+    /// Parses a placeholder for a value, such as `count` or `min:string`, and sets the name, type
+    /// and key specification of `arg`.
     const fn value(&mut self, arg: &mut ArgSpec, at: usize, body: usize, end: usize) {
         let mut name_end = end;
         arg.kind = ArgKind::String;
         let mut colon = body;
         while colon < end {
-            if self.row.syntax.as_bytes()[colon] == b':'
-                && let Some(kind) = parse_kind(part(self.row.syntax, colon + 1, end))
+            if self.entry.syntax.as_bytes()[colon] == b':'
+                && let Some(kind) = parse_kind(substring(self.entry.syntax, colon + 1, end))
             {
                 arg.kind = kind;
                 name_end = colon;
             }
             colon += 1;
         }
-        let shown = part(self.row.syntax, body, name_end);
+        let shown = substring(self.entry.syntax, body, name_end);
         if name_end == end {
             arg.kind = kind_of(shown);
         }
@@ -151,18 +157,19 @@ impl<const N: usize> Reader<'_, N> {
             arg.display = Some(shown);
         }
         if matches!(arg.kind, ArgKind::Key) {
-            let last = self.key_rules - 1;
-            let rule = if self.next_rule < last {
-                self.next_rule
+            let last = self.key_spec_count - 1;
+            let rule = if self.next_key_spec < last {
+                self.next_key_spec
             } else {
                 last
             };
             arg.key_spec = Some(rule as u8);
-            self.next_rule += 1;
-        } else if matches!(arg.kind, ArgKind::Pattern) && self.key_rules > 1 {
-            // The BY and GET patterns of SORT share key specification 1; STORE uses 2.
+            self.next_key_spec += 1;
+        } else if matches!(arg.kind, ArgKind::Pattern) && self.key_spec_count > 1 {
+            // Only SORT and SORT_RO have both patterns and several key specifications. Their BY and
+            // GET patterns share specification 1, and the STORE key of SORT uses specification 2.
             arg.key_spec = Some(1);
-            self.next_rule = 2;
+            self.next_key_spec = 2;
         }
     }
 
@@ -172,8 +179,8 @@ impl<const N: usize> Reader<'_, N> {
             Some(token) => token,
             None => arg.name,
         };
-        arg.since = version_of(word, self.row.added);
-        arg.deprecated_since = version_of(word, self.row.dropped);
+        arg.since = version_of(word, self.entry.added);
+        arg.deprecated_since = version_of(word, self.entry.dropped);
         arg
     }
 
@@ -190,34 +197,37 @@ impl<const N: usize> Reader<'_, N> {
     }
 
     const fn skip(&self, mut at: usize, end: usize) -> usize {
-        while at < end && matches!(self.row.syntax.as_bytes()[at], b' ' | b'|') {
+        while at < end && matches!(self.entry.syntax.as_bytes()[at], b' ' | b'|') {
             at += 1;
         }
         at
     }
 
-    /// Returns the end of the argument at `at`. A token and the following piece form one argument,
-    /// unless that piece is optional or is also a token.
+    /// Returns the offset at which the argument that starts at `at` ends.
+    ///
+    /// A keyword and the value or group after it form one argument, as in `EX seconds`. A keyword
+    /// is an argument by itself if it is followed by another keyword, an optional group or `|`.
     const fn end_of_argument(&self, at: usize, end: usize) -> usize {
-        let piece_end = self.end_of_piece(at, end);
-        let next = piece_end + 1;
-        if next >= end || !self.is_token(at, piece_end) {
-            return piece_end;
+        let element_end = self.end_of_element(at, end);
+        let next = element_end + 1;
+        if next >= end || !self.is_token(at, element_end) {
+            return element_end;
         }
-        let next_end = self.end_of_piece(next, end);
-        let body = self.row.syntax.as_bytes()[self.after_name(next, next_end)];
+        let next_end = self.end_of_element(next, end);
+        let body = self.entry.syntax.as_bytes()[self.after_name(next, next_end)];
         if self.is_token(next, next_end) || matches!(body, b'[' | b'|') {
-            piece_end
+            element_end
         } else {
             next_end
         }
     }
 
-    /// Returns the offset of the next space outside brackets, or `end`.
-    const fn end_of_piece(&self, mut at: usize, end: usize) -> usize {
+    /// Returns the end of the word or bracketed group that starts at `at`: the offset of the next
+    /// space outside brackets, or `end`.
+    const fn end_of_element(&self, mut at: usize, end: usize) -> usize {
         let mut open = 0;
         while at < end {
-            match self.row.syntax.as_bytes()[at] {
+            match self.entry.syntax.as_bytes()[at] {
                 b'[' | b'(' => open += 1,
                 b']' | b')' => open -= 1,
                 b' ' if open == 0 => return at,
@@ -225,23 +235,23 @@ impl<const N: usize> Reader<'_, N> {
             }
             at += 1;
         }
-        assert!(open == 0, "{}", self.row.syntax);
+        assert!(open == 0, "{}", self.entry.syntax);
         end
     }
 
     const fn is_choice(&self, mut at: usize, end: usize) -> bool {
         while at < end {
-            if self.row.syntax.as_bytes()[at] == b'|' {
+            if self.entry.syntax.as_bytes()[at] == b'|' {
                 return true;
             }
-            at = self.end_of_piece(at, end) + 1;
+            at = self.end_of_element(at, end) + 1;
         }
         false
     }
 
     /// Returns whether the text in `at..end` is a literal token, which has no lowercase letters.
     const fn is_token(&self, at: usize, end: usize) -> bool {
-        let text = self.row.syntax.as_bytes();
+        let text = self.entry.syntax.as_bytes();
         let mut at = self.after_name(at, end);
         if matches!(text[at], b'[' | b'(' | b'|') {
             return false;
@@ -257,7 +267,7 @@ impl<const N: usize> Reader<'_, N> {
 
     /// Returns the offset after the `name=` prefix at `start`, or `start` if there is none.
     const fn after_name(&self, start: usize, end: usize) -> usize {
-        let (text, mut at) = (self.row.syntax.as_bytes(), start);
+        let (text, mut at) = (self.entry.syntax.as_bytes(), start);
         while at < end && matches!(text[at], b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_') {
             at += 1;
         }
@@ -273,21 +283,22 @@ impl<const N: usize> Reader<'_, N> {
         if body == at {
             None
         } else {
-            Some(part(self.row.syntax, at, body - 1))
+            Some(substring(self.entry.syntax, at, body - 1))
         }
     }
 
     const fn token_before(&self, at: usize) -> usize {
         let mut start = at - 1;
-        while start > 0 && !matches!(self.row.syntax.as_bytes()[start - 1], b' ' | b'[' | b'(') {
+        while start > 0 && !matches!(self.entry.syntax.as_bytes()[start - 1], b' ' | b'[' | b'(') {
             start -= 1;
         }
         start
     }
 
-    /// Returns the first token or name in a group, at any nesting depth.
+    /// Returns the first keyword or placeholder of a bracketed group in the syntax string, skipping
+    /// any nested opening brackets.
     const fn first_word(&self, mut at: usize, end: usize) -> &'static str {
-        let text = self.row.syntax.as_bytes();
+        let text = self.entry.syntax.as_bytes();
         while matches!(text[at], b'[' | b'(') {
             at += 1;
         }
@@ -295,21 +306,22 @@ impl<const N: usize> Reader<'_, N> {
         while at < end && !matches!(text[at], b' ' | b']' | b')' | b'.' | b':') {
             at += 1;
         }
-        part(self.row.syntax, start, at)
+        substring(self.entry.syntax, start, at)
     }
 }
 
-/// Looks up the version of a token or name in a list such as `2.6.12 EX PX; 6.0.0 KEEPTTL`.
+/// Returns the version under which `list` names the argument `wanted`. In the list
+/// `2.6.12 EX PX; 6.0.0 KEEPTTL`, the version of `PX` is `2.6.12`.
 const fn version_of(wanted: &str, list: &'static str) -> Option<&'static str> {
-    let (mut words, mut version) = (Words::of(list), "");
+    let (mut words, mut version) = (Words::describe_arguments_of(list), "");
     while let Some(word) = words.next() {
         let word = match word.as_bytes() {
-            [.., b';'] => part(word, 0, word.len() - 1),
+            [.., b';'] => substring(word, 0, word.len() - 1),
             _ => word,
         };
         if word.as_bytes()[0].is_ascii_digit() {
             version = word;
-        } else if same(word, wanted) {
+        } else if str_eq(word, wanted) {
             return Some(version);
         }
     }
@@ -325,7 +337,7 @@ const fn parse_kind(name: &str) -> Option<ArgKind> {
     })
 }
 
-/// Returns the default type for an argument name.
+/// Infers the type of an argument from its name, for a placeholder without an explicit `:type`.
 const fn kind_of(name: &str) -> ArgKind {
     match name.as_bytes() {
         b"bit" | b"bits" | b"client-id" | b"cluster_bus_port" | b"config-epoch" | b"count"
@@ -365,10 +377,11 @@ const fn name_of_token(word: &str, lowercase: &'static str) -> &'static str {
     }
 }
 
-/// Returns the default `COMMAND DOCS` name of a group that starts with `first`.
+/// Returns the name that `COMMAND DOCS` reports for an unnamed block or choice, based on its first
+/// word. For example, `[NX | XX]` is named `condition`.
 #[expect(
     clippy::panic,
-    reason = "ends the build: a group needs a name, `name=(...)`"
+    reason = "fails the build if a group needs an explicit name: `name=(...)`"
 )]
 const fn name_of_group(first: &'static str) -> &'static str {
     match first.as_bytes() {
@@ -421,13 +434,13 @@ mod tests {
             .join(", ")
     }
 
-    fn of(name: &str) -> String {
+    fn describe_arguments_of(name: &str) -> String {
         let command = TABLE.find_by_full_name(name.as_bytes());
         command.map_or(String::new(), |command| describe(command.arguments))
     }
 
     #[test]
-    fn option_names_derive_from_tokens() {
+    fn set_syntax_parses_to_expected_argument_names_and_versions() {
         let expected = "key:key rule=0, value:string, \
                         condition:oneof since=2.6.12 optional (nx:pure-token NX, xx:pure-token XX), \
                         comparison:oneof since=8.4.0 optional (comparison-value:string IFEQ, \
@@ -438,17 +451,17 @@ mod tests {
                         unix-time-seconds:unix-time EXAT since=6.2.0, \
                         unix-time-milliseconds:unix-time PXAT since=6.2.0, \
                         keepttl:pure-token KEEPTTL since=6.0.0)";
-        assert_eq!(of("set"), expected);
+        assert_eq!(describe_arguments_of("set"), expected);
     }
 
     #[test]
-    fn groups_nest_and_repeat() {
+    fn sort_and_xadd_syntax_parses_to_nested_and_repeated_arguments() {
         let expected = "key:key rule=0, by-pattern:pattern BY shown=pattern rule=1 optional, \
                         limit:block LIMIT optional (offset:integer, count:integer), \
                         get-pattern:pattern GET shown=pattern rule=1 optional multiple multiple_token, \
                         order:oneof optional (asc:pure-token ASC, desc:pure-token DESC), \
                         sorting:pure-token ALPHA optional, destination:key STORE rule=2 optional";
-        assert_eq!(of("sort"), expected);
+        assert_eq!(describe_arguments_of("sort"), expected);
         let expected = "key:key rule=0, nomkstream:pure-token NOMKSTREAM since=6.2.0 optional, \
                         condition:oneof optional (keepref:pure-token KEEPREF, delref:pure-token DELREF, \
                         acked:pure-token ACKED), \
@@ -458,18 +471,18 @@ mod tests {
                         threshold:string, count:integer LIMIT since=6.2.0 optional), \
                         id-selector:oneof (auto-id:pure-token *, id:string), \
                         data:block multiple (field:string, value:string)";
-        assert_eq!(of("xadd"), expected);
+        assert_eq!(describe_arguments_of("xadd"), expected);
     }
 
     #[test]
-    fn tokens_attach_to_following_argument() {
+    fn syntax_keyword_followed_by_value_parses_as_one_argument() {
         let expected = "group-block:block GROUP (group:string, consumer:string), \
                         count:integer COUNT optional, milliseconds:integer BLOCK optional, \
                         noack:pure-token NOACK optional, \
                         streams:block STREAMS (key:key rule=0 multiple, ID:string multiple)";
-        assert_eq!(of("xreadgroup"), expected);
+        assert_eq!(describe_arguments_of("xreadgroup"), expected);
         let expected = "args:oneof (host-port:block (host:string, port:integer), \
                         no-one:block (no:pure-token NO, one:pure-token ONE))";
-        assert_eq!(of("replicaof"), expected);
+        assert_eq!(describe_arguments_of("replicaof"), expected);
     }
 }

@@ -1,9 +1,12 @@
-//! The command table: one row per command or subcommand, in the order of `COMMAND`.
+//! The command table: one entry per command or subcommand, in the order of `COMMAND`.
+//!
+//! The doc comment of an entry is the summary that `COMMAND DOCS` returns, and must fit on one
+//! line. The command reference in the manual is generated from this table by `tests/reference.rs`.
 
-/// Calls the macro `$then` with every row of the command table.
+/// Calls the macro `$then` with every entry of the command table.
 ///
-/// `$then` receives `#[doc = "summary"] kind name "syntax" { field: value, }` for each row, in the
-/// order of the command numbers:
+/// `$then` receives `#[doc = "summary"] kind name "syntax" { field: value, }` for each entry, in
+/// the order of [`Table::all`](crate::Table::all):
 ///
 /// ```
 /// macro_rules! syntaxes {
@@ -15,32 +18,32 @@
 /// assert_eq!(syntaxes[0], "GET key");
 /// ```
 ///
-/// # Writing a row
+/// # Writing an entry
 ///
 /// ```text
-/// /// Sets several keys at once.
+/// /// Stores strings at several keys atomically.
 /// fn mset "MSET (key value)..." {
 ///     group: String, since: "1.0.1", cost: "O(N)", flags: "write denyoom", keys: "OW update",
 /// }
-/// /// Ends a pause.
+/// /// Resumes the clients that CLIENT PAUSE has paused.
 /// client Unpause "CLIENT UNPAUSE" => client_control::unpause {
 ///     group: Connection, since: "6.2.0", cost: "O(N)", flags: "admin noscript loading stale",
 /// } with ALLOW_PAUSED
 /// ```
 ///
 /// - **Kind and name.** `fn mset` is executed by the function `mset` of `shoal-keyspace`.
-///   `container` only groups the subcommands in the rows that follow. `node`, or the name of a
-///   container, is executed by the node.
+///   `container` only groups the subcommands in the entries that follow. Any other kind (`node`,
+///   or the name of a container) marks a command that the node executes itself.
 /// - **Syntax.** `[optional]`, `(one | other)`, `repeated...`, `TOKEN argument`. Argument types and
 ///   the names in `COMMAND DOCS` are inferred, or given as in `min:string` and `by=(...)`. The
 ///   syntax determines the arity and the positions of the keys.
-/// - **`=> handler`** names the function of `shoal-core` that executes a node command. Rows that
+/// - **`=> handler`** names the function of `shoal-core` that executes a node command. Entries that
 ///   share a function can pass it one more argument: `=> help::show(help::CLIENT)`.
 /// - **Fields.** `keys` has the key flags in the order of the syntax: `"OW update, RO access"`.
 ///   `rules` replaces it if the syntax does not locate the keys. `acl` lists the categories if the
-///   flags and the group do not imply them. `Row` in `rows.rs` documents the other fields.
+///   flags and the group do not imply them. `Entry` in `entries.rs` documents the other fields.
 /// - **`with`** lists the [`Attributes`](crate::Attributes) of the command: the special cases that
-///   a server must handle and `COMMAND` does not report. The attributes in the row of a container
+///   a server must handle and `COMMAND` does not report. The attributes of a container's entry
 ///   apply to each of its subcommands instead of the container.
 ///
 /// `$then` receives neither the handler nor the attributes. A misspelled flag, attribute or
@@ -52,7 +55,8 @@ macro_rules! table {
     };
 }
 
-/// Calls `$then` with the rows, stripped of handlers and attributes.
+/// Calls the macro `$then` with the command table entries, after removing their handlers and
+/// attributes.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! public_rows {
@@ -65,8 +69,9 @@ macro_rules! public_rows {
     };
 }
 
-/// Calls `$then` with `$prefix` and the rows as written. For Shoal's own crates: the grammar can
-/// change in any release.
+/// Calls the macro `$then` with `$prefix` and the complete command table entries, including
+/// handlers and attributes. Only for Shoal's own crates, because the grammar can change in any
+/// release.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! full_table {
@@ -1049,14 +1054,14 @@ macro_rules! full_table {
         group: Generic, since: "1.0.0",
         cost: "O(N+M*log(M)) for N elements and M returned elements; O(N) if sorting is skipped",
         flags: "write denyoom movablekeys", acl: "@dangerous @list @set @sortedset",
-        rules: &[KeySpec::one(1, READ), SORTED_BY, SORTED_INTO],
+        rules: &[KeySpec::one(1, READ), SORT_PATTERN_KEYS, SORT_STORE_KEY],
     } with READS_UNNAMED_KEYS
     /// Sorts a list, set or sorted set, and returns the result.
     fn sort_ro "SORT_RO key [BY by-pattern=pattern] [LIMIT (offset count)] [GET get-pattern=pattern]... [ASC | DESC] [ALPHA]" {
         group: Generic, since: "7.0.0",
         cost: "O(N+M*log(M)) for N elements and M returned elements; O(N) if sorting is skipped",
         flags: "readonly movablekeys", acl: "@dangerous @list @set @sortedset",
-        rules: &[KeySpec::one(1, READ), SORTED_BY],
+        rules: &[KeySpec::one(1, READ), SORT_PATTERN_KEYS],
     } with READS_UNNAMED_KEYS
     /// Sets the TTL of a key, in seconds.
     fn expire "EXPIRE key seconds [NX | XX | GT | LT]" {
@@ -1149,7 +1154,7 @@ macro_rules! full_table {
     node Migrate "MIGRATE host port key-selector=(key | \"\") destination-db timeout:integer [COPY] [REPLACE] authentication=[AUTH auth=password | AUTH2 (username password)] [KEYS keys=key...]" => migrate::migrate {
         group: Generic, since: "2.6.0",
         cost: "DUMP and DEL on the source, RESTORE on the target, and O(N) to transfer N bytes", flags: "write movablekeys",
-        acl: "@dangerous @keyspace", rules: MIGRATED, finder: Some(keys_of_migrate),
+        acl: "@dangerous @keyspace", rules: MIGRATE_KEYS, finder: Some(keys_of_migrate),
         added: "3.0.0 COPY REPLACE; 3.0.6 KEYS; 4.0.7 AUTH; 6.0.0 AUTH2", tips: &["nondeterministic_output"],
         history: &[
             ("3.0.0", "Added `COPY` and `REPLACE`."),
