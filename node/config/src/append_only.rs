@@ -1,4 +1,4 @@
-//! The AOF options, grouped because the node copies all of them when one changes.
+//! The AOF options as one struct, which the node reads again whenever any of them changes.
 
 use crate::config::Config;
 use crate::options;
@@ -28,7 +28,8 @@ pub struct AppendOnly {
     pub fsync: AppendFsync,
     /// Whether syncing is suspended while a snapshot is written (`no-appendfsync-on-rewrite`).
     pub no_fsync_on_rewrite: bool,
-    /// Growth in percent that triggers a rewrite; 0 disables (`auto-aof-rewrite-percentage`).
+    /// The growth of the AOF since its last rewrite, in percent, that triggers another rewrite.
+    /// Zero disables automatic rewrites (`auto-aof-rewrite-percentage`).
     pub rewrite_percentage: u64,
     /// Minimum size in bytes for an automatic rewrite (`auto-aof-rewrite-min-size`).
     pub rewrite_min_size: u64,

@@ -1,8 +1,9 @@
 //! The command line of redis-server: `[redis.conf] [-] [--option value …]`.
 //!
 //! Options are converted to configuration lines with quoted values and appended to the file, so
-//! they follow its rules for errors and precedence. An argument right after an option name is a
-//! value even if it starts with `--`, except that a bare `--save` means `save ""`.
+//! they follow its rules for errors and precedence. The argument after an option name is a value
+//! even if it starts with `--`. The exception is `--save`, which means `save ""` if no value
+//! follows.
 
 use std::borrow::Cow;
 
@@ -16,10 +17,10 @@ pub struct CommandLine {
     pub file: Option<Vec<u8>>,
     /// Whether to read additional configuration from standard input.
     pub stdin: bool,
-    /// The options as lines of redis.conf.
+    /// The `--option value` arguments, converted to lines of redis.conf.
     options: Vec<u8>,
     /// Whether the command line had any arguments.
-    given: bool,
+    has_arguments: bool,
 }
 
 impl CommandLine {
@@ -34,27 +35,27 @@ impl CommandLine {
     /// assert_eq!(line.compose(b"port 1\n", b""), b"port 1\n\nport \"7000\" ");
     /// ```
     #[must_use]
-    pub fn parse(words: &[Vec<u8>]) -> Self {
+    pub fn parse(args: &[Vec<u8>]) -> Self {
         let mut line = Self {
-            given: !words.is_empty(),
+            has_arguments: !args.is_empty(),
             ..Self::default()
         };
-        let mut rest = words;
-        if let Some((first, others)) = words.split_first()
+        let mut rest = args;
+        if let Some((first, others)) = args.split_first()
             && first.first().is_some_and(|byte| *byte != b'-')
         {
             line.file = Some(first.clone());
             rest = others;
         }
         let mut name_has_value = true;
-        for (index, word) in rest.iter().enumerate() {
+        for (index, arg) in rest.iter().enumerate() {
             let first_or_last = (index == 0 && line.file.is_none()) || index + 1 == rest.len();
-            if word == b"-" && first_or_last {
+            if arg == b"-" && first_or_last {
                 line.stdin = true;
-            } else if name_has_value && word.starts_with(b"--") {
-                name_has_value = line.option_name(word, rest.get(index + 1));
+            } else if name_has_value && arg.starts_with(b"--") {
+                name_has_value = line.start_option(arg, rest.get(index + 1));
             } else {
-                quote(word, &mut line.options);
+                quote(arg, &mut line.options);
                 line.options.push(b' ');
                 name_has_value = true;
             }
@@ -62,35 +63,38 @@ impl CommandLine {
         line
     }
 
-    /// Starts the line for an option. Returns whether a following `--name` is another option.
-    fn option_name(&mut self, word: &[u8], next: Option<&Vec<u8>>) -> bool {
+    /// Starts a configuration line for the `--name` argument `arg`. Returns `true` if a following
+    /// argument that starts with `--` is another option, and `false` if it is this option's value.
+    fn start_option(&mut self, arg: &[u8], next: Option<&Vec<u8>>) -> bool {
         if !self.options.is_empty() {
             self.options.push(b'\n');
         }
         self.options
-            .extend_from_slice(word.get(2..).unwrap_or_default());
+            .extend_from_slice(arg.get(2..).unwrap_or_default());
         self.options.push(b' ');
         // A single argument such as `"--port 7000"` already includes its value.
-        if split_words(word).is_none_or(|words| words.len() != 1) {
+        if split_words(arg).is_none_or(|args| args.len() != 1) {
             return true;
         }
         let next_is_option = next.is_some_and(|next| next.starts_with(b"--"));
-        if word.eq_ignore_ascii_case(b"--save") && (next_is_option || next.is_none()) {
+        if arg.eq_ignore_ascii_case(b"--save") && (next_is_option || next.is_none()) {
             self.options.extend_from_slice(b"\"\"");
             return next_is_option;
         }
-        word.eq_ignore_ascii_case(b"--sentinel") && next_is_option
+        arg.eq_ignore_ascii_case(b"--sentinel") && next_is_option
     }
 
-    /// Concatenates the file, standard input and the options into one configuration text.
+    /// Concatenates the file, standard input and the command-line options into one configuration
+    /// text.
     ///
-    /// Each part is decoded separately. A part that cannot be decoded is left unchanged, so that
-    /// [`Config::load`](crate::Config::load) rejects it.
+    /// The file and standard input are each converted to UTF-8 with [`read_text`]. If that fails,
+    /// the bytes are left unchanged, so that [`Config::load`](crate::Config::load) reports the
+    /// error.
     #[must_use]
     pub fn compose(&self, file: &[u8], stdin: &[u8]) -> Vec<u8> {
         let plain = |part| read_text(part).unwrap_or(Cow::Borrowed(part));
         let mut text = [plain(file), plain(stdin)].concat();
-        if self.given {
+        if self.has_arguments {
             text.push(b'\n');
             text.extend_from_slice(&self.options);
         }
@@ -103,8 +107,8 @@ mod tests {
     use super::*;
 
     fn options(line: &str) -> String {
-        let words: Vec<Vec<u8>> = line.split(' ').map(Into::into).collect();
-        String::from_utf8(CommandLine::parse(&words).options).unwrap()
+        let args: Vec<Vec<u8>> = line.split(' ').map(Into::into).collect();
+        String::from_utf8(CommandLine::parse(&args).options).unwrap()
     }
 
     #[test]
@@ -121,37 +125,37 @@ mod tests {
     }
 
     #[test]
-    fn bare_save_means_empty_value() {
+    fn save_option_without_value_means_empty_value() {
         assert_eq!(options("--save --port 1"), "save \"\"\nport \"1\" ");
         assert_eq!(options("--port 1 --save"), "port \"1\" \nsave \"\"");
         assert_eq!(options("--save 900 1"), "save \"900\" \"1\" ");
     }
 
     #[test]
-    fn name_and_value_may_share_one_argument() {
-        let words = [
+    fn option_name_and_value_in_one_argument_are_accepted() {
+        let args = [
             b"--port 6380".to_vec(),
             b"--save".to_vec(),
             b"3600 1".to_vec(),
         ];
         assert_eq!(
-            CommandLine::parse(&words).options,
+            CommandLine::parse(&args).options,
             b"port 6380 \nsave \"3600 1\" "
         );
     }
 
     #[test]
     fn dash_as_first_or_last_argument_selects_stdin() {
-        for words in [
+        for args in [
             vec!["-"],
             vec!["a.conf", "-"],
             vec!["-", "--port", "1"],
             vec!["--port", "1", "-"],
         ] {
-            let words: Vec<Vec<u8>> = words.into_iter().map(Into::into).collect();
-            assert!(CommandLine::parse(&words).stdin, "{words:?}");
+            let args: Vec<Vec<u8>> = args.into_iter().map(Into::into).collect();
+            assert!(CommandLine::parse(&args).stdin, "{args:?}");
         }
-        let words: Vec<Vec<u8>> = ["--port", "-", "1"].map(Into::into).to_vec();
-        assert!(!CommandLine::parse(&words).stdin);
+        let args: Vec<Vec<u8>> = ["--port", "-", "1"].map(Into::into).to_vec();
+        assert!(!CommandLine::parse(&args).stdin);
     }
 }

@@ -1,7 +1,7 @@
 //! Validation of text options, with the error messages of Redis.
 
 use crate::kind::Check;
-use crate::title::is_title;
+use crate::title::is_valid_template;
 
 /// Maximum length of a host name on the cluster bus, including the NUL terminator.
 const HOSTNAME_LEN: usize = 256;
@@ -9,7 +9,7 @@ const HOSTNAME_LEN: usize = 256;
 /// Validates the value of a text option. `Err` holds the reason for rejecting it.
 pub(crate) fn check_text(check: Check, text: &[u8]) -> Result<(), String> {
     let is_path = text.iter().any(|byte| matches!(byte, b'/' | b'\\'));
-    let refusal = match check {
+    let reason = match check {
         Check::Any => return Ok(()),
         Check::FileName if is_path => "dbfilename can't be a path, just a filename",
         Check::FileNameNotEmpty if text.is_empty() => "appendfilename can't be empty",
@@ -29,16 +29,17 @@ pub(crate) fn check_text(check: Check, text: &[u8]) -> Result<(), String> {
         Check::NodeName if !text.iter().all(|byte| is_valid_aux_byte(*byte)) => {
             "Announced human node name contained invalid character"
         }
-        Check::ProcTitle if !is_title(text) => {
+        Check::ProcTitle if !is_valid_template(text) => {
             "template format is invalid or contains unknown variables"
         }
         _ => return Ok(()),
     };
-    Err(refusal.into())
+    Err(reason.into())
 }
 
-/// Returns whether a byte is allowed in an auxiliary field of nodes.conf. Redis also accepts
-/// spaces, commas, `=` and quotes, and then fails to parse its own file.
+/// Returns whether a byte is allowed in a node name, which nodes.conf stores as a `name=value`
+/// field after the address. Redis also accepts spaces, commas, `=` and quotes, and then fails to
+/// parse its own nodes.conf.
 fn is_valid_aux_byte(byte: u8) -> bool {
     byte > b' ' && byte != 0x7f && !b"!#$%&()*+:;<>?@[]{|}~^,=\"'\\".contains(&byte)
 }

@@ -34,18 +34,20 @@ impl ParsedLine {
     }
 }
 
-/// Returns the index of the token that starts a trailing comment. A token such as `#secret` can be
-/// a value, so it starts a comment only where Redis would reject the line.
+/// Returns the index of the token that starts a trailing comment, if any.
+///
+/// A value can also start with `#`, as in `requirepass #secret`. To keep the meaning of valid Redis
+/// files, a token starts a comment only in a position where Redis would reject the line.
 fn comment_index(found: &Split) -> Option<usize> {
     let name = found.tokens.first()?.bytes.to_ascii_lowercase();
     let first_possible = match name.as_slice() {
         b"rename-command" => 3,
         _ => 2,
     };
-    let bare_only = name == b"user";
+    let needs_lone_hash = name == b"user";
     let mut tokens = found.tokens.iter().enumerate().skip(first_possible);
     tokens
-        .find(|(_, token)| token.looks_like_comment() && (!bare_only || token.bytes == b"#"))
+        .find(|(_, token)| token.looks_like_comment() && (!needs_lone_hash || token.bytes == b"#"))
         .map(|(index, _)| index)
 }
 
@@ -59,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn row_36_trailing_comments_are_cut_but_never_inside_quotes() {
+    fn row_36_trailing_comment_is_removed_but_hash_sign_in_value_is_kept() {
         for (line, expected) in [
             ("port 7000 # don't", "port 7000"),
             ("port 7000 #don't", "port 7000"),

@@ -1,7 +1,7 @@
 //! Deprecated items, kept so that existing programs compile.
 //!
-//! [`OptionId`] is a closed enum, so it is frozen. Every item here treats an option without an
-//! `OptionId` as unknown, as it did before the option was added.
+//! Programs may match [`OptionId`] exhaustively, so it never gets new variants. The items that use
+//! `OptionId` treat an option without a variant as unknown.
 
 #![allow(deprecated, reason = "these items refer to each other")]
 
@@ -290,7 +290,8 @@ impl OptionSpec {
     }
 }
 
-/// Like [`options::find`], but returns `None` for an option without an [`OptionId`].
+/// Finds an option by name, like [`options::find`], but returns `None` for an option that has no
+/// [`OptionId`].
 #[deprecated = "use `options::find`"]
 #[must_use]
 pub fn lookup(name: &[u8]) -> Option<(&'static OptionSpec, &'static str)> {
@@ -355,7 +356,8 @@ impl Config {
         self.value(id).string()
     }
 
-    /// Returns the number of an enumerated option's keyword, or the bits of several keywords.
+    /// Returns the number that represents the keyword of an enumerated option. For an option with
+    /// several keywords, returns the bitwise OR of their numbers.
     #[deprecated = "use `Config::read`"]
     #[must_use]
     pub fn word(&self, id: OptionId) -> u32 {
@@ -387,8 +389,8 @@ impl Config {
         pairs: &[(&[u8], &[u8])],
         context: SetContext,
     ) -> Result<Vec<Change>, SetError> {
-        let is_later = |name| options::find(name).is_some() && lookup(name).is_none();
-        if let Some((name, _)) = pairs.iter().find(|(name, _)| is_later(name)) {
+        let lacks_option_id = |name| options::find(name).is_some() && lookup(name).is_none();
+        if let Some((name, _)) = pairs.iter().find(|(name, _)| lacks_option_id(name)) {
             return Err(SetError::Unknown(lossy(name)));
         }
         let updates = self.update(pairs, context)?.into_iter();
@@ -656,7 +658,8 @@ mod tests {
 
     #[test]
     fn option_id_keeps_released_variants_and_maps_each_to_its_option() {
-        // `TABLE` has every variant, because the match in `from` is exhaustive.
+        // `TABLE` contains every variant: it is generated from the same list as the exhaustive
+        // `match` in `From<OptionId> for Id`.
         assert_eq!(TABLE.len(), 218, "OptionId is frozen");
         assert!(TABLE.is_sorted_by(|a, b| a.name < b.name));
         let config = Config::new();
@@ -672,7 +675,7 @@ mod tests {
     }
 
     #[test]
-    fn option_without_option_id_is_unknown_to_deprecated_items() {
+    fn deprecated_api_treats_option_without_enum_variant_as_unknown() {
         assert!(TABLE.iter().all(|spec| spec.name != "a-test-period"));
         assert!(lookup(b"a-test-period").is_none());
         let mut config = Config::new();
@@ -683,7 +686,7 @@ mod tests {
     }
 
     #[test]
-    fn set_returns_changes_that_undo_reverts() {
+    fn deprecated_set_returns_changes_that_undo_reverts() {
         let mut config = Config::new();
         let changes = config.set(&[(b"slave-priority", b"7")], SetContext::default());
         let expected = vec![Change {
@@ -699,7 +702,7 @@ mod tests {
     }
 
     #[test]
-    fn untyped_accessors_return_value_or_zero_for_other_kinds() {
+    fn deprecated_getters_return_option_value_or_zero_if_type_differs() {
         let config = Config::new();
         assert!(config.is_on(OptionId::ProtectedMode));
         assert_eq!(config.number(OptionId::ListMaxListpackSize), -2);

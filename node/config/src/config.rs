@@ -12,12 +12,13 @@ use crate::{get, load, rewrite, set, title};
 /// Read an option by passing a constant from [`options`] to [`Config::read`], or with its getter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// One value per row of the table.
+    /// The value of every option, in the order of the option table.
     values: Vec<Value>,
     directives: Directives,
 }
 
-/// Directives that are not options: they can repeat, and CONFIG GET does not return them.
+/// The lines of redis.conf that do not set an option. Such directives can occur several times, and
+/// CONFIG GET does not return them.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Directives {
     /// `user` lines: the name and its rules, in order.
@@ -44,8 +45,8 @@ impl Config {
         }
     }
 
-    /// Returns the value of an option, in the type of its key. Costs one array lookup, plus a copy
-    /// if the type is a string or a vector.
+    /// Returns the value of an option as its Rust type. Costs one array lookup, plus a copy if the
+    /// type is a string or a vector.
     #[inline]
     #[must_use]
     pub fn read<T>(&self, key: Key<T>) -> T {
@@ -62,7 +63,7 @@ impl Config {
     #[inline]
     #[must_use]
     pub fn raw(&self, id: Id) -> &Value {
-        &self.values[id.row()]
+        &self.values[id.index()]
     }
 
     /// Returns an option as CONFIG GET formats it.
@@ -89,7 +90,7 @@ impl Config {
 
     /// Stores a value, which must have been parsed for this option.
     pub(crate) fn put(&mut self, id: Id, value: Value) {
-        self.values[id.row()] = value;
+        self.values[id.index()] = value;
     }
 
     /// Records the absolute path of the process's working directory in the `dir` option.
@@ -138,8 +139,10 @@ impl Config {
         get::get(self, patterns)
     }
 
-    /// Sets all of the options or none, as CONFIG SET does, and returns those that changed. The
-    /// caller applies the updates, or passes them to [`Config::revert`].
+    /// Sets several options atomically, as CONFIG SET does, and returns the options that changed.
+    ///
+    /// The caller then puts the new values into effect. If that fails, the caller passes the
+    /// updates to [`Config::revert`].
     ///
     /// # Errors
     /// Returns the error reply. The configuration is unchanged.
@@ -192,13 +195,13 @@ impl Config {
 }
 
 fn default_value(spec: &Definition) -> Value {
-    let words: Vec<&[u8]> = match (spec.default, spec.is_multi()) {
+    let args: Vec<&[u8]> = match (spec.default, spec.is_multi()) {
         ("", _) => vec![b""],
         (text, true) => text.split(' ').map(str::as_bytes).collect(),
         (text, false) => vec![text.as_bytes()],
     };
-    // A test parses every default, so the fallback is unreachable.
-    parse(spec, &words, None, true).unwrap_or(Value::Text(None))
+    // `parse` cannot fail here, because a unit test checks that every default is valid.
+    parse(spec, &args, None, true).unwrap_or(Value::Text(None))
 }
 
 /// Returns whether the value of the named option must be kept out of logs.
@@ -212,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_default_parses_and_round_trips() {
+    fn every_option_default_parses_and_formats_to_same_text() {
         for spec in options::all() {
             let value = default_value(spec);
             let shown = String::from_utf8(show(spec, &value)).unwrap();
@@ -226,10 +229,10 @@ mod tests {
     }
 
     #[test]
-    fn table_is_sorted_and_names_are_unique() {
+    fn option_table_is_sorted_and_names_are_unique() {
         assert!(options::all().is_sorted_by_key(|spec| spec.name));
         for (index, spec) in options::all().iter().enumerate() {
-            assert_eq!(spec.id.row(), index, "{}", spec.name);
+            assert_eq!(spec.id.index(), index, "{}", spec.name);
         }
         let mut names: Vec<&str> = options::all()
             .iter()
@@ -239,6 +242,10 @@ mod tests {
         let count = names.len();
         names.sort_unstable();
         names.dedup();
-        assert_eq!(names.len(), count, "a name stands twice");
+        assert_eq!(
+            names.len(),
+            count,
+            "an option name or alias is defined twice"
+        );
     }
 }

@@ -1,11 +1,13 @@
-//! Configuration errors. The messages match Redis, because users and its tests search for them.
+//! Configuration errors. The messages match those of Redis, because users search for them and the
+//! Redis test suite matches on them.
 
 use std::borrow::Cow;
 
 /// The Redis version that this node reports.
 ///
-/// The node behaves like 7.2 and has the commands of 7.4. redis-py and Jedis enable client-side
-/// caching only from 7.4; from version 8, clients would expect vector sets, JSON and search.
+/// The node behaves like Redis 7.2 and also has the commands of 7.4. It reports 7.4 because
+/// redis-py and Jedis enable client-side caching only from that version. It does not report 8,
+/// because clients would then expect vector sets, JSON and search.
 pub const REDIS_VERSION: &str = "7.4.7";
 
 /// The error message for an attempt to run this node as a Sentinel.
@@ -53,7 +55,8 @@ pub enum SetError {
     /// The option cannot be set, or the value is invalid.
     #[error("ERR CONFIG SET failed (possibly related to argument '{argument}') - {reason}")]
     Refused {
-        /// The option name: in the client's spelling, or in lowercase if the value is invalid.
+        /// The name of the option. For an invalid value, the name is lowercase; for other errors,
+        /// it is spelled as the client sent it.
         argument: String,
         /// The reason for the rejection.
         reason: String,
@@ -63,8 +66,8 @@ pub enum SetError {
     Loading,
 }
 
-/// Formats a line error as Redis does. If the line is long enough to be truncated, the reason comes
-/// first so that it is not overlooked.
+/// Formats the error for an invalid configuration line as Redis does, with the reason last. If the
+/// line is so long that it is truncated, the reason comes first so that it is not overlooked.
 fn at_line(line: usize, text: &str, reason: &str) -> String {
     let location = format!("Reading the configuration file, at line {line}");
     match truncate(text) {

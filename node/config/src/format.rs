@@ -1,7 +1,9 @@
-//! Formats pair the syntax of an option with its Rust type.
+//! Option formats. A format defines the syntax of an option in redis.conf, and converts the parsed
+//! value to the option's Rust type.
 //!
-//! A table row whose type does not match its format fails to compile. [`Kind`] and [`Value`] are
-//! closed public enums, so a new format reuses their variants with its own `validate` and `decode`.
+//! An entry of the option table whose type does not match its format fails to compile. [`Kind`] and
+//! [`Value`] are exhaustive public enums and cannot get new variants, so a new format reuses
+//! existing variants with its own `validate` and `decode` functions.
 
 use core::time::Duration;
 
@@ -19,7 +21,8 @@ pub(crate) struct Format<T> {
     pub(crate) decode: fn(&Value) -> T,
 }
 
-/// Checks a value that has the syntax of its [`Kind`]. Returns the reason for rejecting it.
+/// A function that applies additional checks to an option value after it was parsed. The error is
+/// the reason for rejecting the value.
 pub(crate) type Validate = fn(&Value) -> Result<(), &'static str>;
 
 const fn format<T>(kind: Kind, decode: fn(&Value) -> T) -> Format<T> {
@@ -30,7 +33,7 @@ const fn format<T>(kind: Kind, decode: fn(&Value) -> T) -> Format<T> {
     }
 }
 
-/// The type of an integer option. `Option<T>` represents zero as `None`.
+/// A Rust type as which an integer option can be read. `Option<T>` reads zero as `None`.
 pub(crate) trait Integer {
     /// The smallest and largest value that an option of this type may accept.
     const RANGE: (i128, i128);
@@ -50,7 +53,8 @@ macro_rules! integers {
     )*};
 }
 
-// `usize` saturates on 32-bit targets.
+// A `usize` option may have the range of `u64` on every target. On a 32-bit target, a value that is
+// too large is read as `usize::MAX`.
 integers!(u16: u16, u32: u32, u64: u64, i64: i64, usize: u64);
 
 impl<T: Integer> Integer for Option<T> {
@@ -102,10 +106,12 @@ pub(crate) const fn optional_text(check: Check) -> Format<Option<String>> {
     format(Kind::OptionalText(check), Value::string)
 }
 
-/// Like [`optional_text`], but CONFIG REWRITE keeps the line when the value is empty.
+/// A text option that is read as `None` if it is empty. CONFIG REWRITE keeps the line of such an
+/// option, whereas it removes the line of an empty [`optional_text`] option.
 pub(crate) const TEXT_OR_NONE: Format<Option<String>> =
     format(Kind::Text(Check::Any), Value::string);
-/// Like [`optional_text`], but preserves invalid UTF-8.
+/// A user name, password or secret. The value is read as bytes, because it need not be UTF-8, and
+/// as `None` if it is empty.
 pub(crate) const CREDENTIAL: Format<Option<Vec<u8>>> =
     format(Kind::OptionalText(Check::Any), |v| v.bytes().map(Vec::from));
 pub(crate) const DIRECTORY: Format<String> =
@@ -114,7 +120,8 @@ pub(crate) const BOOL: Format<bool> = format(Kind::Bool, |v| matches!(v, Value::
 pub(crate) const MEMORY_OR_PERCENT: Format<i64> = format(Kind::MemoryOrPercent(100), i64::decode);
 pub(crate) const FILE_MODE: Format<Option<u32>> = format(Kind::Octal(0o777), Option::decode);
 
-/// Defines formats whose value is stored in a dedicated variant of [`Value`].
+/// Defines the formats of options with a compound value, such as `save` or `bind`. Each line gives
+/// the Rust type, the [`Kind`], and the conversion from the matching [`Value`] variant.
 macro_rules! structured {
     ($($name:ident: $ty:ty = $kind:ident, $stored:pat => $decoded:expr;)*) => {$(
         pub(crate) const $name: Format<$ty> = format(Kind::$kind, |value| match value {
@@ -137,12 +144,15 @@ structured! {
         Value::List(list) => list.iter().filter_map(|seed| NamedPlace::parse(seed)).collect();
 }
 
-/// Builds the format of an enumerated option from `keyword = stored number => decoded value`.
-/// Without `=> value`, an option decodes to its keyword, so keywords can be added compatibly.
+/// Builds the format of an enumerated option from a list of
+/// `keyword = stored number => Rust value`.
+///
+/// If `=> Rust value` is omitted, the option is read as its keyword string. Keywords can then be
+/// added without adding a variant to a public enum.
 macro_rules! keywords {
-    ($($word:literal = $number:literal),+ $(,)?) => { keywords!($($word = $number => $word),+) };
-    ($($word:literal = $number:literal => $decoded:expr),+ $(,)?) => {
-        format(Kind::Enum(&[$(($word, $number)),+]), |value| {
+    ($($keyword:literal = $number:literal),+ $(,)?) => { keywords!($($keyword = $number => $keyword),+) };
+    ($($keyword:literal = $number:literal => $decoded:expr),+ $(,)?) => {
+        format(Kind::Enum(&[$(($keyword, $number)),+]), |value| {
             let index = [$($number),+].iter().position(|number| *number == value.keyword());
             [$($decoded),+][index.unwrap_or(0)]
         })
@@ -178,7 +188,7 @@ pub(crate) const EVICTION_POLICIES: Format<&str> = keywords! {
     "volatile-lru" = 0, "volatile-lfu" = 1, "volatile-random" = 2, "volatile-ttl" = 3,
     "allkeys-lru" = 4, "allkeys-lfu" = 5, "allkeys-random" = 6, "noeviction" = 7,
 };
-/// Decodes to the facility code of RFC 3164.
+/// The values of `syslog-facility`, which are read as the facility codes of RFC 3164.
 pub(crate) const FACILITIES: Format<u8> = keywords! {
     "user" = 8 => 1,
     "local0" = 0 => 16, "local1" = 1 => 17, "local2" = 2 => 18, "local3" = 3 => 19,
@@ -202,7 +212,7 @@ pub(crate) const LOG_LEVELS: Format<LogLevel> = keywords! {
     "warning" = 3 => LogLevel::Warning,
     "nothing" = 4 => LogLevel::Nothing,
 };
-/// `relative` is a synonym, and decodes to `yes`.
+/// The values of `oom-score-adj`. `relative` is a synonym of `yes`, and is read as `yes`.
 pub(crate) const OOM_MODES: Format<&str> =
     keywords!("no" = 0, "yes" = 1, "relative" = 1, "absolute" = 2);
 pub(crate) const SANITIZE_MODES: Format<&str> = keywords!("no" = 0, "yes" = 1, "clients" = 2);

@@ -75,7 +75,8 @@ pub(crate) fn matches_glob(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
-/// Matches a lowercase byte against the start of `pattern`. Returns the pattern bytes consumed.
+/// Matches a lowercase byte against the first element of the glob `pattern`. On a match, returns
+/// the length of that element in bytes.
 fn match_one(pattern: &[u8], byte: u8) -> Option<usize> {
     match *pattern.first()? {
         b'?' => Some(1),
@@ -120,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn globs_match_as_in_redis() {
+    fn config_get_globs_match_case_insensitively_as_in_redis() {
         for (pattern, text, expected) in [
             ("*", "", true),
             ("*a*b", "xaxxb", true),
@@ -140,14 +141,14 @@ mod tests {
     }
 
     #[test]
-    fn hidden_options_need_their_exact_name() {
+    fn config_get_returns_hidden_option_only_for_its_exact_name() {
         let config = Config::new();
         assert!(config.get(&[b"key-load-del*"]).is_empty());
         assert_eq!(config.get(&[b"key-load-delay"]).len(), 1);
     }
 
     #[test]
-    fn aliases_are_listed_and_exact_names_echoed() {
+    fn config_get_lists_aliases_and_keeps_spelling_of_exact_name() {
         let config = Config::new();
         assert_eq!(config.get(&[b"slave-priority", b"*-priority"]).len(), 2);
         assert_eq!(

@@ -1,4 +1,5 @@
-//! The types of enumerated options, and the getters that do more than read one key.
+//! The Rust types of enumerated options, and the `Config` getters that combine several options or
+//! supply a fallback value.
 
 use crate::append_only::AppendOnly;
 use crate::config::Config;
@@ -20,7 +21,7 @@ pub enum LogLevel {
     Nothing,
 }
 
-/// The clients that may use a command or an option that is disabled by default.
+/// The clients that may use a restricted feature, as set by options such as `enable-debug-command`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Allowed {
     /// No client.
@@ -66,9 +67,9 @@ pub enum Supervised {
     No,
     /// The service manager is detected from environment variables.
     Auto,
-    /// systemd.
+    /// The process is supervised by systemd.
     Systemd,
-    /// upstart.
+    /// The process is supervised by Upstart.
     Upstart,
 }
 
@@ -116,7 +117,9 @@ impl Config {
         }
     }
 
-    /// Returns the bus secrets: first the one to send with, then the one that is also accepted.
+    /// Returns the secrets for authentication on the cluster bus, omitting those that are unset.
+    /// The first is `cluster-auth-secret`, which this node uses to authenticate itself. The second
+    /// is `cluster-auth-other-secret`, which the node also accepts from peers.
     #[must_use]
     pub fn cluster_auth_secrets(&self) -> Vec<Vec<u8>> {
         let own = self.read(options::CLUSTER_AUTH_SECRET);
@@ -128,7 +131,8 @@ impl Config {
     #[must_use]
     pub fn oom_scores(&self) -> Option<OomScores> {
         let mode = self.read(options::OOM_SCORE_ADJ);
-        // The third value is for child processes, and the node has none.
+        // The third value of `oom-score-adj-values` is for forked child processes. Shoal does not
+        // fork, so the value is unused.
         let [primary, replica, _] = self.read(options::OOM_SCORE_ADJ_VALUES);
         (mode != "no").then_some(OomScores {
             relative: mode != "absolute",

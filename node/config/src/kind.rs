@@ -5,19 +5,21 @@
 pub enum Kind {
     /// `yes` or `no`.
     Bool,
-    /// A decimal integer within bounds.
+    /// A decimal integer between the given minimum and maximum, inclusive.
     Int(i128, i128),
-    /// A size in bytes with an optional unit, within bounds.
+    /// A size in bytes with an optional unit such as `mb`, between the given minimum and maximum.
     Memory(i128, i128),
-    /// A size in bytes, or `N%` up to the bound. A percentage is stored as a negative number.
+    /// A size in bytes, or a percentage such as `10%` up to the given maximum. A percentage is
+    /// stored as a negative number.
     MemoryOrPercent(i128),
-    /// An octal number up to the bound.
+    /// An octal number up to the given maximum, such as a file mode.
     Octal(i128),
-    /// One of these keywords or, with [`Flags::MULTI`], several whose values are ORed together.
+    /// One of the listed keywords, each paired with the number that is stored for it. An option
+    /// with [`Flags::MULTI`] accepts several keywords, and stores the bitwise OR of their numbers.
     Enum(&'static [(&'static str, u32)]),
-    /// Any text.
+    /// Text that must satisfy the given [`Check`].
     Text(Check),
-    /// Any text. An empty string means that the option is unset.
+    /// Text that must satisfy the given [`Check`]. An empty string means that the option is unset.
     OptionalText(Check),
     /// The working directory. Loading the option calls
     /// [`Host::change_dir`](crate::Host::change_dir).
@@ -26,17 +28,17 @@ pub enum Kind {
     Bind,
     /// Addresses at which to find cluster members.
     Seeds,
-    /// Snapshot points: pairs of seconds and changes.
+    /// The conditions of the `save` option: pairs of elapsed seconds and a number of changes.
     Save,
     /// Output buffer limits per class of client.
     BufferLimits,
-    /// Three numbers from -2000 to 2000.
+    /// The three OOM score adjustments of `oom-score-adj-values`, each from -2000 to 2000.
     OomValues,
-    /// Classes of keyspace events.
+    /// The letters that select classes of keyspace notifications in `notify-keyspace-events`.
     Events,
     /// The primary's host and port.
     ReplicaOf,
-    /// Percentiles, 0 to 100.
+    /// A list of percentiles, each from 0 to 100.
     Percentiles,
 }
 
@@ -45,7 +47,7 @@ pub enum Kind {
 pub enum Check {
     /// No constraint.
     Any,
-    /// A file name without a directory, possibly empty. The error message names `dbfilename`.
+    /// A file name without a directory, as for `dbfilename`. The name may be empty.
     FileName,
     /// A file name without a directory; not empty.
     FileNameNotEmpty,
@@ -53,7 +55,7 @@ pub enum Check {
     DirNameNotEmpty,
     /// A host name of at most 255 letters, digits, hyphens and dots.
     Hostname,
-    /// A name that is safe to store in nodes.conf.
+    /// A human-readable node name, without characters that would corrupt nodes.conf.
     NodeName,
     /// A template of the process title.
     ProcTitle,
@@ -76,9 +78,10 @@ impl Flags {
     pub const MULTI: Self = Self(16);
     /// CONFIG SET rejects the option while the dataset is loading.
     pub const DENY_LOADING: Self = Self(32);
-    /// Setting the same value counts as a change, because the file that it names may have changed.
+    /// CONFIG SET reports a change even if the new value equals the old one. The option is a path,
+    /// such as that of a TLS certificate, and the file may have new contents.
     pub const VOLATILE: Self = Self(128);
-    /// The option is accepted and stored, but has no effect yet.
+    /// The option is accepted and stored, but Shoal does not implement it, so it has no effect.
     pub const LATER: Self = Self(64);
     /// The numeric option also accepts `auto`, which is stored as zero.
     pub const AUTO: Self = Self(256);

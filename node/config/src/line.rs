@@ -21,7 +21,8 @@ impl Token {
     }
 }
 
-/// A tokenized line. If not `balanced`, `tokens` ends before the token with an unmatched quote.
+/// The result of splitting a configuration line into tokens. If a quote is unmatched, `balanced` is
+/// false and `tokens` holds only the tokens before the one with that quote.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Split {
     pub(crate) tokens: Vec<Token>,
@@ -73,7 +74,8 @@ pub(crate) fn split(line: &[u8]) -> Split {
                 at = end;
             }
             None => {
-                // An unmatched apostrophe in a trailing comment is harmless.
+                // The unmatched quote may be an apostrophe in a trailing comment, as in `#don't`.
+                // Record the `#`, so that the caller can still recognize the comment.
                 if first == b'#' {
                     tokens.push(Token {
                         bytes: b"#".to_vec(),
@@ -117,7 +119,7 @@ fn token(line: &[u8], mut at: usize) -> Option<(Vec<u8>, usize)> {
 fn double_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<u8>, usize)> {
     loop {
         match *line.get(at)? {
-            b'"' => return closed(line, at + 1, bytes),
+            b'"' => return finish_quoted(line, at + 1, bytes),
             b'\\' => match hex_escape(line, at) {
                 Some(byte) => {
                     bytes.push(byte);
@@ -140,7 +142,7 @@ fn double_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<
 fn single_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<u8>, usize)> {
     loop {
         match *line.get(at)? {
-            b'\'' => return closed(line, at + 1, bytes),
+            b'\'' => return finish_quoted(line, at + 1, bytes),
             b'\\' if line.get(at + 1) == Some(&b'\'') => {
                 bytes.push(b'\'');
                 at += 1;
@@ -152,7 +154,7 @@ fn single_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<
 }
 
 /// Ends a quoted token. The closing quote must be followed by whitespace or the end of the line.
-fn closed(line: &[u8], end: usize, bytes: Vec<u8>) -> Option<(Vec<u8>, usize)> {
+fn finish_quoted(line: &[u8], end: usize, bytes: Vec<u8>) -> Option<(Vec<u8>, usize)> {
     line.get(end)
         .is_none_or(|byte| is_space(*byte))
         .then_some((bytes, end))
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn row_36_escapes_in_quotes() {
+    fn row_36_escape_sequences_in_quoted_tokens_are_decoded() {
         assert_eq!(
             split_words(br#""\xff\x00\n\q\"\\" '\'\n'"#),
             Some(vec![b"\xff\x00\nq\"\\".to_vec(), b"'\\n".to_vec()])
@@ -241,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn row_36_unbalanced_quotes() {
+    fn row_36_line_with_unbalanced_quotes_is_rejected() {
         for line in ["\"abc", "'abc", "\"abc\"d", "'abc'd", "\"abc\\\"", "\"\\"] {
             assert_eq!(tokens(line), None, "{line}");
         }

@@ -17,11 +17,12 @@ use crate::value::{Value, parse};
 
 /// Maximum length of a configuration line, in bytes.
 pub const LINE_LEN_MAX: usize = 1 << 20;
-/// Limits on the nesting depth and the total number of includes. The total needs its own limit,
-/// because a few files can include each other exponentially often.
+/// Limits on the nesting depth and on the total number of `include` directives. The depth limit
+/// alone is not enough: if each file includes the next one twice, the total grows exponentially.
 const INCLUDE_DEPTH_MAX: usize = 32;
 const INCLUDES_MAX: usize = 1000;
-/// The range to which `hz` is clamped after parsing, as in Redis.
+/// The minimum and maximum of the `hz` option. As in Redis, other values are accepted and then
+/// clamped to this range.
 pub(crate) const HZ_BOUNDS: (i128, i128) = (1, 500);
 
 /// Options of older Redis versions, which are accepted with one value and ignored.
@@ -31,7 +32,8 @@ const OBSOLETE: [&[u8]; 3] = [
     b"lua-replicate-commands",
 ];
 
-/// The file access and validation that the caller provides for loading a configuration.
+/// The environment that [`Config::load`] needs from its caller: file access, and optional checks of
+/// command names and ACL rules.
 pub trait Host {
     /// Returns the contents of an included file, or of all matching files if the path has
     /// wildcards.
@@ -56,7 +58,7 @@ pub trait Host {
     ///
     /// # Errors
     /// Returns the index of the invalid argument and the reason.
-    fn check_user(&self, _words: &[Vec<u8>]) -> Result<(), (usize, String)> {
+    fn check_user(&self, _args: &[Vec<u8>]) -> Result<(), (usize, String)> {
         Ok(())
     }
 }
@@ -94,7 +96,8 @@ struct Loader<'a> {
     config: &'a mut Config,
     host: &'a mut dyn Host,
     warnings: Vec<String>,
-    /// Whether a `save` line was loaded. The first replaces the defaults; later ones append.
+    /// Whether a `save` line has been loaded. The first `save` line replaces the default snapshot
+    /// conditions, and later lines add to them.
     save_seen: bool,
 }
 
@@ -140,7 +143,7 @@ impl Loader<'_> {
             }
             if let Step::Include(path) = self.line(&line).map_err(fatal)? {
                 includes += 1;
-                if let Some(reason) = include_refusal(&path, &open, includes) {
+                if let Some(reason) = include_error(&path, &open, includes) {
                     return Err(fatal(reason));
                 }
                 let content = self.host.read(&path);
@@ -198,20 +201,20 @@ impl Loader<'_> {
         if !spec.is_multi() && values.len() != 1 {
             return Err("wrong number of arguments".into());
         }
-        let spread = match values {
+        let split_values = match values {
             [one] if spec.is_multi() && !one.is_empty() => {
                 Some(split_words(one).unwrap_or_default())
             }
             _ => None,
         };
-        let tokens: Vec<&[u8]> = spread
+        let tokens: Vec<&[u8]> = split_values
             .as_deref()
             .unwrap_or(values)
             .iter()
             .map(Vec::as_slice)
             .collect();
-        let fresh = spec.id != Id::SAVE || !self.save_seen;
-        let mut value = parse(spec, &tokens, Some(self.config.raw(spec.id)), fresh)?;
+        let replaces_old = spec.id != Id::SAVE || !self.save_seen;
+        let mut value = parse(spec, &tokens, Some(self.config.raw(spec.id)), replaces_old)?;
         if let (Id::DIR, Some(path)) = (spec.id, tokens.first()) {
             value = Value::Text(Some(self.host.change_dir(path)?));
         }
@@ -220,7 +223,8 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Applies a line that is not an option. `tokens` includes the name; `values` does not.
+    /// Applies a configuration line that does not set an option, such as `include` or `user`.
+    /// `tokens` is the whole line, and `values` is the line without the directive's name.
     fn directive(
         &mut self,
         name: &[u8],
@@ -280,18 +284,22 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Returns whether a command name is taken. A host that accepts every name, like the default
-    /// implementation, is not consulted.
+    /// Returns whether `name` is already in use, so that `rename-command` cannot rename a command
+    /// to it.
+    ///
+    /// The default [`Host::knows_command`] returns `true` for every name, which would make every
+    /// name appear used. Such a host is detected with a name that cannot exist, and is then
+    /// ignored.
     fn is_command_name_taken(&self, name: &[u8], renamed_away: bool, renamed_to: bool) -> bool {
         let host_checks_names = !self.host.knows_command(b"no such command");
         renamed_to || (host_checks_names && self.host.knows_command(name) && !renamed_away)
     }
 
     fn user(&mut self, name: &[u8], tokens: &[Vec<u8>]) -> Result<(), String> {
-        let declared = |culprit: &[u8], why: &str| {
+        let declared = |invalid_arg: &[u8], reason: &str| {
             Err(format!(
-                "Error in user declaration '{}': {why}",
-                lossy(culprit)
+                "Error in user declaration '{}': {reason}",
+                lossy(invalid_arg)
             ))
         };
         let users = &self.config.directives().users;
@@ -304,8 +312,8 @@ impl Loader<'_> {
                 "Duplicate user found. A user can only be defined once in config files",
             );
         }
-        if let Err((index, why)) = self.host.check_user(tokens) {
-            return declared(tokens.get(index).map_or(name, Vec::as_slice), &why);
+        if let Err((index, reason)) = self.host.check_user(tokens) {
+            return declared(tokens.get(index).map_or(name, Vec::as_slice), &reason);
         }
         let rules = tokens.iter().skip(1).cloned().collect();
         self.config.directives_mut().users.push(rules);
@@ -328,7 +336,8 @@ impl Loader<'_> {
         }
         let databases = self.config.read(options::DATABASES);
         if cluster && databases > 1 {
-            // Redis also warns about the default value, which the operator did not choose.
+            // Warn only if the operator has configured `databases`. Redis also warns when it
+            // overrides the default of 16.
             if !self.config.has_default(Id::DATABASES) {
                 self.warnings.push(format!(
                     "WARNING: Changing databases number from {databases} to 1 since we are in cluster mode"
@@ -353,7 +362,7 @@ impl Loader<'_> {
 }
 
 /// Returns the error message if including `path` would form a cycle or exceed a limit.
-fn include_refusal(path: &[u8], open: &[OpenFile], includes: usize) -> Option<String> {
+fn include_error(path: &[u8], open: &[OpenFile], includes: usize) -> Option<String> {
     if open.iter().any(|file| file.path == path) {
         let path = lossy(path);
         return Some(format!(
@@ -373,7 +382,8 @@ fn shown_line(line: &[u8]) -> String {
     lossy(line.get(..line.len().min(LINE_LEN_MAX)).unwrap_or_default())
 }
 
-/// Formats a line without secrets for the log, which has more readers than the configuration.
+/// Formats a configuration line for the server log. The arguments of `user` lines and sensitive
+/// options are omitted, because more people can usually read the log than the configuration file.
 fn redacted(tokens: &[Vec<u8>], line: &[u8]) -> String {
     match tokens.first() {
         Some(name) if is_sensitive(name) || name.eq_ignore_ascii_case(b"user") => {

@@ -1,15 +1,17 @@
 //! Support for the options of Redis 8 and Valkey 9 that Redis 7.2 lacks.
 //!
-//! Their configuration files must also start this node. Some options are renamed older ones. Most
-//! others tune internals that Shoal does not have, and are ignored. An option that enables a
-//! missing feature on which users would rely is rejected, unless it is turned off.
+//! Shoal must be able to start with the configuration files of these newer servers. Some of their
+//! options are new names for existing options. Most others tune internals that Shoal does not have,
+//! and are ignored. An option is rejected only if it turns on a feature that Shoal lacks and that
+//! users would rely on.
 
 use std::borrow::Cow;
 
 use crate::error::lossy;
 use crate::options::{Definition, Id};
 
-/// Newer names of existing options. CONFIG accepts them as exact names, but not in patterns.
+/// The names that Redis 8 or Valkey 9 use for options that Redis 7.2 has under another name. CONFIG
+/// GET and CONFIG SET accept these names, but glob patterns do not match them.
 const RENAMED: &[(&str, Id)] = &[
     ("aof-rewrite-cpulist", Id::AOF_REWRITE_CPULIST),
     ("bgsave-cpulist", Id::BGSAVE_CPULIST),
@@ -24,7 +26,8 @@ const RENAMED: &[(&str, Id)] = &[
     ("server-cpulist", Id::SERVER_CPULIST),
 ];
 
-/// Values added by newer servers, each with the closest supported value.
+/// Option values that only Redis 8 or Valkey 9 support. Each entry is the option, the unsupported
+/// value, and the closest value that Shoal supports.
 const VALUES: &[(Id, &str, &str)] = &[
     (Id::CLUSTER_SLOT_STATS_ENABLED, "cpu", "yes"),
     (Id::CLUSTER_SLOT_STATS_ENABLED, "mem", "yes"),
@@ -43,9 +46,11 @@ const VALUES: &[(Id, &str, &str)] = &[
 enum Handling {
     /// The option is silently ignored, because it has no visible effect.
     Ignore,
-    /// Logs a warning with this reason, unless the option has one of these values.
+    /// The option is ignored with a warning, unless its value is in the list of harmless values.
+    /// The string is the explanation in the warning.
     Warn(&'static [&'static str], &'static str),
-    /// Fails with this reason, unless the option has one of these values.
+    /// The option is a fatal error, unless its value is in the list of harmless values. The string
+    /// is the explanation in the error.
     Reject(&'static [&'static str], &'static str),
 }
 
@@ -159,7 +164,7 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
 const ONE_ADDRESS: &str =
     "clients are told the address that other nodes use: see cluster-announce-ip";
 
-/// Finds an option by its name in newer servers, ignoring case.
+/// Finds an option by the name that Redis 8 or Valkey 9 uses for it, ignoring case.
 pub(crate) fn renamed(name: &[u8]) -> Option<(&'static Definition, &'static str)> {
     let found = RENAMED
         .iter()
@@ -167,29 +172,29 @@ pub(crate) fn renamed(name: &[u8]) -> Option<(&'static Definition, &'static str)
     found.map(|(new, id)| (id.definition(), *new))
 }
 
-/// Replaces newer values with their closest equivalents. Returns the new arguments and a warning to
-/// log, or `None` if nothing was replaced.
-pub(crate) fn translate(spec: &Definition, words: &[Vec<u8>]) -> Option<(Vec<Vec<u8>>, String)> {
-    let replacement = |word: &Vec<u8>| {
+/// Replaces option values that only Redis 8 or Valkey 9 support with their closest equivalents.
+/// Returns the new arguments and a warning to log, or `None` if nothing was replaced.
+pub(crate) fn translate(spec: &Definition, args: &[Vec<u8>]) -> Option<(Vec<Vec<u8>>, String)> {
+    let replacement = |arg: &Vec<u8>| {
         let known = VALUES
             .iter()
-            .find(|(id, new, _)| *id == spec.id && new.as_bytes().eq_ignore_ascii_case(word));
+            .find(|(id, new, _)| *id == spec.id && new.as_bytes().eq_ignore_ascii_case(arg));
         known.map(|(.., old)| old.as_bytes().to_vec())
     };
-    if !words.iter().any(|word| replacement(word).is_some()) {
+    if !args.iter().any(|arg| replacement(arg).is_some()) {
         return None;
     }
-    let mut translated: Vec<Vec<u8>> = words
+    let mut translated: Vec<Vec<u8>> = args
         .iter()
-        .map(|word| replacement(word).unwrap_or_else(|| word.clone()))
+        .map(|arg| replacement(arg).unwrap_or_else(|| arg.clone()))
         .collect();
     translated.dedup();
-    let [written, used] = [words, &translated].map(|words| lossy(&words.join(&b' ')));
+    let [written, used] = [args, &translated].map(|args| lossy(&args.join(&b' ')));
     let text = format!("'{} {written}' means '{used}' here", spec.name);
     Some((translated, text))
 }
 
-/// Returns whether the lowercase `name` is an option of newer servers that Shoal lacks.
+/// Returns whether the lowercase `name` is an option of Redis 8 or Valkey 9 that Shoal lacks.
 pub(crate) fn is_unsupported(name: &[u8]) -> bool {
     handling_of(name).is_some()
 }
@@ -201,11 +206,11 @@ fn handling_of(name: &[u8]) -> Option<Handling> {
     found.map(|(_, handling)| *handling)
 }
 
-/// Checks a line that sets an unsupported option, and returns the warning to log, if any. Returns
-/// `None` if `name` is not such an option.
+/// Checks a configuration line that may set an option of Redis 8 or Valkey 9 that Shoal lacks.
+/// Returns `None` if `name` is not such an option, and otherwise the warning to log, if any.
 ///
 /// # Errors
-/// Fails if the line has no value or enables a feature on which users would rely.
+/// Fails if the line has no value, or turns on a missing feature that users would rely on.
 pub(crate) fn check_unsupported(
     name: &[u8],
     values: &[Vec<u8>],
@@ -217,20 +222,20 @@ pub(crate) fn check_unsupported(
     let value = values.join(&b' ');
     let is_off = |harmless: &[&str]| {
         let mut harmless = harmless.iter();
-        harmless.any(|word| word.as_bytes().eq_ignore_ascii_case(&value))
+        harmless.any(|arg| arg.as_bytes().eq_ignore_ascii_case(&value))
     };
-    let text = |why: &str| {
+    let text = |reason: &str| {
         let value: Cow<'_, str> = match value.len() {
             0..100 => lossy(&value).into(),
             _ => "...".into(),
         };
-        format!("'{} {value}' has no effect here: {why}", lossy(name))
+        format!("'{} {value}' has no effect here: {reason}", lossy(name))
     };
     Some(match handling {
         Ignore => Ok(None),
         Warn(harmless, _) | Reject(harmless, _) if is_off(harmless) => Ok(None),
-        Warn(_, why) => Ok(Some(text(why))),
-        Reject(_, why) => Err(text(why)),
+        Warn(_, reason) => Ok(Some(text(reason))),
+        Reject(_, reason) => Err(text(reason)),
     })
 }
 
@@ -240,7 +245,7 @@ mod tests {
     use crate::options;
 
     #[test]
-    fn newer_option_names_are_sorted_and_do_not_collide() {
+    fn redis_8_and_valkey_9_option_names_do_not_collide_with_existing_options() {
         let unsupported: Vec<&str> = UNSUPPORTED.iter().map(|(name, _)| *name).collect();
         assert!(unsupported.is_sorted_by(|a, b| a < b));
         for name in unsupported {

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_are_strict() {
+    fn integer_with_plus_sign_leading_zero_space_or_overflow_is_rejected() {
         assert_eq!(integer(b"-12"), Some(-12));
         assert_eq!(integer(b"0"), Some(0));
         for bad in [
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_shown_in_its_largest_whole_unit() {
+    fn memory_size_is_formatted_in_largest_unit_that_divides_it() {
         assert_eq!(show_memory(1 << 30), "1gb");
         assert_eq!(show_memory(1536 << 10), "1536kb");
         assert_eq!(show_memory(1000), "1000");

@@ -1,5 +1,7 @@
 //! A typed [`Key`] and an untyped [`Id`] for every option.
 //!
+//! A key with an `Option` type reads the values `0`, `auto` and the empty string as `None`.
+//!
 //! ```
 //! use shoal_config::{Config, options};
 //!
@@ -39,7 +41,7 @@ impl<T> Key<T> {
     }
 }
 
-// Deriving these would require `T: Copy`.
+// `Copy` and `Clone` are implemented by hand, because deriving them would require `T: Copy`.
 impl<T> Copy for Key<T> {}
 impl<T> Clone for Key<T> {
     fn clone(&self) -> Self {
@@ -58,11 +60,12 @@ impl Id {
     /// Returns the option's definition.
     #[must_use]
     pub const fn definition(self) -> &'static Definition {
-        &DEFINITIONS[self.row()]
+        &DEFINITIONS[self.index()]
     }
 
-    /// Returns the index in the table. It is in bounds, because only the table creates an `Id`.
-    pub(crate) const fn row(self) -> usize {
+    /// Returns the option's index in the option table. The index is always valid, because only the
+    /// table creates `Id` values.
+    pub(crate) const fn index(self) -> usize {
         self.0 as usize
     }
 }
@@ -79,11 +82,11 @@ impl fmt::Debug for Id {
 pub struct Definition {
     /// The option's identifier.
     pub id: Id,
-    /// The name that CONFIG REWRITE writes.
+    /// The canonical name of the option, which CONFIG REWRITE writes.
     pub name: &'static str,
-    /// An older name (`slave-…`, `…-ziplist-…`), or empty.
+    /// An older name of the option, such as `slave-priority`, or an empty string if there is none.
     pub alias: &'static str,
-    /// The syntax of the value. An option may reject further values.
+    /// The syntax of the option's value. An option can have further restrictions on its value.
     pub kind: Kind,
     /// The default value, as text.
     pub default: &'static str,
@@ -118,8 +121,8 @@ pub const fn all() -> &'static [Definition] {
     DEFINITIONS
 }
 
-/// Finds an option by its name, its alias or its name in newer servers, ignoring case. Also returns
-/// the spelling that matched.
+/// Finds an option by its name, its alias, or the name that Redis 8 or Valkey 9 uses for it,
+/// ignoring case. Returns the definition and the lowercase name that matched.
 #[must_use]
 pub fn find(name: &[u8]) -> Option<(&'static Definition, &'static str)> {
     all()

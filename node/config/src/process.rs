@@ -3,7 +3,8 @@
 /// The OOM score adjustments. The kernel's OOM killer prefers processes with higher scores.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct OomScores {
-    /// Whether the adjustments are added to the initial score of the process.
+    /// Whether `primary` and `replica` are added to the OOM score adjustment with which the process
+    /// started, instead of replacing it.
     pub relative: bool,
     /// The adjustment while the node is a primary.
     pub primary: i32,

@@ -9,50 +9,54 @@ use crate::kind::Kind;
 use crate::line::{quote, split_words};
 use crate::number::show_memory;
 use crate::options::{self, Definition};
-use crate::rewrite_lines::State;
+use crate::rewrite_lines::Rewriter;
 use crate::text::{normalize_lines, read_text};
 use crate::value::{BufferLimit, Value, show};
 
 pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
-    // Undecodable text is kept as comments, split into lines as the next load will split it.
+    // If the old file cannot be decoded, its lines are kept as comments. Normalize the line endings
+    // anyway, so that every line that the next load sees is commented out.
     let old = read_text(old).unwrap_or_else(|_| normalize_lines(old).into());
-    let mut state = State::read(&old);
+    let mut rewriter = Rewriter::read(&old);
     for spec in options::all() {
-        rewrite_option(config, spec, &mut state);
+        rewrite_option(config, spec, &mut rewriter);
     }
     if let Some(users) = users {
         for user in users {
-            state.line(b"user", user_line(user), true);
+            rewriter.write_line(b"user", user_line(user), true);
         }
-        state.processed.insert(b"user".to_vec());
+        rewriter.processed.insert(b"user".to_vec());
     }
-    state.finish()
+    rewriter.finish()
 }
 
-fn rewrite_option(config: &Config, spec: &Definition, state: &mut State) {
+fn rewrite_option(config: &Config, spec: &Definition, rewriter: &mut Rewriter) {
     let name = spec.name.as_bytes();
     let value = config.raw(spec.id);
     let changed = !config.has_default(spec.id);
-    state.processed.insert(name.to_vec());
+    rewriter.processed.insert(name.to_vec());
     match (spec.kind, value) {
-        // Unset text, the default `bind` and a primary's `replicaof` are written as no line.
+        // Write no line for an unset text option, for `replicaof` on a primary, or for the default
+        // `bind`. Any existing line for the option is removed.
         (_, Value::Text(None) | Value::Primary(None)) => {}
         (Kind::Bind, _) if !changed => {}
         (Kind::ReplicaOf, _) if config.cluster_enabled() => {}
         (Kind::Dir | Kind::OptionalText(_), Value::Text(Some(text))) => {
-            state.line(name, quoted(name, text), true)
+            rewriter.write_line(name, quoted(name, text), true)
         }
-        (_, Value::Text(Some(text))) => state.line(name, quoted(name, text), changed),
-        (_, Value::Events(_)) => state.line(name, quoted(name, &show(spec, value)), changed),
-        (_, Value::SavePoints(points)) => rewrite_save(name, points, state),
-        (_, Value::BufferLimits(limits)) => rewrite_limits(name, limits, changed, state),
+        (_, Value::Text(Some(text))) => rewriter.write_line(name, quoted(name, text), changed),
+        (_, Value::Events(_)) => {
+            rewriter.write_line(name, quoted(name, &show(spec, value)), changed)
+        }
+        (_, Value::SavePoints(points)) => rewrite_save(name, points, rewriter),
+        (_, Value::BufferLimits(limits)) => rewrite_limits(name, limits, changed, rewriter),
         (Kind::Memory(..) | Kind::MemoryOrPercent(_), Value::Number(number)) if *number >= 0 => {
-            state.line(name, plain(name, show_memory(*number).as_bytes()), changed);
+            rewriter.write_line(name, plain(name, show_memory(*number).as_bytes()), changed);
         }
-        (_, Value::List(words)) => state.line(name, plain(name, &list(words)), changed),
+        (_, Value::List(args)) => rewriter.write_line(name, plain(name, &list(args)), changed),
         (_, Value::Primary(Some((host, port)))) => {
             let text = [quote_if_needed(host), port.to_string().into_bytes()].join(&b' ');
-            state.line(name, plain(name, &text), true);
+            rewriter.write_line(name, plain(name, &text), true);
         }
         _ => {
             let shown = show(spec, value);
@@ -61,32 +65,35 @@ fn rewrite_option(config: &Config, spec: &Definition, state: &mut State) {
             } else {
                 shown
             };
-            state.line(name, plain(name, &shown), changed);
+            rewriter.write_line(name, plain(name, &shown), changed);
         }
     }
 }
 
-/// Formats a `user` line. Names and patterns never contain spaces, but may need quoting.
+/// Formats an ACL user as a `user` line of redis.conf. The rules can be split at spaces, because
+/// names and patterns never contain any. A rule that contains quotes must itself be quoted.
 fn user_line(user: &[u8]) -> Vec<u8> {
     let mut line = b"user".to_vec();
     for token in user.split(|byte| *byte == b' ') {
         line.push(b' ');
         match split_words(token) {
-            Some(words) if words == [token] => line.extend_from_slice(token),
+            Some(args) if args == [token] => line.extend_from_slice(token),
             _ => quote(token, &mut line),
         }
     }
     line
 }
 
-/// Joins arguments, quoting those that would otherwise parse differently. Redis does not quote
-/// them, so an unusual address makes its rewritten file unloadable.
-fn list(words: &[Vec<u8>]) -> Vec<u8> {
-    match words {
+/// Formats a list of addresses for a configuration line, quoting those that would otherwise be
+/// parsed differently. Redis does not quote addresses, so an unusual one makes its rewritten file
+/// unloadable.
+fn list(args: &[Vec<u8>]) -> Vec<u8> {
+    match args {
         [] => quote_if_needed(b""),
-        // Quote twice, because the loader splits a single argument a second time.
+        // If a list option has a single argument, the loader unquotes it and then splits it again
+        // as if it were a line. The argument therefore needs two levels of quoting.
         [only] => quote_if_needed(&quote_if_needed(only)),
-        words => words
+        args => args
             .iter()
             .map(|bytes| quote_if_needed(bytes))
             .collect::<Vec<_>>()
@@ -115,12 +122,12 @@ fn quoted(name: &[u8], text: &[u8]) -> Vec<u8> {
 }
 
 /// Writes the `save` lines unconditionally, because omitting them would restore the defaults.
-fn rewrite_save(name: &[u8], points: &[(u64, u64)], state: &mut State) {
+fn rewrite_save(name: &[u8], points: &[(u64, u64)], rewriter: &mut Rewriter) {
     if points.is_empty() {
-        state.line(name, plain(name, b"\"\""), true);
+        rewriter.write_line(name, plain(name, b"\"\""), true);
     }
     for (seconds, changes) in points {
-        state.line(
+        rewriter.write_line(
             name,
             plain(name, format!("{seconds} {changes}").as_bytes()),
             true,
@@ -128,16 +135,18 @@ fn rewrite_save(name: &[u8], points: &[(u64, u64)], state: &mut State) {
     }
 }
 
-/// Writes the limits of all client classes or of none. Old lines are reused in order, so writing a
-/// subset would move classes to different lines on each rewrite.
-fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, state: &mut State) {
+/// Writes the three `client-output-buffer-limit` lines, one for each class of client.
+///
+/// Existing lines are overwritten in order, regardless of their class. Writing only the changed
+/// classes would therefore move classes to different lines on each rewrite.
+fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, rewriter: &mut Rewriter) {
     for (class, limit) in ["normal", "replica", "pubsub"].iter().zip(limits) {
         let (hard, soft) = (
             show_memory(limit.hard.into()),
             show_memory(limit.soft.into()),
         );
         let text = format!("{class} {hard} {soft} {}", limit.soft_seconds);
-        state.line(name, plain(name, text.as_bytes()), changed);
+        rewriter.write_line(name, plain(name, text.as_bytes()), changed);
     }
 }
 
@@ -162,7 +171,7 @@ mod tests {
         "# Generated by CONFIG REWRITE\ndir \"/data\"\nsave 3600 1\nsave 300 100\nsave 60 10000\n";
 
     #[test]
-    fn comments_and_order_are_kept() {
+    fn rewrite_keeps_comments_and_line_order() {
         let old = "# head\n\n\n\ntimeout 5\n  # tail\nmaxclients 3";
         let new = rewritten(old, &[("maxclients", "9"), ("timeout", "7")]);
         assert_eq!(
@@ -172,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn non_default_options_are_appended_under_one_marker() {
+    fn rewrite_appends_changed_options_after_a_single_generated_by_comment() {
         let new = rewritten("", &[("maxmemory", "3gb"), ("requirepass", "a \"b")]);
         let expected = TAIL.replace(
             "save 3600",
@@ -188,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_no_longer_needed_become_empty() {
+    fn rewrite_replaces_obsolete_lines_with_blank_lines() {
         let new = rewritten(
             "requirepass x\nsave 1 1\nsave 2 2\nport 6379",
             &[("save", "5 5")],
@@ -200,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn unreadable_lines_become_comments() {
+    fn rewrite_comments_out_unknown_and_unparsable_lines() {
         let new = rewritten("nonsense 1\nport \"1\ninclude x.conf", &[]);
         assert!(
             new.starts_with("# ??? nonsense 1\n# ??? port \"1\ninclude x.conf\n"),
@@ -240,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn users_are_replaced_when_given() {
+    fn rewrite_with_acl_users_replaces_existing_user_lines() {
         let mut config = Config::new();
         config.put(Id::DIR, Value::Text(None));
         let new = config.rewrite(b"user old on\n", Some(&[b"default on nopass".to_vec()]));
@@ -248,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn option_without_option_id_survives_load_get_set_and_rewrite() {
+    fn option_missing_from_deprecated_enum_supports_load_get_set_and_rewrite() {
         let key = options::A_TEST_PERIOD;
         assert_eq!(load(b"a-test-period 3"), None);
         let mut config = load(b"a-test-alias 4").unwrap();
@@ -353,9 +362,9 @@ mod tests {
         let text = Config::new().rewrite(b"", Some(&users));
         let lines = text.split(|byte| *byte == b'\n');
         let lines = lines.filter_map(|line| {
-            split_words(line).filter(|words| words.first().is_some_and(|token| token == b"user"))
+            split_words(line).filter(|args| args.first().is_some_and(|token| token == b"user"))
         });
-        let read: Vec<Vec<u8>> = lines.map(|words| words[1..].join(&b' ')).collect();
+        let read: Vec<Vec<u8>> = lines.map(|args| args[1..].join(&b' ')).collect();
         assert_eq!(read, users);
     }
 }

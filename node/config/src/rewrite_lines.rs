@@ -22,18 +22,19 @@ struct OldLine {
 }
 
 /// A configuration file that is being rewritten.
-pub(crate) struct State {
+pub(crate) struct Rewriter {
     lines: Vec<Vec<u8>>,
-    /// The old lines that have not been replaced yet, by option or directive name.
+    /// The lines of the old file that have not been overwritten yet, by option or directive name.
     unused: BTreeMap<Vec<u8>, VecDeque<OldLine>>,
-    /// The names that were rewritten, and whose leftover lines must be blanked.
+    /// The options and directives whose current values have been written. Any of their old lines
+    /// that were not overwritten are obsolete, and are blanked at the end.
     pub(crate) processed: BTreeSet<Vec<u8>>,
     has_marker: bool,
 }
 
-impl State {
+impl Rewriter {
     pub(crate) fn read(old: &[u8]) -> Self {
-        let mut state = Self {
+        let mut rewriter = Self {
             lines: Vec::new(),
             unused: BTreeMap::new(),
             processed: BTreeSet::new(),
@@ -41,10 +42,10 @@ impl State {
         };
         if !old.is_empty() {
             for (index, line) in old.split(|byte| *byte == b'\n').enumerate() {
-                state.read_line(index, trim(line));
+                rewriter.read_line(index, trim(line));
             }
         }
-        state
+        rewriter
     }
 
     fn read_line(&mut self, index: usize, line: &[u8]) {
@@ -65,8 +66,8 @@ impl State {
             .push_back(OldLine { index, comment });
     }
 
-    /// Keeps a comment or an empty line. Drops NUL bytes, because at the start of the new file they
-    /// would make the next read decode it as UTF-16.
+    /// Copies a comment or an empty line to the new file. NUL bytes are removed, because NUL bytes
+    /// near the start of the file would make the next load mistake the file for UTF-16.
     fn keep_comment(&mut self, line: &[u8]) {
         let line: Vec<u8> = line.iter().copied().filter(|byte| *byte != 0).collect();
         let line = trim(&line);
@@ -74,8 +75,9 @@ impl State {
         self.lines.push(line.to_vec());
     }
 
-    /// Replaces the next old line for `name`. If there is none, appends the line if `force` is set.
-    pub(crate) fn line(&mut self, name: &[u8], mut line: Vec<u8>, force: bool) {
+    /// Overwrites the next line of the old file that sets `name`, keeping its trailing comment. If
+    /// no such line is left, appends `line` if `force` is set, and otherwise writes nothing.
+    pub(crate) fn write_line(&mut self, name: &[u8], mut line: Vec<u8>, force: bool) {
         match self.unused.get_mut(name).and_then(VecDeque::pop_front) {
             Some(OldLine { index, comment }) => {
                 if let Some(comment) = comment {

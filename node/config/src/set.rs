@@ -39,16 +39,16 @@ pub(crate) fn set(
     pairs: &[(&[u8], &[u8])],
     context: SetContext,
 ) -> Result<Vec<Update>, SetError> {
-    let chosen = choose(pairs, context)?;
+    let assignments = resolve_options(pairs, context)?;
     let mut changes = Vec::new();
-    for (spec, name, text) in chosen {
-        let words: Vec<&[u8]> = match (spec.is_multi(), text) {
+    for (spec, name, text) in assignments {
+        let args: Vec<&[u8]> = match (spec.is_multi(), text) {
             (true, b"") => Vec::new(),
             (true, text) => text.split(|byte| *byte == b' ').collect(),
             (false, text) => vec![text],
         };
         let old = config.raw(spec.id).clone();
-        match parse(spec, &words, Some(&old), true).and_then(|new| adjust(spec.id, &old, new)) {
+        match parse(spec, &args, Some(&old), true).and_then(|new| adjust(spec.id, &old, new)) {
             Ok(value) if value == old && !spec.flags.contains(Flags::VOLATILE) => {}
             Ok(value) => {
                 config.put(spec.id, value);
@@ -70,24 +70,26 @@ pub(crate) fn set(
     Ok(changes)
 }
 
-type Chosen<'a> = (&'static Definition, &'static str, &'a [u8]);
+type Assignment<'a> = (&'static Definition, &'static str, &'a [u8]);
 
-/// Looks up the options and checks that they may be set, before any value is parsed.
-fn choose<'a>(
+/// Looks up the options of a CONFIG SET request, and checks that the client may set each of them.
+/// This happens before any value is parsed.
+fn resolve_options<'a>(
     pairs: &[(&[u8], &'a [u8])],
     context: SetContext,
-) -> Result<Vec<Chosen<'a>>, SetError> {
-    let mut chosen: Vec<Chosen<'a>> = Vec::new();
+) -> Result<Vec<Assignment<'a>>, SetError> {
+    let mut assignments: Vec<Assignment<'a>> = Vec::new();
     for (name, text) in pairs {
         let (spec, spelling) = options::find(name).ok_or_else(|| SetError::Unknown(lossy(name)))?;
-        may_set(spec, spelling, name, context, &chosen)?;
-        chosen.push((spec, spelling, text));
+        check_settable(spec, spelling, name, context, &assignments)?;
+        assignments.push((spec, spelling, text));
     }
-    Ok(chosen)
+    Ok(assignments)
 }
 
-/// Applies the rules specific to CONFIG SET: clamps some values, and rejects `activedefrag yes`
-/// like a Redis build without defragmentation. In a file, that setting only logs a warning.
+/// Applies the rules that are specific to CONFIG SET. `hz` and `repl-backlog-size` are clamped to
+/// their limits. `activedefrag yes` is rejected, as by a Redis build without defragmentation,
+/// although a configuration file with that setting only causes a warning.
 fn adjust(id: Id, old: &Value, new: Value) -> Result<Value, String> {
     match (id, &new) {
         (Id::ACTIVEDEFRAG, Value::Bool(true)) if new != *old => Err(NO_DEFRAG.to_owned()),
@@ -97,12 +99,12 @@ fn adjust(id: Id, old: &Value, new: Value) -> Result<Value, String> {
     }
 }
 
-fn may_set(
+fn check_settable(
     spec: &Definition,
     spelling: &str,
     name: &[u8],
     context: SetContext,
-    before: &[Chosen<'_>],
+    before: &[Assignment<'_>],
 ) -> Result<(), SetError> {
     let refused = |reason: &str| {
         Err(SetError::Refused {
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn multi_argument_values_split_on_single_spaces() {
+    fn config_set_splits_multi_argument_value_at_single_spaces() {
         let mut config = Config::new();
         set(&mut config, &[("save", "900 1 300 10")]).unwrap();
         assert_eq!(config.save_points(), [(900, 1), (300, 10)]);

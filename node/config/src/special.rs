@@ -8,11 +8,14 @@ use crate::value::{BufferLimit, Value};
 /// Maximum number of `bind` addresses, as in Redis.
 const BIND_MAX: usize = 16;
 
-/// The keyspace event classes, in the order of CONFIG GET. A class's index is its bit number.
+/// The letters of the keyspace notification classes, in the order in which CONFIG GET shows them.
+/// The index of a letter is the number of its bit in [`Value::Events`].
 const EVENT_CLASSES: &[u8] = b"g$lshzxetdnKEm";
-/// The classes that `A` enables: `g$lshzxetd`. New-key and key-miss events are excluded.
+/// The bits of the notification classes that the letter `A` enables: `g$lshzxetd`. New-key (`n`)
+/// and key-miss (`m`) events are excluded.
 const ALL_EVENTS: u32 = (1 << 10) - 1;
-/// The bit of `n`. As in Redis, `n` is not displayed when `A` is set.
+/// The bit of the new-key notification class `n`. As in Redis, CONFIG GET omits `n` if it shows
+/// `A`.
 const NEW_EVENTS: u32 = 1 << 10;
 
 /// Names of the client classes with output limits; `replica` is accepted for `slave`.
@@ -21,46 +24,43 @@ const CLASSES: [&str; 3] = ["normal", "slave", "pubsub"];
 type Parsed = Result<Value, String>;
 
 /// Parses `bind 127.0.0.1 -::1`. A single empty argument means no addresses.
-pub(crate) fn bind(words: &[&[u8]]) -> Parsed {
-    if words.len() > BIND_MAX {
+pub(crate) fn bind(args: &[&[u8]]) -> Parsed {
+    if args.len() > BIND_MAX {
         return Err("Too many bind addresses specified.".into());
     }
-    if matches!(words, [b""]) {
+    if matches!(args, [b""]) {
         return Ok(Value::List(Vec::new()));
     }
-    Ok(Value::List(
-        words.iter().map(|word| word.to_vec()).collect(),
-    ))
+    Ok(Value::List(args.iter().map(|arg| arg.to_vec()).collect()))
 }
 
 /// Parses `cluster-seeds db1 db2:7000`. A single empty argument means no seeds.
-pub(crate) fn seeds(words: &[&[u8]]) -> Parsed {
-    let words = if matches!(words, [b""]) { &[] } else { words };
-    let wrong = words.iter().find(|word| NamedPlace::parse(word).is_none());
-    match wrong {
-        Some(word) => Err(format!(
+pub(crate) fn seeds(args: &[&[u8]]) -> Parsed {
+    let args = if matches!(args, [b""]) { &[] } else { args };
+    let invalid = args.iter().find(|arg| NamedPlace::parse(arg).is_none());
+    match invalid {
+        Some(arg) => Err(format!(
             "'{}' is no host, host:port or host:port@bus-port",
-            String::from_utf8_lossy(word)
+            String::from_utf8_lossy(arg)
         )),
-        None => Ok(Value::List(
-            words.iter().map(|word| word.to_vec()).collect(),
-        )),
+        None => Ok(Value::List(args.iter().map(|arg| arg.to_vec()).collect())),
     }
 }
 
-/// Parses `save 900 1 300 10`, appending to the points in `old`. `save ""` clears all points.
-pub(crate) fn save(words: &[&[u8]], old: Option<&Value>) -> Parsed {
-    if matches!(words, [b""]) {
+/// Parses the arguments of `save`, such as `900 1 300 10`, and appends these snapshot conditions to
+/// those in `old`. `save ""` removes all conditions.
+pub(crate) fn save(args: &[&[u8]], old: Option<&Value>) -> Parsed {
+    if matches!(args, [b""]) {
         return Ok(Value::SavePoints(Vec::new()));
     }
     let mut points = match old {
         Some(Value::SavePoints(points)) => points.clone(),
         _ => Vec::new(),
     };
-    for pair in words.chunks(2) {
-        let number = |word: &[u8], least: i64| {
-            lenient(word)
-                .filter(|number| *number >= least)
+    for pair in args.chunks(2) {
+        let number = |arg: &[u8], min: i64| {
+            lenient(arg)
+                .filter(|number| *number >= min)
                 .and_then(|number| u64::try_from(number).ok())
         };
         let point = match pair {
@@ -73,15 +73,15 @@ pub(crate) fn save(words: &[&[u8]], old: Option<&Value>) -> Parsed {
 }
 
 /// Parses `client-output-buffer-limit replica 256mb 64mb 60`. Other classes keep their limits.
-pub(crate) fn buffer_limits(words: &[&[u8]], old: Option<&Value>) -> Parsed {
+pub(crate) fn buffer_limits(args: &[&[u8]], old: Option<&Value>) -> Parsed {
     let mut limits = match old {
         Some(Value::BufferLimits(limits)) => *limits,
         _ => [BufferLimit::default(); 3],
     };
-    if !words.len().is_multiple_of(4) {
+    if !args.len().is_multiple_of(4) {
         return Err("Wrong number of arguments in buffer limit configuration.".into());
     }
-    for group in words.chunks(4) {
+    for group in args.chunks(4) {
         let [class, hard, soft, seconds] = group else {
             continue;
         };
@@ -111,12 +111,12 @@ fn client_class(name: &[u8]) -> Option<usize> {
         .position(|class| class.as_bytes().eq_ignore_ascii_case(name))
 }
 
-pub(crate) fn oom_values(words: &[&[u8]]) -> Parsed {
-    let [first, second, third] = words else {
+pub(crate) fn oom_values(args: &[&[u8]]) -> Parsed {
+    let [first, second, third] = args else {
         return Err("wrong number of arguments".into());
     };
-    let read = |word: &[u8]| {
-        let number = lenient(word).filter(|number| (-2000..=2000).contains(number));
+    let read = |arg: &[u8]| {
+        let number = lenient(arg).filter(|number| (-2000..=2000).contains(number));
         number
             .and_then(|number| i32::try_from(number).ok())
             .ok_or("Invalid oom-score-adj-values, elements must be between -2000 and 2000.")
@@ -128,7 +128,7 @@ pub(crate) fn oom_values(words: &[&[u8]]) -> Parsed {
     ]))
 }
 
-pub(crate) fn events(word: &[u8]) -> Parsed {
+pub(crate) fn events(arg: &[u8]) -> Parsed {
     let bit = |class: &u8| {
         EVENT_CLASSES
             .iter()
@@ -136,7 +136,7 @@ pub(crate) fn events(word: &[u8]) -> Parsed {
             .map(|index| 1 << index)
     };
     let mut bits = 0;
-    for class in word {
+    for class in arg {
         bits |= match class {
             b'A' => ALL_EVENTS,
             other => bit(other).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")?,
@@ -152,8 +152,8 @@ pub(crate) fn event_letters(bits: u32) -> Vec<u8> {
     set.map(|(_, letter)| *letter).collect()
 }
 
-pub(crate) fn replica_of(words: &[&[u8]]) -> Parsed {
-    let [host, port] = words else {
+pub(crate) fn replica_of(args: &[&[u8]]) -> Parsed {
+    let [host, port] = args else {
         return Err("wrong number of arguments".into());
     };
     if host.eq_ignore_ascii_case(b"no") && port.eq_ignore_ascii_case(b"one") {
@@ -166,12 +166,12 @@ pub(crate) fn replica_of(words: &[&[u8]]) -> Parsed {
 }
 
 /// Parses `latency-tracking-info-percentiles 50 99 99.9`. A single empty argument means none.
-pub(crate) fn percentiles(words: &[&[u8]]) -> Parsed {
-    if matches!(words, [b""]) {
+pub(crate) fn percentiles(args: &[&[u8]]) -> Parsed {
+    if matches!(args, [b""]) {
         return Ok(Value::Percentiles(Vec::new()));
     }
-    let read = |word: &&[u8]| {
-        let number = core::str::from_utf8(word)
+    let read = |arg: &&[u8]| {
+        let number = core::str::from_utf8(arg)
             .ok()
             .and_then(|text| text.parse::<f64>().ok());
         let number = number.ok_or("Invalid latency-tracking-info-percentiles parameters")?;
@@ -181,14 +181,14 @@ pub(crate) fn percentiles(words: &[&[u8]]) -> Parsed {
         Err("latency-tracking-info-percentiles parameters should sit between [0.0,100.0]")
     };
     Ok(Value::Percentiles(
-        words.iter().map(read).collect::<Result<_, &str>>()?,
+        args.iter().map(read).collect::<Result<_, &str>>()?,
     ))
 }
 
 /// Formats a value parsed by this module, as CONFIG GET does.
 pub(crate) fn show(value: &Value) -> Vec<u8> {
     let text = match value {
-        Value::List(words) => return words.join(&b' '),
+        Value::List(args) => return args.join(&b' '),
         Value::Primary(Some((host, port))) => {
             let mut text = host.clone();
             text.extend_from_slice(format!(" {port}").as_bytes());
@@ -232,20 +232,20 @@ fn show_events(bits: u32) -> String {
 mod tests {
     use super::*;
 
-    fn words(line: &str) -> Vec<&[u8]> {
+    fn args(line: &str) -> Vec<&[u8]> {
         line.split(' ').map(str::as_bytes).collect()
     }
 
     #[test]
-    fn save_points_are_pairs() {
+    fn save_option_accepts_only_pairs_of_seconds_and_changes() {
         assert_eq!(
-            save(&words("900 1 300 10"), None),
+            save(&args("900 1 300 10"), None),
             Ok(Value::SavePoints(vec![(900, 1), (300, 10)]))
         );
-        assert_eq!(save(&words(""), None), Ok(Value::SavePoints(vec![])));
+        assert_eq!(save(&args(""), None), Ok(Value::SavePoints(vec![])));
         for bad in ["900", "0 1", "1 -1", "a 1", "900 1 300"] {
             assert_eq!(
-                save(&words(bad), None),
+                save(&args(bad), None),
                 Err("Invalid save parameters".into()),
                 "{bad}"
             );
@@ -253,9 +253,9 @@ mod tests {
     }
 
     #[test]
-    fn buffer_limits_merge_by_class() {
-        let first = buffer_limits(&words("replica 256mb 64mb 60"), None).unwrap();
-        let second = buffer_limits(&words("normal 1 2 3"), Some(&first)).unwrap();
+    fn setting_output_buffer_limit_of_one_class_keeps_other_classes() {
+        let first = buffer_limits(&args("replica 256mb 64mb 60"), None).unwrap();
+        let second = buffer_limits(&args("normal 1 2 3"), Some(&first)).unwrap();
         assert_eq!(
             show(&second),
             b"normal 1 2 3 slave 268435456 67108864 60 pubsub 0 0 0"
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_shown_in_redis_order() {
+    fn keyspace_event_classes_are_formatted_in_same_order_as_redis() {
         for (given, shown) in [
             ("KEA", "AKE"),
             ("KEAmn", "AKEm"),
@@ -281,10 +281,10 @@ mod tests {
     #[test]
     fn percentiles_are_shown_without_trailing_zeros() {
         assert_eq!(
-            show(&percentiles(&words("50 99.0 99.90")).unwrap()),
+            show(&percentiles(&args("50 99.0 99.90")).unwrap()),
             b"50 99 99.9"
         );
-        assert!(percentiles(&words("101")).is_err());
-        assert!(percentiles(&words("nan")).is_err());
+        assert!(percentiles(&args("101")).is_err());
+        assert!(percentiles(&args("nan")).is_err());
     }
 }

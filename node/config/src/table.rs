@@ -1,8 +1,11 @@
 //! The table of options, used by configuration files and by CONFIG GET, SET and REWRITE.
 //!
-//! A row is `(CONSTANT: type, name, alias, format, default, flags)`, optionally followed by
-//! `=> getter`. Rows are sorted by name. `LATER` marks an option that is stored but has no effect
-//! yet; remove the flag in the commit that implements the option.
+//! An entry is `(CONSTANT: type, name, alias, format, default, flags)`, optionally followed by
+//! `=> getter`. Entries are sorted by name. `UNIMPLEMENTED` marks an option that is stored but has
+//! no effect; remove the flag in the commit that implements the option.
+//!
+//! The first paragraph of an entry's doc comment is the option's description in the manual, which
+//! `reference.rs` generates. State what the option controls, and the unit of a plain number.
 
 use core::time::Duration;
 
@@ -36,9 +39,9 @@ macro_rules! options {
         ($id:ident: $ty:ty, $name:literal, $alias:literal, $format:expr, $default:literal, $flags:expr)
         $(=> $getter:ident)?,
     )*) => {
-        /// Numbers the rows.
+        /// Assigns each option its index in the table.
         #[allow(non_camel_case_types, clippy::upper_case_acronyms, reason = "named as the constants")]
-        enum Row { $($(#[cfg($cfg)])? $id,)* }
+        enum OptionIndex { $($(#[cfg($cfg)])? $id,)* }
 
         pub(crate) static DEFINITIONS: &[Definition] = &[$($(#[cfg($cfg)])? {
             let Format::<$ty> { kind, validate, .. } = $format;
@@ -49,7 +52,7 @@ macro_rules! options {
         impl Id {$(
             #[doc = concat!("The `", $name, "` option.")]
             $(#[cfg($cfg)])?
-            pub const $id: Self = Self(Row::$id as u16);
+            pub const $id: Self = Self(OptionIndex::$id as u16);
         )*}
 
         $(
@@ -78,7 +81,8 @@ const EVEN_SECONDS: Format<Duration> = Format {
 
 #[rustfmt::skip]
 options! {
-    // Has no `OptionId`, and shifts the row number of every option that has one.
+    // A test-only option that has no variant in the deprecated `OptionId` enum. Because it sorts
+    // first, the table index of every other option differs from its `OptionId` in tests.
     #[cfg(test)]
     (A_TEST_PERIOD: Duration, "a-test-period", "a-test-alias", EVEN_SECONDS, "2", MUTABLE),
     /// Whether new ACL users may access all Pub/Sub channels (`allchannels`) or none

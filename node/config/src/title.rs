@@ -29,7 +29,7 @@ fn split_at_byte(text: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
 }
 
 /// Returns whether a template is valid and can never expand to a blank title.
-pub(crate) fn is_title(template: &[u8]) -> bool {
+pub(crate) fn is_valid_template(template: &[u8]) -> bool {
     let shortest = expand(template, |name| match name {
         b"title" | b"server-mode" | b"unixsocket" => Some(Vec::new()),
         b"listen-addr" | b"port" | b"tls-port" | b"config-file" => Some(b"-".to_vec()),
@@ -83,7 +83,7 @@ mod tests {
             "{title}}",
             " a ",
         ] {
-            assert!(is_title(good.as_bytes()), "{good}");
+            assert!(is_valid_template(good.as_bytes()), "{good}");
         }
         for bad in [
             "",
@@ -95,12 +95,12 @@ mod tests {
             "{title} ",
             "{unixsocket} {server-mode}",
         ] {
-            assert!(!is_title(bad.as_bytes()), "{bad}");
+            assert!(!is_valid_template(bad.as_bytes()), "{bad}");
         }
     }
 
     #[test]
-    fn title_expands_variables() {
+    fn process_title_replaces_template_variables_with_option_values() {
         let mut config = Config::new();
         let mut title = |template: &str, options: &[(&[u8], &[u8])]| {
             let template: (&[u8], &[u8]) = (b"proc-title-template", template.as_bytes());

@@ -14,23 +14,25 @@ pub enum Value {
     Bool(bool),
     /// An integer, a size in bytes, a file mode or, stored as a negative number, a percentage.
     Number(i128),
-    /// The number of the chosen keyword, or the ORed bits of several keywords.
+    /// The number that [`Kind::Enum`] assigns to the chosen keyword. For an option with several
+    /// keywords, the bitwise OR of their numbers.
     Enum(u32),
     /// A string, or `None` if the option is unset.
     Text(Option<Vec<u8>>),
     /// A list of addresses.
     List(Vec<Vec<u8>>),
-    /// Snapshot points: seconds and changes.
+    /// The conditions of the `save` option: pairs of elapsed seconds and a number of changes.
     SavePoints(Vec<(u64, u64)>),
-    /// Limits of normal clients, replicas and subscribers.
+    /// The output buffer limits of normal clients, replicas and subscribers, in this order.
     BufferLimits([BufferLimit; 3]),
     /// OOM score adjustments for a primary, a replica and a child process.
     OomValues([i32; 3]),
-    /// Keyspace event classes, as bits in the order of `g$lshzxetdnKEm`.
+    /// The enabled classes of keyspace notifications. Bit 0 is `g`, and the higher bits follow the
+    /// order of the class letters `g$lshzxetdnKEm`.
     Events(u32),
     /// The primary's host and port.
     Primary(Option<(Vec<u8>, u16)>),
-    /// Percentiles.
+    /// A list of percentiles, each from 0 to 100.
     Percentiles(Vec<f64>),
 }
 
@@ -56,7 +58,7 @@ impl Value {
         }
     }
 
-    /// Like [`Self::bytes`], but replaces invalid UTF-8.
+    /// Returns a non-empty text value as a string, with invalid UTF-8 replaced.
     pub(crate) fn string(&self) -> Option<String> {
         self.bytes().map(lossy)
     }
@@ -73,28 +75,31 @@ pub struct BufferLimit {
     pub soft_seconds: u64,
 }
 
-/// Parses the arguments of an option. Some options merge them into the previous value `old`.
-/// `fresh` is false for each `save` line of a file after the first, which then appends to `old`.
+/// Parses the arguments of an option.
+///
+/// `old` is the option's previous value. `client-output-buffer-limit` keeps the classes of `old`
+/// that the arguments omit. `save` appends to `old` unless `replaces_old` is set, because the
+/// `save` lines of a file accumulate.
 pub(crate) fn parse(
     spec: &Definition,
-    words: &[&[u8]],
+    args: &[&[u8]],
     old: Option<&Value>,
-    fresh: bool,
+    replaces_old: bool,
 ) -> Result<Value, String> {
     let value = match spec.kind {
-        Kind::Enum(names) => parse_enum(spec, names, words),
-        Kind::Bind => special::bind(words),
-        Kind::Seeds => special::seeds(words),
-        Kind::Save => special::save(words, if fresh { None } else { old }),
-        Kind::BufferLimits => special::buffer_limits(words, old),
-        Kind::OomValues => special::oom_values(words),
-        Kind::ReplicaOf => special::replica_of(words),
-        Kind::Percentiles => special::percentiles(words),
-        kind => match words {
-            [word] if spec.flags.contains(Flags::AUTO) && word.eq_ignore_ascii_case(b"auto") => {
+        Kind::Enum(names) => parse_enum(spec, names, args),
+        Kind::Bind => special::bind(args),
+        Kind::Seeds => special::seeds(args),
+        Kind::Save => special::save(args, if replaces_old { None } else { old }),
+        Kind::BufferLimits => special::buffer_limits(args, old),
+        Kind::OomValues => special::oom_values(args),
+        Kind::ReplicaOf => special::replica_of(args),
+        Kind::Percentiles => special::percentiles(args),
+        kind => match args {
+            [arg] if spec.flags.contains(Flags::AUTO) && arg.eq_ignore_ascii_case(b"auto") => {
                 Ok(Value::Number(0))
             }
-            [word] => parse_word(kind, word),
+            [arg] => parse_single(kind, arg),
             _ => Err("wrong number of arguments".into()),
         },
     }?;
@@ -102,40 +107,38 @@ pub(crate) fn parse(
     Ok(value)
 }
 
-fn parse_word(kind: Kind, word: &[u8]) -> Result<Value, String> {
+fn parse_single(kind: Kind, arg: &[u8]) -> Result<Value, String> {
     match kind {
-        Kind::Bool if word.eq_ignore_ascii_case(b"yes") => Ok(Value::Bool(true)),
-        Kind::Bool if word.eq_ignore_ascii_case(b"no") => Ok(Value::Bool(false)),
+        Kind::Bool if arg.eq_ignore_ascii_case(b"yes") => Ok(Value::Bool(true)),
+        Kind::Bool if arg.eq_ignore_ascii_case(b"no") => Ok(Value::Bool(false)),
         Kind::Bool => Err("argument must be 'yes' or 'no'".into()),
         Kind::Int(min, max) => {
-            let number = integer(word).ok_or("argument couldn't be parsed into an integer")?;
+            let number = integer(arg).ok_or("argument couldn't be parsed into an integer")?;
             bounded(number.into(), min, max)
         }
         Kind::Memory(min, max) => bounded(
-            memory(word)
-                .ok_or("argument must be a memory value")?
-                .into(),
+            memory(arg).ok_or("argument must be a memory value")?.into(),
             min,
             max,
         ),
-        Kind::MemoryOrPercent(most) => memory_or_percent(word, most),
+        Kind::MemoryOrPercent(max_percent) => memory_or_percent(arg, max_percent),
         Kind::Octal(max) => {
-            let number = octal(word).ok_or("argument couldn't be parsed as an octal number")?;
+            let number = octal(arg).ok_or("argument couldn't be parsed as an octal number")?;
             if (0..=max).contains(&i128::from(number)) {
                 return Ok(Value::Number(number.into()));
             }
             Err(format!("argument must be between 0 and {max:o} inclusive"))
         }
         Kind::OptionalText(check) => {
-            check_text(check, word)?;
-            Ok(Value::Text((!word.is_empty()).then(|| word.to_vec())))
+            check_text(check, arg)?;
+            Ok(Value::Text((!arg.is_empty()).then(|| arg.to_vec())))
         }
         Kind::Text(check) => {
-            check_text(check, word)?;
-            Ok(Value::Text(Some(word.to_vec())))
+            check_text(check, arg)?;
+            Ok(Value::Text(Some(arg.to_vec())))
         }
-        Kind::Events => special::events(word),
-        _ => Ok(Value::Text(Some(word.to_vec()))),
+        Kind::Events => special::events(arg),
+        _ => Ok(Value::Text(Some(arg.to_vec()))),
     }
 }
 
@@ -148,33 +151,33 @@ fn bounded(number: i128, min: i128, max: i128) -> Result<Value, String> {
     ))
 }
 
-fn memory_or_percent(word: &[u8], most: i128) -> Result<Value, String> {
-    if let Some(bytes) = memory(word) {
+fn memory_or_percent(arg: &[u8], max_percent: i128) -> Result<Value, String> {
+    if let Some(bytes) = memory(arg) {
         return bounded(bytes.into(), 0, i64::MAX.into());
     }
-    let percent = word
+    let percent = arg
         .strip_suffix(b"%")
         .and_then(integer)
         .filter(|percent| *percent >= 0);
     match percent {
         None => Err("argument must be a memory or percent value".into()),
-        Some(percent) if i128::from(percent) > most => Err(format!(
-            "percentage argument must be less or equal to {most}"
+        Some(percent) if i128::from(percent) > max_percent => Err(format!(
+            "percentage argument must be less or equal to {max_percent}"
         )),
         Some(percent) => Ok(Value::Number(-i128::from(percent))),
     }
 }
 
-fn parse_enum(spec: &Definition, names: &[(&str, u32)], words: &[&[u8]]) -> Result<Value, String> {
+fn parse_enum(spec: &Definition, names: &[(&str, u32)], args: &[&[u8]]) -> Result<Value, String> {
     let multi = spec.flags.contains(Flags::MULTI);
-    let find = |word: &&[u8]| {
+    let find = |arg: &&[u8]| {
         names
             .iter()
-            .find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(word))
+            .find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(arg))
     };
-    let found: Option<Vec<u32>> = words
+    let found: Option<Vec<u32>> = args
         .iter()
-        .map(|word| find(word).map(|(_, number)| *number))
+        .map(|arg| find(arg).map(|(_, number)| *number))
         .collect();
     match found {
         Some(numbers) if numbers.len() == 1 || (multi && !numbers.is_empty()) => {
@@ -194,7 +197,8 @@ fn parse_enum(spec: &Definition, names: &[(&str, u32)], words: &[&[u8]]) -> Resu
     }
 }
 
-/// Returns the keyword for `value`, or the space-separated keywords of its bits.
+/// Formats the value of an enumerated option: the keyword whose number is `value` or, if `value`
+/// combines several flags, their keywords separated by spaces.
 pub(crate) fn enum_name(names: &[(&'static str, u32)], value: u32) -> String {
     if let Some((name, _)) = names.iter().find(|(_, number)| *number == value) {
         return (*name).into();

@@ -49,7 +49,7 @@ fn load_with(text: &str, files: &mut Files) -> Result<(Config, Vec<String>), Fat
     Ok((config, warnings))
 }
 
-fn refusal(text: &str) -> String {
+fn load_error(text: &str) -> String {
     match load(text) {
         Ok(_) => format!("accepted: {text}"),
         Err(FatalError::AtLine { reason, .. } | FatalError::Whole { reason }) => reason,
@@ -116,7 +116,7 @@ fn invalid_value_errors_match_redis() {
         ("foo.bar", "Module config specified without value"),
         ("include", "Bad directive or wrong number of arguments"),
     ] {
-        assert_eq!(refusal(line), reason, "{line}");
+        assert_eq!(load_error(line), reason, "{line}");
     }
 }
 
@@ -189,7 +189,7 @@ fn row_36_include_cycles_are_rejected() {
 }
 
 #[test]
-fn row_36_exponential_includes_are_bounded() {
+fn row_36_files_that_each_include_next_twice_fail_after_1000_reads() {
     let names: Vec<String> = (0..30).map(|index| format!("{index}.conf")).collect();
     let texts: Vec<String> = (1..=30)
         .map(|next| format!("include {next}.conf\ninclude {next}.conf"))
@@ -205,7 +205,7 @@ fn row_36_exponential_includes_are_bounded() {
 }
 
 #[test]
-fn row_36_unknown_directives() {
+fn row_36_unknown_or_incomplete_directive_is_rejected() {
     for line in ["nonsense", "nonsense 1 2", "\"port 1\" 2", "\x01 2", "port"] {
         assert!(load(line).is_err(), "{line:?}");
     }
@@ -219,7 +219,7 @@ fn row_36_line_length_is_limited_to_one_mebibyte() {
         Some(LINE_LEN_MAX - 12)
     );
     assert_eq!(
-        refusal(&format!("{fits}a")),
+        load_error(&format!("{fits}a")),
         "line is longer than 1048576 bytes"
     );
 }
@@ -237,7 +237,7 @@ fn error_for_long_line_puts_reason_first_and_truncates() {
 }
 
 #[test]
-fn too_many_includes_report_limit_not_cycle() {
+fn over_1000_distinct_includes_fail_with_include_limit_error() {
     let names: Vec<String> = (0..1001).map(|index| format!("{index}.conf")).collect();
     let files: Vec<(&str, &str)> = names.iter().map(|name| (name.as_str(), "")).collect();
     let text = names
@@ -277,7 +277,7 @@ fn row_36_trailing_comments_are_accepted_with_a_warning() {
 }
 
 #[test]
-fn empty_values_are_accepted() {
+fn options_with_empty_quoted_value_load_as_unset() {
     let text =
         "logfile ''\npidfile \"\"\nunixsocket ''\nrequirepass \"\"\nbind ''\nmaxmemory ''\nsave ''";
     let (config, _) = load(text).unwrap();
@@ -375,7 +375,7 @@ commandlog-large-reply-max-len 128
 ";
 
 #[test]
-fn valkey_9_default_options_load() {
+fn valkey_9_default_config_lines_load_and_survive_rewrite() {
     let (config, warnings) = load(VALKEY).unwrap();
     let slow = config.get(&[
         b"slowlog-log-slower-than",
@@ -387,7 +387,7 @@ fn valkey_9_default_options_load() {
         matches!(&warnings[..], [one] if one.starts_with("'hide-user-data-from-log yes' has no effect")),
         "{warnings:?}"
     );
-    // A rewrite keeps these lines, but gives renamed options their old names.
+    // CONFIG REWRITE keeps the Valkey lines, but writes the Redis 7.2 name of each renamed option.
     let new = String::from_utf8(config.rewrite(VALKEY.as_bytes(), None)).unwrap();
     let kept = VALKEY
         .replace(
@@ -400,7 +400,7 @@ fn valkey_9_default_options_load() {
 }
 
 #[test]
-fn options_of_redis_8_8_and_hidden_options_of_valkey_load() {
+fn redis_8_8_options_and_hidden_valkey_options_are_accepted() {
     let text = "array-slice-size 8192\narray-sparse-kmax 12\narray-sparse-kmin 6\n\
                 slowlog-entry-max-argc 32\nslowlog-entry-max-string-len 128\n\
                 enable-debug-assert no\ndebug-context \"\"\n";
@@ -413,7 +413,7 @@ fn options_of_redis_8_8_and_hidden_options_of_valkey_load() {
 }
 
 #[test]
-fn renamed_options_map_to_old_names() {
+fn valkey_option_names_such_as_primaryauth_load_as_aliases() {
     let text = "primaryauth secret\nprimaryuser me\nbio-cpulist 0-1\n";
     let old = "masterauth secret\nmasteruser me\nbio_cpulist 0-1\n";
     assert_eq!(load(text).unwrap(), load(old).unwrap());
@@ -422,7 +422,7 @@ fn renamed_options_map_to_old_names() {
 }
 
 #[test]
-fn newer_values_map_to_closest_supported_value() {
+fn redis_8_and_valkey_9_values_load_as_closest_supported_value_with_warning() {
     for (new, old) in [
         (
             "maxmemory-policy allkeys-lrm",
@@ -471,7 +471,7 @@ fn unsupported_options_are_ignored_warned_or_rejected() {
         ("tls-auth-clients-user CN", "certificates do not name users"),
         ("mptcp", "wrong number of arguments"),
     ] {
-        let reason = refusal(line);
+        let reason = load_error(line);
         assert!(reason.contains(why), "{line}: {reason}");
     }
 }
