@@ -1,4 +1,4 @@
-//! The command permissions of a selector.
+//! The commands that an ACL selector allows, as set by rules such as `+get` and `-@dangerous`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +14,17 @@ use crate::user::Policy;
 pub(crate) struct AllowedCommands {
     /// Whether every command is allowed, which makes further checks unnecessary.
     all: bool,
-    /// Whether the rules start with `+@all`, which also allows commands added in later versions.
+    /// Whether the rules start from `+@all` rather than `-@all`. Such rules also allow commands
+    /// that later versions add.
     starts_with_all: bool,
-    whole: CommandSet,
-    /// Allowed first arguments (`+select|0`) of otherwise denied commands, by command number.
+    allowed_commands: CommandSet,
+    /// The first arguments with which an otherwise denied command is allowed, as set by a rule such
+    /// as `+select|0`. The map key is the command's index in the command table.
     first_args: BTreeMap<usize, BTreeSet<Vec<u8>>>,
     rules: Vec<CommandRule>,
 }
 
-/// One bit for each command and subcommand.
+/// A set of commands, with one bit for each command and subcommand in the command table.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 struct CommandSet([u64; NUMBERS.div_ceil(64)]);
 
@@ -64,7 +66,7 @@ impl AllowedCommands {
         Self {
             all,
             starts_with_all: all,
-            whole: if all {
+            allowed_commands: if all {
                 CommandSet::ALL
             } else {
                 CommandSet::NONE
@@ -74,20 +76,22 @@ impl AllowedCommands {
         }
     }
 
-    pub(crate) const fn are_all(&self) -> bool {
+    pub(crate) const fn allows_all(&self) -> bool {
         self.all
     }
 
-    /// Returns whether the request is allowed. `number` is the command's index in the table.
-    pub(crate) fn allow(&self, spec: &Command<impl Sized>, number: usize, args: Args<'_>) -> bool {
+    /// Returns whether the command of a request is allowed. `number` is the index of `spec` in the
+    /// command table.
+    pub(crate) fn allows(&self, spec: &Command<impl Sized>, number: usize, args: Args<'_>) -> bool {
         self.all
             || spec.flags.contains(CommandFlags::NO_AUTH)
-            || self.whole.contains(number)
-            || self.allow_first_arg(number, args)
+            || self.allowed_commands.contains(number)
+            || self.allows_first_arg(number, args)
     }
 
-    /// Checks rules such as `+select|0`, which exist only for commands without subcommands.
-    fn allow_first_arg(&self, number: usize, args: Args<'_>) -> bool {
+    /// Returns whether a rule such as `+select|0` allows the command with the request's first
+    /// argument. Only commands without subcommands can have such rules.
+    fn allows_first_arg(&self, number: usize, args: Args<'_>) -> bool {
         let Some((allowed, arg)) = self.first_args.get(&number).zip(args.get(1)) else {
             return false;
         };
@@ -120,7 +124,8 @@ impl AllowedCommands {
         if spec.name.contains('|') {
             return Err(RuleError::FirstArgOfSubcommand);
         }
-        // A name that contains a space would be parsed as two rules when the ACL file is loaded.
+        // Reject whitespace in the first argument. A saved rule that contains a space would be read
+        // back from the ACL file as two rules.
         if first_arg.is_empty() || !is_name(first_arg) {
             return Err(RuleError::Syntax);
         }
@@ -152,10 +157,11 @@ impl AllowedCommands {
         let number = spec.number();
         self.first_args.remove(&number);
         for number in number..=number + spec.subcommands.len() {
-            self.whole.set(number, allow);
+            self.allowed_commands.set(number, allow);
         }
-        // Allowing a previously denied command can make the set complete again.
-        self.all = self.whole == CommandSet::ALL;
+        // Recompute the shortcut, because allowing the last denied command makes all commands
+        // allowed.
+        self.all = self.allowed_commands == CommandSet::ALL;
     }
 
     /// Records a rule, and removes earlier rules for the same name or its subcommands.
@@ -182,18 +188,20 @@ impl AllowedCommands {
         out
     }
 
-    /// Returns the rules to display. Redis 7.0 derives them from the resulting command set, so in
-    /// 7.0 mode rules without effect are omitted.
+    /// Returns the command rules that `ACL LIST` shows.
+    ///
+    /// When imitating Redis 7.0, rules that do not change the set of allowed commands are omitted,
+    /// because that version generates its rules from the set.
     fn displayed_rules(&self, policy: Policy) -> Vec<&CommandRule> {
         if !policy.as_7_0 {
             return self.rules.iter().collect();
         }
         let mut replay = Self::new(self.starts_with_all);
         let has_effect = |rule: &&CommandRule| {
-            let before = (replay.whole, replay.first_args.clone());
+            let before = (replay.allowed_commands, replay.first_args.clone());
             let applied = replay.apply(&rule.name, rule.allow);
             debug_assert!(applied.is_ok());
-            before != (replay.whole, replay.first_args.clone())
+            before != (replay.allowed_commands, replay.first_args.clone())
         };
         self.rules.iter().filter(has_effect).collect()
     }
@@ -207,26 +215,26 @@ fn command(name: &[u8]) -> Result<&'static Command, RuleError> {
 mod tests {
     use super::*;
     #[test]
-    fn allowing_container_allows_its_subcommands() {
+    fn allowing_config_allows_config_set_until_that_subcommand_is_denied() {
         let mut allowed = AllowedCommands::new(false);
         let config = TABLE.lookup(b"config").expect("a command");
         let set = TABLE
             .find_by_full_name(b"config|set")
             .expect("a subcommand");
         allowed.set(config, true);
-        assert!(allowed.whole.contains(TABLE.number_of(set)));
+        assert!(allowed.allowed_commands.contains(TABLE.number_of(set)));
         allowed.set(set, false);
-        assert!(allowed.whole.contains(TABLE.number_of(config)));
-        assert!(!allowed.whole.contains(TABLE.number_of(set)));
+        assert!(allowed.allowed_commands.contains(TABLE.number_of(config)));
+        assert!(!allowed.allowed_commands.contains(TABLE.number_of(set)));
         assert!(
             !allowed
-                .whole
+                .allowed_commands
                 .contains(TABLE.number_of(TABLE.lookup(b"get").expect("a command")))
         );
     }
 
     #[test]
-    fn new_rule_removes_superseded_rules() {
+    fn command_rule_replaces_earlier_rules_for_same_name_or_its_subcommands() {
         let mut allowed = AllowedCommands::new(false);
         for (name, allow) in [
             ("config|get", true),

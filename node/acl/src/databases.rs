@@ -24,8 +24,11 @@ impl Default for Databases {
 }
 
 impl Databases {
-    /// Returns the index of the first argument that names a denied database. The index is 0 if the
-    /// selected database is denied, or if the command accesses all databases and one is denied.
+    /// Checks a request against the `allowed` databases. Returns `None` if the request is allowed,
+    /// and otherwise the index of the first argument that names a denied database.
+    ///
+    /// The index is 0 if no argument is at fault: the selected database is denied, or the command
+    /// accesses all databases and one of them is denied.
     pub(crate) fn first_denied(
         self,
         spec: &Command<impl Sized>,
@@ -33,8 +36,10 @@ impl Databases {
         args: Args<'_>,
         allowed: &BTreeSet<usize>,
     ) -> Option<usize> {
-        let named = self.named(spec, attributes, args);
-        let denied = named.iter().find(|(_, db)| !allowed.contains(db));
+        let database_arguments = self.database_arguments(spec, attributes, args);
+        let denied = database_arguments
+            .iter()
+            .find(|(_, db)| !allowed.contains(db));
         if let Some((index, _)) = denied {
             return Some(*index);
         }
@@ -48,9 +53,12 @@ impl Databases {
         (!allows).then_some(0)
     }
 
-    /// Returns the (argument index, database) pairs of the request. The list is empty if any
-    /// database is invalid, because the command itself reports that error.
-    fn named(
+    /// Returns the databases that the request's arguments name, as in `SELECT 1` or `MOVE key 2`.
+    /// Each pair is the argument index and the database.
+    ///
+    /// The list is empty if any of these arguments is not a valid database, so that the command
+    /// itself reports that error.
+    fn database_arguments(
         self,
         spec: &Command<impl Sized>,
         attributes: Attributes,
@@ -69,12 +77,14 @@ impl Databases {
         } else {
             return Vec::new();
         };
-        let named = indices.into_iter().map(|index| {
+        let database_arguments = indices.into_iter().map(|index| {
             let text = core::str::from_utf8(args.get(index)?).ok()?;
             let db = text.parse().ok().filter(|db| *db < self.count)?;
             Some((index, db))
         });
-        named.collect::<Option<_>>().unwrap_or_default()
+        database_arguments
+            .collect::<Option<_>>()
+            .unwrap_or_default()
     }
 }
 
@@ -92,10 +102,10 @@ mod tests {
     use super::*;
     use crate::{Denied, Policy, Reason, Users};
 
-    /// Expected results are those of Valkey 9.1.2 with 16 databases: the reason and the index of
-    /// the denied argument, or 0 for the command itself.
+    /// The expected results were captured from Valkey 9.1.2 with 16 databases. Each denial has its
+    /// reason and the index of the denied argument, which is 0 if no argument is at fault.
     #[test]
-    fn databases_are_checked_before_commands_and_keys() {
+    fn database_permissions_deny_same_requests_as_valkey() {
         use Reason::{Command, Database, Key};
         let mut users = Users::new(Policy::default());
         for (rules, selected, request, denied) in [
@@ -134,7 +144,8 @@ mod tests {
             ),
             ("+@all ~* resetdbs", 0, "GET k", Some((Database, 0))),
             ("+@all -select ~* db=0", 0, "SELECT 1", Some((Database, 1))),
-            // With several selectors, any other reason outranks a denied database.
+            // If several selectors deny a request, a denied command or key is reported in
+            // preference to a denied database.
             ("+get ~* db=0 (+set db=1)", 0, "SET a b", Some((Command, 0))),
             ("+get ~* db=0 (+set db=1)", 1, "SET a b", Some((Key, 1))),
             ("+get ~* db=0 (+set db=1)", 1, "GET a", Some((Command, 0))),
@@ -148,7 +159,7 @@ mod tests {
         ] {
             users.remove(b"alice");
             let rules: Vec<&[u8]> = rules.split(' ').map(str::as_bytes).collect();
-            let user = users.set(b"alice", &rules).expect("sound").after;
+            let user = users.set(b"alice", &rules).expect("valid rules").after;
             let words: Vec<&[u8]> = request.split(' ').map(str::as_bytes).collect();
             let args = Args::from_slices(&words);
             let databases = Databases {
@@ -166,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn database_rule_descriptions_match_valkey() {
+    fn database_rules_are_formatted_as_in_valkey() {
         let mut users = Users::new(Policy::default());
         for (rule, shown) in [
             ("+get", "-@all +get"),
@@ -178,7 +189,7 @@ mod tests {
         ] {
             let user = users
                 .set(b"alice", &[rule.as_bytes()])
-                .expect("sound")
+                .expect("valid rules")
                 .after;
             let line = String::from_utf8(user.describe(Policy::default())).expect("text");
             let expected = format!("resetchannels {shown}");

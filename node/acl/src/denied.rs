@@ -1,4 +1,5 @@
-//! Permission errors. The messages match Redis, where they vary by context and version.
+//! Permission errors. The messages match those of Redis, which words a denial differently in a
+//! reply, a transaction, a script and `ACL DRYRUN`, and in versions 7.0 and 7.2.
 
 use shoal_commands::Command;
 
@@ -34,7 +35,10 @@ impl Reason {
     }
 }
 
-/// A denied request. If several selectors deny a request, the greatest value is reported.
+/// The reason for which a request was denied, and the argument at fault.
+///
+/// If several of a user's selectors deny a request, the denial that is greatest by `Ord` is
+/// reported.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Denied {
     /// The cause of the denial.
@@ -129,7 +133,8 @@ impl Denied {
         }
     }
 
-    /// Returns the Redis 7.2 message, which names the denied argument only if `object` is given.
+    /// Formats the denial as Redis 7.2 does. `object` is the denied key, channel or database; if it
+    /// is `None`, the message does not name it.
     fn text(&self, user: &User, spec: &Command<impl Sized>, object: Option<&[u8]>) -> String {
         let name = lossy(user.name());
         let kind = match self.reason {

@@ -68,13 +68,13 @@ impl Users {
     pub fn configure(&mut self, lines: &[Vec<Vec<u8>>]) -> Result<Vec<String>, String> {
         let mut warnings = Vec::new();
         for line in lines {
-            let Some((name, words)) = line.split_first() else {
+            let Some((name, args)) = line.split_first() else {
                 continue;
             };
             if !is_name(name) {
                 return Err("Spaces not allowed in ACL usernames".to_owned());
             }
-            let user = self.configured(name, words)?;
+            let user = self.configured(name, args)?;
             if user.flags().contains(crate::UserFlags::OFF) {
                 warnings.push(format!(
                     "The user '{}' is disabled (there is no 'on' modifier in the user description). Make sure this \
@@ -87,15 +87,16 @@ impl Users {
         Ok(warnings)
     }
 
-    fn configured(&self, name: &[u8], words: &[Vec<u8>]) -> Result<User, String> {
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    fn configured(&self, name: &[u8], args: &[Vec<u8>]) -> Result<User, String> {
+        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let mut user = User::new(name, self.policy);
         if name == b"default" {
-            // `default` already exists, so it starts from the `reset` state, not as a new user.
+            // The `default` user exists before the configuration is applied, so its rules apply on
+            // top of `reset`. That state can differ from a new user's in `sanitize-payload`.
             user.apply(b"reset", self.policy)
                 .map_err(|error| error.to_string())?;
         }
-        let rules = merge(&words).map_err(|_| RuleError::Syntax.to_string())?;
+        let rules = merge(&args).map_err(|_| RuleError::Syntax.to_string())?;
         for rule in rules {
             user.apply(&rule, self.policy).map_err(|error| {
                 let (rule, name) = (lossy(&rule), lossy(name));
@@ -117,8 +118,8 @@ fn read_line(
     if matches!(line.first(), None | Some(b'#')) {
         return;
     }
-    let mut words = line.split(|&byte| byte == b' ');
-    let (first, name) = (words.next().unwrap_or_default(), words.next());
+    let mut args = line.split(|&byte| byte == b' ');
+    let (first, name) = (args.next().unwrap_or_default(), args.next());
     let Some(name) = name.filter(|_| first == b"user") else {
         errors.add(
             number,
@@ -138,17 +139,17 @@ fn read_line(
         errors.text.push_str(&text);
         return;
     }
-    let words: Vec<&[u8]> = words.collect();
+    let args: Vec<&[u8]> = args.collect();
     let mut user = User::new(name, policy);
-    match merge(&words) {
+    match merge(&args) {
         Ok(rules) => apply_all(&mut user, &rules, number, policy, errors),
         Err(_) => errors.add(number, ": Unmatched parenthesis in selector definition."),
     }
     loaded.insert(name.to_vec(), user);
 }
 
-/// Applies the rules of one line. Reports every unknown command, but only the first error of any
-/// other kind, because that error may cause the later ones.
+/// Applies the rules of one line of the ACL file. Every unknown command is reported. Of all other
+/// errors only the first is reported, because it may be the cause of the later ones.
 fn apply_all(
     user: &mut User,
     rules: &[Vec<u8>],
@@ -179,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn saved_file_round_trips() {
+    fn saved_acl_file_loads_as_identical_users() {
         let mut users = Users::new(Policy::default());
         let rules: [&[u8]; 7] = [
             b"on",
@@ -190,16 +191,16 @@ mod tests {
             b"(+set ~b)",
             b"(%W~c allchannels)",
         ];
-        users.set(b"alice", &rules).expect("sound");
+        users.set(b"alice", &rules).expect("valid rules");
         let mut again = Users::new(Policy::default());
         again
             .load(&users.save(), "users.acl")
-            .expect("our own text");
+            .expect("a saved ACL file loads");
         assert!(users.iter().eq(again.iter()), "{}", lossy(&again.save()));
     }
 
     #[test]
-    fn load_skips_comment_lines_and_counts_them() {
+    fn acl_file_comments_are_skipped_but_count_toward_line_numbers() {
         let text = "# Users\n  #user bob on\n\t#\r\nuser alice on nopass\n";
         let mut users = Users::new(Policy::default());
         users.load(text.as_bytes(), "users.acl").expect("comments");
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_load_reports_all_errors_and_keeps_users() {
+    fn invalid_acl_file_reports_all_errors_and_keeps_existing_users() {
         let mut users = Users::new(Policy::default());
         let text =
             b"user alice on +nothing nonsense (\nbob\nuser bob on\nuser bob off\n\nuser a\tb on\n";
@@ -232,18 +233,18 @@ mod tests {
     }
 
     #[test]
-    fn config_lines_create_users() {
+    fn user_lines_in_config_create_users_and_reject_unknown_commands() {
         let mut users = Users::new(Policy::default());
-        let words = |line: &str| {
+        let args = |line: &str| {
             line.split(' ')
                 .map(|word| word.as_bytes().to_vec())
                 .collect()
         };
-        let warnings = users.configure(&[words("alice on >x (+get ~a)"), words("default off")]);
+        let warnings = users.configure(&[args("alice on >x (+get ~a)"), args("default off")]);
         assert_eq!(warnings.map(|warnings| warnings.len()), Ok(1));
         assert!(users.must_authenticate());
         assert!(users.authenticate(b"alice", b"x").is_some());
-        let error = users.configure(&[words("bob +nothing")]).unwrap_err();
+        let error = users.configure(&[args("bob +nothing")]).unwrap_err();
         assert_eq!(
             error,
             "Error loading ACL rule '+nothing' for the user named 'bob': Unknown command or category name in ACL"

@@ -7,9 +7,10 @@ use shoal_slots::UnixMillis;
 
 use crate::denied::Reason;
 
-/// Number of recent entries that are searched for a match with a new denial.
+/// Number of most recent `ACL LOG` entries that are searched for an entry into which a new denial
+/// can be merged.
 const GROUPING_SCAN_LEN: usize = 10;
-/// Maximum interval between two denials that share an entry.
+/// Maximum time between two identical denials for them to be merged into one `ACL LOG` entry.
 const GROUPING_WINDOW: Duration = Duration::from_secs(60);
 
 /// The context in which a command was denied.
@@ -48,7 +49,8 @@ pub struct Entry {
     pub object: Vec<u8>,
     /// The name of the user.
     pub user: Vec<u8>,
-    /// The client of the most recent denial, in the format of `CLIENT LIST`.
+    /// A description of the client whose request was most recently denied, in the format of
+    /// `CLIENT LIST`.
     pub client: String,
     /// The unique ID of this entry.
     pub id: u64,
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_denial_is_counted_and_moves_to_front() {
+    fn repeated_denial_within_a_minute_increments_entry_and_moves_it_to_front() {
         let mut log = Log::default();
         for (object, at) in [("a", 0), ("b", 10), ("a", 60_000)] {
             log.add(entry(object, at), 128);
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn full_log_drops_oldest_and_never_reuses_ids() {
+    fn full_acl_log_drops_oldest_entries_and_never_reuses_ids() {
         let mut log = Log::default();
         for n in 0..20 {
             log.add(entry(&n.to_string(), 0), 3);

@@ -4,30 +4,31 @@
 /// because they would make an ACL file unparsable.
 #[must_use]
 pub fn is_name(text: &[u8]) -> bool {
-    // Unlike `is_ascii_whitespace`, C's `isspace` includes the vertical tab.
+    // Match C's `isspace`, as Redis does. `is_ascii_whitespace` would miss the vertical tab.
     let forbidden = |byte: &u8| matches!(byte, 0 | b' ' | b'\t'..=b'\r');
     !text.iter().any(forbidden)
 }
 
-/// Joins selectors that span several arguments: `(+get` and `~a)` become one rule.
+/// Converts arguments to ACL rules, joining the arguments of a selector in parentheses. For
+/// example, `(+get` and `~a)` become the single rule `(+get ~a)`.
 ///
 /// # Errors
 /// Returns the index of the argument that opens an unclosed selector.
-pub(crate) fn merge(words: &[&[u8]]) -> Result<Vec<Vec<u8>>, usize> {
-    let mut rules: Vec<Vec<u8>> = Vec::with_capacity(words.len());
+pub(crate) fn merge(args: &[&[u8]]) -> Result<Vec<Vec<u8>>, usize> {
+    let mut rules: Vec<Vec<u8>> = Vec::with_capacity(args.len());
     let mut open: Option<(usize, Vec<u8>)> = None;
-    for (index, word) in words.iter().enumerate() {
-        let ends = word.ends_with(b")");
+    for (index, arg) in args.iter().enumerate() {
+        let ends = arg.ends_with(b")");
         if let Some((_, selector)) = &mut open {
             selector.push(b' ');
-            selector.extend_from_slice(word);
+            selector.extend_from_slice(arg);
             if ends {
                 rules.extend(open.take().map(|(_, selector)| selector));
             }
-        } else if word.starts_with(b"(") && !ends {
-            open = Some((index, word.to_vec()));
+        } else if arg.starts_with(b"(") && !ends {
+            open = Some((index, arg.to_vec()));
         } else {
-            rules.push(word.to_vec());
+            rules.push(arg.to_vec());
         }
     }
     match open {
@@ -45,16 +46,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn selector_may_span_several_arguments() {
-        let words: [&[u8]; 5] = [b"on", b"(+get", b"~a", b"+set)", b"off"];
-        let rules = merge(&words).expect("closed");
+    fn selector_split_across_arguments_is_joined_into_one_rule() {
+        let args: [&[u8]; 5] = [b"on", b"(+get", b"~a", b"+set)", b"off"];
+        let rules = merge(&args).expect("closed");
         assert_eq!(rules, [&b"on"[..], b"(+get ~a +set)", b"off"]);
         assert_eq!(merge(&[b"on", b"(", b"+get"]), Err(1));
         assert_eq!(merge(&[b")"]).map(|rules| rules.len()), Ok(1));
     }
 
     #[test]
-    fn names_have_no_spaces() {
+    fn name_with_whitespace_or_nul_is_invalid() {
         assert!(is_name(b"alice") && is_name(b""));
         for bad in [&b"a b"[..], b"a\n", b"\0", b"\x0b"] {
             assert!(!is_name(bad));

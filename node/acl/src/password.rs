@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hash_matches_known_digest() {
+    fn password_hash_equals_known_sha256_digest() {
         let digits = b"2bd806c97f0e00af1a1fc3328fa763a9269723c8db8fac4f93af71db186d6e90";
         assert_eq!(PasswordHash::of(b"alice").as_bytes(), digits);
         let same = PasswordHash::from_digits(digits).expect("a hash");

@@ -50,7 +50,8 @@ impl KeyPattern {
         ) {
             (true, false) => &b"%R~"[..],
             (false, true) => b"%W~",
-            // `~*` would be parsed as `allkeys`, not as an entry in the pattern list.
+            // Write the long form for the pattern `*`. The short form `~*` would be parsed back as
+            // the `allkeys` flag instead of as a pattern.
             _ if self.pattern == b"*" => b"%RW~",
             _ => b"~",
         };
@@ -70,8 +71,9 @@ pub struct Selector {
 }
 
 impl Selector {
-    /// Creates a selector that allows no commands or keys, and all channels if `open_channels` is
-    /// set. All databases are allowed, for compatibility with rules that predate `db=`.
+    /// Creates a selector that allows no commands and no keys. All channels are allowed if
+    /// `open_channels` is set. All databases are allowed, so that rules without `db=` work as they
+    /// do in servers without database permissions.
     pub(crate) fn new(open_channels: bool) -> Self {
         let mut allow_all = AllowAll::DATABASES;
         allow_all.set(AllowAll::CHANNELS, open_channels);
@@ -109,7 +111,7 @@ impl Selector {
     }
 
     pub(crate) const fn is_unrestricted(&self) -> bool {
-        self.commands.are_all() && self.allow_all.is_all()
+        self.commands.allows_all() && self.allow_all.is_all()
     }
 
     /// Parses the rules between the parentheses of a selector.
@@ -117,7 +119,8 @@ impl Selector {
         let mut selector = Self::new(policy.open_channels);
         let rules = rules.split(|byte| matches!(byte, b' ' | b'\t'..=b'\r'));
         for rule in rules.filter(|rule| !rule.is_empty()) {
-            // In a saved ACL file, this parenthesis would close the selector early.
+            // Reject a rule that ends with `)`. When a saved ACL file is loaded, that parenthesis
+            // would be taken for the end of the selector.
             if rule.ends_with(b")") {
                 return Err(RuleError::Syntax);
             }
@@ -206,11 +209,12 @@ impl Selector {
         Ok(())
     }
 
-    /// Checks a request against this selector. `number` is the command's index in the table.
+    /// Checks a request against this selector. `number` is the index of `spec` in the command
+    /// table.
     ///
     /// # Errors
-    /// Returns the first denial. As in Valkey 9, databases are checked first, and a denied database
-    /// ranks lowest among the results of several selectors.
+    /// Returns the first denial. As in Valkey 9, the order of the checks is databases, command,
+    /// keys and channels.
     pub(crate) fn check(
         &self,
         databases: Databases,
@@ -227,7 +231,7 @@ impl Selector {
                 index,
             });
         }
-        if !self.commands.allow(spec, number, args) {
+        if !self.commands.allows(spec, number, args) {
             return Err(Denied {
                 reason: Reason::Command,
                 index: 0,
@@ -245,7 +249,9 @@ impl Selector {
     fn check_keys(&self, spec: &Command<impl Sized>, args: Args<'_>) -> Result<(), Denied> {
         for found in spec.keys(args) {
             let flags = spec.flags_of(&found, args);
-            if !flags.contains(KeyFlags::NOT_KEY) && !self.allows_key(found.key, needed(flags)) {
+            if !flags.contains(KeyFlags::NOT_KEY)
+                && !self.allows_key(found.key, required_permissions(flags))
+            {
                 return Err(Denied {
                     reason: Reason::Key,
                     index: found.index,
@@ -255,10 +261,10 @@ impl Selector {
         Ok(())
     }
 
-    fn allows_key(&self, key: &[u8], needed: Permissions) -> bool {
-        self.keys
-            .iter()
-            .any(|known| known.allowed.contains(needed) && glob_matches(&known.pattern, key))
+    fn allows_key(&self, key: &[u8], required_permissions: Permissions) -> bool {
+        self.keys.iter().any(|known| {
+            known.allowed.contains(required_permissions) && glob_matches(&known.pattern, key)
+        })
     }
 
     pub(crate) fn reads_all_keys(&self) -> bool {
@@ -274,7 +280,8 @@ impl Selector {
         } else if is_pattern || attributes.contains(Attributes::SUBSCRIBES_CHANNELS) {
             args.len().saturating_sub(1)
         } else {
-            // The command needs no channel permission. Unsubscribing is always allowed.
+            // The command neither publishes nor subscribes, so it needs no channel permission. In
+            // particular, unsubscribing is always allowed.
             return Ok(());
         };
         for index in 1..=last {
@@ -289,17 +296,18 @@ impl Selector {
         Ok(())
     }
 
-    /// Returns whether a channel is allowed. A subscription pattern must equal an allowed pattern
-    /// exactly, because the channels that it will match are unknown.
+    /// Returns whether this selector allows a channel or, if `is_pattern` is set, a `PSUBSCRIBE`
+    /// pattern. A pattern must be identical to one of the allowed patterns, because the channels
+    /// that it will match are not known in advance.
     pub(crate) fn allows_channel(&self, channel: &[u8], is_pattern: bool) -> bool {
-        let fits = |known: &Vec<u8>| {
+        let matches = |known: &Vec<u8>| {
             if is_pattern {
                 known == channel
             } else {
                 glob_matches(known, channel)
             }
         };
-        self.allows_all_channels() || self.channels.iter().any(fits)
+        self.allows_all_channels() || self.channels.iter().any(matches)
     }
 
     /// Formats the command rules, as in `-@all +get`.
@@ -367,7 +375,8 @@ impl Selector {
             out.extend_from_slice(&channels);
             out.push(b' ');
         }
-        // Omit the default `alldbs`, so that older servers can load the rules.
+        // Write database rules only if databases are restricted. Omitting the default, `alldbs`,
+        // keeps the rules loadable by servers without database permissions.
         if !self.allows_all_databases() {
             if self.databases.is_empty() {
                 out.extend_from_slice(b"resetdbs");
@@ -393,7 +402,7 @@ fn database(text: &[u8]) -> Result<usize, RuleError> {
     number.ok_or(RuleError::NoSuchDatabase)
 }
 
-/// Splits `RW~pattern` into the permissions and the pattern.
+/// Parses a key rule such as `%RW~pattern`, given without its `%`, into permissions and a pattern.
 fn permissions(rest: &[u8]) -> Result<(Permissions, &[u8]), RuleError> {
     let tilde = rest.iter().position(|&byte| byte == b'~');
     let (letters, pattern) = rest.split_at(tilde.ok_or(RuleError::Syntax)?);
@@ -416,10 +425,10 @@ fn permissions(rest: &[u8]) -> Result<(Permissions, &[u8]), RuleError> {
 }
 
 /// Returns the permissions required to access a key with the given flags.
-fn needed(flags: KeyFlags) -> Permissions {
+fn required_permissions(flags: KeyFlags) -> Permissions {
     let changes = KeyFlags::INSERT | KeyFlags::DELETE | KeyFlags::UPDATE;
-    let mut needed = Permissions::empty();
-    needed.set(Permissions::READ, flags.contains(KeyFlags::ACCESS));
-    needed.set(Permissions::WRITE, flags.intersects(changes));
-    needed
+    let mut required_permissions = Permissions::empty();
+    required_permissions.set(Permissions::READ, flags.contains(KeyFlags::ACCESS));
+    required_permissions.set(Permissions::WRITE, flags.intersects(changes));
+    required_permissions
 }

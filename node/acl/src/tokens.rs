@@ -13,14 +13,14 @@ use crate::password::hex;
 #[derive(Clone)]
 pub struct Tokens {
     secret: [u8; 32],
-    drawn: u64,
+    counter: u64,
 }
 
 impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Keep the secret out of logs.
         f.debug_struct("Tokens")
-            .field("drawn", &self.drawn)
+            .field("drawn", &self.counter)
             .finish_non_exhaustive()
     }
 }
@@ -32,19 +32,19 @@ impl Tokens {
     /// Creates a generator. `secret` must come from the operating system's secure RNG.
     #[must_use]
     pub const fn new(secret: [u8; 32]) -> Self {
-        Self { secret, drawn: 0 }
+        Self { secret, counter: 0 }
     }
 
     /// Generates a password of `bits` bits, rounded up to whole hexadecimal digits.
     pub fn draw(&mut self, bits: usize) -> Vec<u8> {
         let len = bits.min(Self::BITS_MAX).div_ceil(4);
         let mut digits = vec![0; len];
-        for piece in digits.chunks_mut(64) {
+        for chunk in digits.chunks_mut(64) {
             let mut hash = Sha256::new();
             hash.update(self.secret);
-            hash.update(self.drawn.to_le_bytes());
-            self.drawn = self.drawn.wrapping_add(1);
-            hex(&hash.finalize(), piece);
+            hash.update(self.counter.to_le_bytes());
+            self.counter = self.counter.wrapping_add(1);
+            hex(&hash.finalize(), chunk);
         }
         digits
     }
@@ -55,10 +55,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passwords_have_requested_length_and_differ() {
-        let mut tokens = Tokens::new([7; 32]);
+    fn generated_passwords_have_requested_length_and_differ() {
+        let mut generator = Tokens::new([7; 32]);
         for (bits, len) in [(1, 1), (4, 1), (5, 2), (256, 64), (4096, 1024)] {
-            let (one, other) = (tokens.draw(bits), tokens.draw(bits));
+            let (one, other) = (generator.draw(bits), generator.draw(bits));
             assert_eq!((one.len(), other.len()), (len, len));
             assert!(one.iter().all(u8::is_ascii_hexdigit));
             assert!(len < 64 || one != other);

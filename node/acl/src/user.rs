@@ -16,7 +16,7 @@ use crate::selector::Selector;
 pub struct Policy {
     /// Whether new users may access every channel (`acl-pubsub-default allchannels`).
     pub open_channels: bool,
-    /// Whether error messages and rule descriptions follow Redis 7.0.
+    /// Whether error messages and the output of `ACL LIST` follow Redis 7.0 instead of Redis 7.2.
     pub as_7_0: bool,
 }
 
@@ -30,9 +30,11 @@ bitflags! {
         const OFF = 1 << 1;
         /// Any password is accepted.
         const NOPASS = 1 << 2;
-        /// `RESTORE` payloads from this user are trusted.
+        /// The user has the flag `skip-sanitize-payload`, which in Redis skips deep validation of
+        /// the user's `RESTORE` payloads.
         const SKIP_SANITIZE = 1 << 3;
-        /// `RESTORE` payloads from this user are validated.
+        /// The user has the flag `sanitize-payload`, which in Redis requests deep validation of the
+        /// user's `RESTORE` payloads.
         const SANITIZE = 1 << 4;
     }
 }
@@ -61,9 +63,9 @@ pub struct User {
     name: Vec<u8>,
     flags: UserFlags,
     passwords: Vec<PasswordHash>,
-    /// The rules given outside parentheses.
+    /// The root selector, which holds the permissions from ACL rules outside parentheses.
     root: Selector,
-    /// The additional selectors, each given in parentheses.
+    /// The additional selectors, each defined by ACL rules in parentheses, such as `(+get ~a)`.
     selectors: Vec<Selector>,
     unrestricted: bool,
 }
@@ -176,13 +178,19 @@ impl User {
                 self.selectors.push(Selector::parse(rules, policy)?);
                 Ok(())
             }
-            word => self.apply_keyword(&word.to_ascii_lowercase(), word, policy),
+            _ => self.apply_keyword(&rule.to_ascii_lowercase(), rule, policy),
         }
     }
 
-    /// Applies a keyword rule or passes it to the root selector. `word` is `rule` in lowercase.
-    fn apply_keyword(&mut self, word: &[u8], rule: &[u8], policy: Policy) -> Result<(), RuleError> {
-        match word {
+    /// Applies a rule that changes the user's flags or resets the user, such as `on` or `reset`.
+    /// Any other rule is applied to the root selector. `lowercase` is `rule` in lowercase.
+    fn apply_keyword(
+        &mut self,
+        lowercase: &[u8],
+        rule: &[u8],
+        policy: Policy,
+    ) -> Result<(), RuleError> {
+        match lowercase {
             b"on" => self.switch(UserFlags::ON, UserFlags::OFF),
             b"off" => self.switch(UserFlags::OFF, UserFlags::ON),
             b"skip-sanitize-payload" => {
@@ -208,7 +216,8 @@ impl User {
         self.flags = (self.flags | on) - off;
     }
 
-    /// Restores the state of a new user, but sets `sanitize-payload` even in Redis 7.0 mode.
+    /// Applies the `reset` rule, which restores the state of a new user. Unlike creating a user,
+    /// `reset` sets the flag `sanitize-payload` even when imitating Redis 7.0.
     fn reset(&mut self, policy: Policy) {
         let name = core::mem::take(&mut self.name);
         *self = Self::new(&name, policy);
@@ -242,8 +251,8 @@ impl User {
     /// Checks whether this user may execute a request.
     ///
     /// # Errors
-    /// Returns the denial. If all selectors deny the request for different causes, the result is
-    /// that of the selector whose check got furthest.
+    /// Returns a denial if no selector allows the request. If the selectors fail different checks,
+    /// the latest of these checks is reported, in the order database, command, key, channel.
     #[inline]
     pub fn check_in(
         &self,
@@ -265,20 +274,20 @@ impl User {
     ) -> Result<(), Denied> {
         let number = spec.number();
         let check = |selector: &Selector| selector.check(databases, spec, number, args);
-        let Err(mut worst) = check(&self.root) else {
+        let Err(mut reported) = check(&self.root) else {
             return Ok(());
         };
         for selector in &self.selectors {
             match check(selector) {
                 Ok(()) => return Ok(()),
-                Err(denied) => worst = worst.max(denied),
+                Err(denied) => reported = reported.max(denied),
             }
         }
-        Err(worst)
+        Err(reported)
     }
 
-    /// Returns whether one selector allows both the request and reading every key, as the `BY` and
-    /// `GET` patterns of `SORT` require.
+    /// Returns whether a single selector both allows the request and may read every key. `SORT`
+    /// with a `BY` or `GET` pattern requires this, because the pattern can refer to any key.
     #[must_use]
     pub fn may_read_all_keys_in(
         &self,
@@ -300,20 +309,22 @@ impl User {
             .any(|selector| selector.allows_channel(channel, is_pattern))
     }
 
-    /// Returns whether this user may subscribe to every channel that `other` may. Patterns are
-    /// compared literally, so the result can be a false negative.
+    /// Returns whether this user may subscribe to every channel to which `other` may subscribe.
+    ///
+    /// Channel patterns are compared literally. The result is therefore `false` for `&a*` and
+    /// `&ab`, although the first pattern covers the second.
     #[must_use]
     pub fn hears_all_of(&self, other: &Self) -> bool {
         if self.all_selectors().any(Selector::allows_all_channels) {
             return true;
         }
-        let mine = |channel: &Vec<u8>| {
+        let is_allowed = |channel: &Vec<u8>| {
             self.all_selectors()
                 .any(|selector| selector.channels().contains(channel))
         };
-        other
-            .all_selectors()
-            .all(|selector| !selector.allows_all_channels() && selector.channels().iter().all(mine))
+        other.all_selectors().all(|selector| {
+            !selector.allows_all_channels() && selector.channels().iter().all(is_allowed)
+        })
     }
 
     /// Formats all rules as one line, without the user's name.
@@ -402,8 +413,8 @@ mod tests {
     }
 
     #[test]
-    fn permissions_for_same_pattern_accumulate() {
-        let user = apply(&["%R~a", "%w~a", "%rW~b", "%W~c"]).expect("sound");
+    fn read_and_write_rules_for_same_key_pattern_are_combined() {
+        let user = apply(&["%R~a", "%w~a", "%rW~b", "%W~c"]).expect("valid rules");
         let keys: Vec<_> = user.root.keys().iter().map(|key| key.allowed).collect();
         assert_eq!(
             keys,
@@ -413,16 +424,16 @@ mod tests {
 
     #[test]
     fn password_rules_add_and_remove_passwords() {
-        let user = apply(&["on", ">a", ">b", ">a", "<b"]).expect("sound");
+        let user = apply(&["on", ">a", ">b", ">a", "<b"]).expect("valid rules");
         assert!(user.accepts(b"a") && !user.accepts(b"b"));
         assert_eq!(user.passwords.len(), 1);
-        let user = apply(&["on", ">a", "nopass"]).expect("sound");
+        let user = apply(&["on", ">a", "nopass"]).expect("valid rules");
         assert!(user.accepts(b"anything") && user.is_open());
-        let user = apply(&["on", ">a", "resetpass"]).expect("sound");
+        let user = apply(&["on", ">a", "resetpass"]).expect("valid rules");
         assert!(!user.accepts(b"a"));
         assert!(
-            !apply(&["nopass"]).expect("sound").accepts(b"a"),
-            "switched off"
+            !apply(&["nopass"]).expect("valid rules").accepts(b"a"),
+            "a disabled user must not authenticate"
         );
     }
 }

@@ -81,9 +81,9 @@ impl Users {
     ///
     /// # Errors
     /// Returns the error for the first invalid rule.
-    pub fn set(&mut self, name: &[u8], words: &[&[u8]]) -> Result<Changed, SetUserError> {
-        let rules = merge(words).map_err(|start| SetUserError::Unmatched {
-            start: lossy(words.get(start).copied().unwrap_or_default()),
+    pub fn set(&mut self, name: &[u8], args: &[&[u8]]) -> Result<Changed, SetUserError> {
+        let rules = merge(args).map_err(|start| SetUserError::Unmatched {
+            start: lossy(args.get(start).copied().unwrap_or_default()),
         })?;
         let before = self.all.get(name).cloned();
         let mut user = match &before {
@@ -105,8 +105,8 @@ impl Users {
     ///
     /// # Errors
     /// Returns the index of the invalid rule and the error.
-    pub fn check_rules(words: &[&[u8]]) -> Result<(), (usize, RuleError)> {
-        let rules = merge(words).map_err(|start| (start, RuleError::Syntax))?;
+    pub fn check_rules(args: &[&[u8]]) -> Result<(), (usize, RuleError)> {
+        let rules = merge(args).map_err(|start| (start, RuleError::Syntax))?;
         let policy = Policy::default();
         let mut user = User::new(b"", policy);
         for (index, rule) in rules.iter().enumerate() {
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn invalid_rule_leaves_user_unchanged() {
         let mut users = Users::new(Policy::default());
-        users.set(b"alice", &[b"on", b"+get"]).expect("sound");
+        users.set(b"alice", &[b"on", b"+get"]).expect("valid rules");
         let before = users.get(b"alice").cloned();
         let error = users.set(b"alice", &[b"+set", b"+nothing"]).unwrap_err();
         assert_eq!(
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn default_user_is_permanent_and_follows_requirepass() {
+    fn default_user_cannot_be_removed_and_takes_password_from_requirepass() {
         let mut users = Users::new(Policy::default());
         assert!(users.remove(b"default").is_none() && !users.must_authenticate());
         users.set_default_password(Some(b"secret"));

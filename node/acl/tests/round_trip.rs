@@ -1,4 +1,4 @@
-//! Property tests: parsing the description of any user yields an equivalent user.
+//! Property tests: saving any user in the ACL file format and loading it yields an equivalent user.
 
 use proptest::prelude::*;
 use shoal_acl::{Policy, Users};
@@ -75,8 +75,9 @@ const RULES: &[&str] = &[
     "~a\"b\"",
 ];
 
-/// Applies the rules with the given indices to `alice`, skipping those that fail.
-fn with(policy: Policy, rules: &[usize]) -> Users {
+/// Creates the user `alice` by applying the entries of `RULES` at the given indexes. Rules that
+/// fail are skipped.
+fn users_with_rules(policy: Policy, rules: &[usize]) -> Users {
     let mut users = Users::new(policy);
     for rule in rules {
         let _ = users.set(b"alice", &[RULES[*rule].as_bytes()]);
@@ -86,12 +87,12 @@ fn with(policy: Policy, rules: &[usize]) -> Users {
 
 proptest! {
     #[test]
-    fn user_description_round_trips(
+    fn user_with_random_rules_is_identical_after_save_and_load(
         rules in prop::collection::vec(0..RULES.len(), 0..20),
         open_channels: bool,
     ) {
         let policy = Policy { open_channels, ..Policy::default() };
-        let users = with(policy, &rules);
+        let users = users_with_rules(policy, &rules);
         let text = users.save();
         let mut again = Users::new(policy);
         let loaded = again.load(&text, "users.acl");
@@ -100,9 +101,9 @@ proptest! {
     }
 
     #[test]
-    fn redis_7_0_description_preserves_permissions(rules in prop::collection::vec(0..RULES.len(), 0..20)) {
+    fn user_saved_in_redis_7_0_format_keeps_its_permissions(rules in prop::collection::vec(0..RULES.len(), 0..20)) {
         let policy = Policy { as_7_0: true, ..Policy::default() };
-        let users = with(policy, &rules);
+        let users = users_with_rules(policy, &rules);
         let mut again = Users::new(policy);
         let loaded = again.load(&users.save(), "users.acl");
         prop_assert!(loaded.is_ok(), "{loaded:?}");
