@@ -10,8 +10,8 @@ mod file;
 mod log;
 mod parse;
 mod password;
+mod password_generator;
 mod selector;
-mod tokens;
 mod user;
 mod users;
 
@@ -21,7 +21,7 @@ pub use error::{RuleError, SetUserError};
 pub use log::{Context, Entry, Log};
 pub use parse::is_name;
 pub use password::PasswordHash;
+pub use password_generator::Tokens;
 pub use selector::{KeyPattern, Permissions, Selector};
-pub use tokens::Tokens;
 pub use user::{Policy, User, UserFlags};
 pub use users::{Changed, Users};

@@ -2,7 +2,7 @@
 
 use bitflags::bitflags;
 
-use crate::rows::ATTRIBUTES;
+use crate::entries::ATTRIBUTES;
 
 bitflags! {
     /// Special cases in how a server handles a command. They are declared in the `with` clause of

@@ -1,10 +1,10 @@
 //! The metadata of a command.
 
 use crate::arguments::{ArgSpec, Group};
+use crate::entries::TABLE;
 use crate::flags::{AclCategories, CommandFlags};
 use crate::key_spec::KeySpec;
 use crate::keys::KeyFinder;
-use crate::rows::TABLE;
 
 /// The metadata of a command or subcommand.
 ///

@@ -296,7 +296,7 @@ mod tests {
 
     use super::*;
     use crate::arguments::Group;
-    use crate::rows::TABLE;
+    use crate::entries::TABLE;
 
     /// Returns the key positions that the key specifications `rules` find in a space-separated
     /// request.

@@ -10,6 +10,7 @@ mod attributes;
 mod command;
 mod compat;
 mod const_str;
+mod entries;
 mod error;
 mod flags;
 mod glob;
@@ -17,7 +18,6 @@ mod key_spec;
 mod keys;
 mod lookup;
 mod resolve;
-mod rows;
 mod syntax;
 mod table;
 
@@ -30,10 +30,10 @@ pub use compat::{
     FunctionCommand, HotkeysCommand, LatencyCommand, MemoryCommand, ModuleCommand, NodeCommand,
     PubsubCommand, ScriptCommand, SlowlogCommand,
 };
+pub use entries::{NUMBERS, TABLE};
 pub use error::CommandError;
 pub use flags::{AclCategories, CommandFlags, KeyFlags};
 pub use glob::{Glob, glob_matches};
 pub use key_spec::{BeginSearch, FindKeys, KeySpec};
 pub use keys::{KeyFinder, KeyPosition, Keys};
 pub use resolve::Table;
-pub use rows::{NUMBERS, TABLE};

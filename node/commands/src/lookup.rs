@@ -2,7 +2,7 @@
 //! usually one comparison, and never allocates.
 
 use crate::command::Command;
-use crate::rows::NUMBERS;
+use crate::entries::NUMBERS;
 
 /// Number of hash table buckets: a power of two, several times the number of commands.
 const SIZE: usize = 1024;
@@ -144,7 +144,7 @@ mod tests {
     use std::vec::Vec;
 
     use super::*;
-    use crate::rows::TABLE;
+    use crate::entries::TABLE;
 
     #[test]
     fn lookup_finds_every_command_by_uppercase_name() {

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use shoal_resp::Args;
 
 use crate::command::Command;
+use crate::entries::{self, NUMBERS};
 use crate::error::CommandError;
 use crate::lookup::NameIndex;
-use crate::rows::{self, NUMBERS};
 
 /// Maximum number of bytes of client input that an unknown-command error quotes. The limit applies
 /// separately to the command name and to the list of arguments.
@@ -35,7 +35,7 @@ impl<H: Copy> Table<H> {
     /// ```
     #[must_use]
     pub const fn new(handlers: [H; NUMBERS], itself: &'static Self) -> Self {
-        let commands = rows::commands(handlers, &itself.commands);
+        let commands = entries::commands(handlers, &itself.commands);
         let names = NameIndex::new(&commands, &itself.commands);
         Self { commands, names }
     }

@@ -14,7 +14,7 @@
 
 use crate::arguments::{ArgKind, ArgSpec};
 use crate::const_str::{Words, str_eq, substring};
-use crate::rows::Entry;
+use crate::entries::Entry;
 
 /// Fixed-size storage for the parsed arguments of all commands. The children of each block or
 /// choice are stored next to each other, so that their parent can refer to them as a slice.
@@ -412,7 +412,7 @@ mod tests {
     use std::vec::Vec;
 
     use super::*;
-    use crate::rows::TABLE;
+    use crate::entries::TABLE;
 
     fn describe(arguments: &[ArgSpec]) -> String {
         let describe_one = |arg: &ArgSpec| {

@@ -79,7 +79,7 @@ const BLANK: Entry = Entry {
     attributes: Attributes::empty(),
 };
 
-macro_rules! rows {
+macro_rules! entries {
     ($(
         #[doc = $summary:literal] $kind:ident $name:ident $syntax:literal
         $(=> $module:ident::$handler:ident $(($argument:expr))?)?
@@ -98,7 +98,7 @@ macro_rules! rows {
     };
 }
 
-crate::full_table!(rows);
+crate::full_table!(entries);
 
 /// The attributes of each command, indexed like the command table. Attributes declared on a
 /// container command, such as `CLUSTER`, apply to its subcommands instead.
