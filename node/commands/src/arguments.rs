@@ -223,7 +223,7 @@ impl ArgSpec {
 
     /// Sets the index of the key specification that locates this key or key pattern.
     #[must_use]
-    pub const fn led_by(self, key_spec: u8) -> Self {
+    pub const fn with_key_spec(self, key_spec: u8) -> Self {
         Self {
             key_spec: Some(key_spec),
             ..self

@@ -79,24 +79,6 @@ impl<H: Copy> Command<H> {
         }
     }
 
-    /// Creates a container command, which requires a subcommand.
-    #[deprecated(note = "commands are blocks of the macro `table`")]
-    #[must_use]
-    pub fn container(
-        name: &'static str,
-        group: Group,
-        since: &'static str,
-        subcommands: &'static [Self],
-    ) -> Self
-    where
-        H: Default,
-    {
-        Self {
-            subcommands,
-            ..Self::new(name, -2, group, since, H::default())
-        }
-    }
-
     /// Sets the flags, which also imply ACL categories.
     #[must_use]
     pub const fn flags(self, flags: CommandFlags) -> Self {
@@ -213,7 +195,7 @@ impl<H> Command<H> {
     /// Returns whether `count` arguments, including the command name, satisfy the arity.
     #[inline]
     #[must_use]
-    pub const fn takes(&self, count: usize) -> bool {
+    pub const fn accepts_arg_count(&self, count: usize) -> bool {
         let arity = self.arity.unsigned_abs() as usize;
         if self.arity < 0 {
             count >= arity

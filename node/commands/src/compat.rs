@@ -5,6 +5,67 @@
 #![allow(deprecated)]
 
 use crate::const_str::str_eq;
+use crate::{ArgSpec, COMMAND_COUNT, Command, Group, KeyFlags, KeySpec};
+
+#[doc(hidden)]
+#[deprecated = "renamed to `COMMAND_COUNT`"]
+pub const NUMBERS: usize = COMMAND_COUNT;
+
+impl<H: Copy> Command<H> {
+    /// Creates a container command, which requires a subcommand.
+    #[doc(hidden)]
+    #[deprecated = "define commands as entries of the `table` macro"]
+    #[must_use]
+    pub fn container(
+        name: &'static str,
+        group: Group,
+        since: &'static str,
+        subcommands: &'static [Self],
+    ) -> Self
+    where
+        H: Default,
+    {
+        Self {
+            subcommands,
+            ..Self::new(name, -2, group, since, H::default())
+        }
+    }
+}
+
+impl<H> Command<H> {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `accepts_arg_count`"]
+    #[inline]
+    #[must_use]
+    pub const fn takes(&self, count: usize) -> bool {
+        self.accepts_arg_count(count)
+    }
+}
+
+impl ArgSpec {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `with_key_spec`"]
+    #[must_use]
+    pub const fn led_by(self, key_spec: u8) -> Self {
+        self.with_key_spec(key_spec)
+    }
+}
+
+impl KeySpec {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `after_keyword`"]
+    #[must_use]
+    pub const fn behind(word: &'static str, start_from: i16, flags: KeyFlags) -> Self {
+        Self::after_keyword(word, start_from, flags)
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "renamed to `with_notes`"]
+    #[must_use]
+    pub const fn noting(self, notes: &'static str) -> Self {
+        self.with_notes(notes)
+    }
+}
 
 macro_rules! frozen_enums {
     (
@@ -15,7 +76,7 @@ macro_rules! frozen_enums {
         /// Commands added in later releases have no variant.
         #[deprecated(note = "has no variants for new commands; use `Command::name` or `Attributes`")]
         #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-        #[expect(missing_docs, reason = "named after the commands")]
+        #[doc(hidden)]
         pub enum NodeCommand {
             $($container($enum),)*
             $($node,)*
@@ -25,7 +86,7 @@ macro_rules! frozen_enums {
             #[doc = concat!("The subcommands in [`NodeCommand::", stringify!($container), "`].")]
             #[deprecated(note = "has no variants for new subcommands; use `Command::name`")]
             #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-            #[expect(missing_docs, reason = "named after the subcommands")]
+            #[doc(hidden)]
             pub enum $enum { $($subcommand,)* }
         )*
 

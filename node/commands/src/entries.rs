@@ -14,10 +14,10 @@ use crate::resolve::Table;
 use crate::syntax::{Arguments, SyntaxParser};
 
 /// The metadata of all commands, without handlers.
-pub static TABLE: Table = Table::new([(); NUMBERS], &TABLE);
+pub static TABLE: Table = Table::new([(); COMMAND_COUNT], &TABLE);
 
 /// The total number of commands and subcommands in the command table.
-pub const NUMBERS: usize = ENTRIES.len();
+pub const COMMAND_COUNT: usize = ENTRIES.len();
 
 /// The definition of one command or subcommand, as written in the command table in `table.rs`.
 #[derive(Clone, Copy)]
@@ -102,10 +102,10 @@ crate::full_table!(entries);
 
 /// The attributes of each command, indexed like the command table. Attributes declared on a
 /// container command, such as `CLUSTER`, apply to its subcommands instead.
-pub(crate) static ATTRIBUTES: [Attributes; NUMBERS] = {
-    let mut all = [Attributes::empty(); NUMBERS];
+pub(crate) static ATTRIBUTES: [Attributes; COMMAND_COUNT] = {
+    let mut all = [Attributes::empty(); COMMAND_COUNT];
     let (mut number, mut inherited) = (0, Attributes::empty());
-    while number < NUMBERS {
+    while number < COMMAND_COUNT {
         let own = ENTRIES[number].attributes;
         if is_subcommand(number) {
             all[number] = own.union(inherited);
@@ -154,7 +154,7 @@ const fn streams_after(start_from: i16) -> KeySpec {
             step: 1,
             limit: 2,
         },
-        ..KeySpec::behind("STREAMS", start_from, READ)
+        ..KeySpec::after_keyword("STREAMS", start_from, READ)
     }
 }
 
@@ -166,7 +166,7 @@ const MIGRATE_KEYS: &[KeySpec] = &[
             step: 1,
             limit: 0,
         },
-        ..KeySpec::behind("KEYS", -2, MOVED.union(KeyFlags::INCOMPLETE))
+        ..KeySpec::after_keyword("KEYS", -2, MOVED.union(KeyFlags::INCOMPLETE))
     },
 ];
 
@@ -232,7 +232,7 @@ const fn name_arg_count(number: usize) -> usize {
 
 const fn subcommands(container: usize) -> usize {
     let mut next = container + 1;
-    while !is_subcommand(container) && next < NUMBERS && is_subcommand(next) {
+    while !is_subcommand(container) && next < COMMAND_COUNT && is_subcommand(next) {
         next += 1;
     }
     next - container - 1
@@ -246,7 +246,7 @@ const fn subcommands(container: usize) -> usize {
 static LOWERCASE: [u8; lowercase_len()] = {
     let mut text = [0; lowercase_len()];
     let (mut number, mut at) = (0, 0);
-    while number < NUMBERS {
+    while number < COMMAND_COUNT {
         let (syntax, start) = (ENTRIES[number].syntax.as_bytes(), at);
         while at - start < syntax.len() {
             text[at] = syntax[at - start].to_ascii_lowercase();
@@ -262,7 +262,7 @@ static LOWERCASE: [u8; lowercase_len()] = {
 
 const fn lowercase_len() -> usize {
     let (mut len, mut number) = (0, 0);
-    while number < NUMBERS {
+    while number < COMMAND_COUNT {
         len += ENTRIES[number].syntax.len();
         number += 1;
     }
@@ -273,7 +273,7 @@ const fn lowercase_len() -> usize {
 /// top-level arguments of command `i` in `arguments`.
 struct AllArguments<const N: usize> {
     arguments: Arguments<N>,
-    ranges: [(usize, usize); NUMBERS],
+    ranges: [(usize, usize); COMMAND_COUNT],
 }
 
 static ARGUMENTS: AllArguments<ARGUMENT_COUNT> = parse_arguments(Some(&ARGUMENTS));
@@ -282,9 +282,9 @@ const ARGUMENT_COUNT: usize = parse_arguments::<4096>(None).arguments.len();
 const fn parse_arguments<const N: usize>(
     destination: Option<&'static AllArguments<N>>,
 ) -> AllArguments<N> {
-    let (mut arguments, mut ranges) = (Arguments::new(), [(0, 0); NUMBERS]);
+    let (mut arguments, mut ranges) = (Arguments::new(), [(0, 0); COMMAND_COUNT]);
     let (mut number, mut at) = (0, 0);
-    while number < NUMBERS {
+    while number < COMMAND_COUNT {
         let entry = &ENTRIES[number];
         let end = entry.syntax.len();
         let mut parser = SyntaxParser {
@@ -327,7 +327,7 @@ const fn name(number: usize, at: usize) -> &'static str {
 static DERIVED_KEY_SPECS: [KeySpec; derived_key_spec_count()] = {
     let mut rules = [KeySpec::one(0, KeyFlags::empty()); derived_key_spec_count()];
     let (mut number, mut next) = (0, 0);
-    while number < NUMBERS {
+    while number < COMMAND_COUNT {
         let entry = &ENTRIES[number];
         if entry.rules.is_empty() && !entry.keys.is_empty() {
             next = derive_key_specs(number, &mut rules, next);
@@ -339,7 +339,7 @@ static DERIVED_KEY_SPECS: [KeySpec; derived_key_spec_count()] = {
 
 const fn derived_key_spec_count() -> usize {
     let (mut count, mut number) = (0, 0);
-    while number < NUMBERS {
+    while number < COMMAND_COUNT {
         if ENTRIES[number].rules.is_empty() {
             count += ENTRIES[number].key_spec_count();
         }
@@ -394,7 +394,7 @@ const fn derive_key_specs(number: usize, rules: &mut [KeySpec], first: usize) ->
     }
     assert!(next - first == entry.key_spec_count(), "{}", entry.syntax);
     if !entry.note.is_empty() {
-        rules[first] = rules[first].noting(entry.note);
+        rules[first] = rules[first].with_notes(entry.note);
     }
     next
 }
@@ -468,12 +468,12 @@ const fn arity(number: usize) -> i8 {
 /// `destination` is the static that will hold the result. A container command such as `CONFIG`
 /// refers to its subcommands as a slice of that static.
 pub(crate) const fn commands<H: Copy>(
-    handlers: [H; NUMBERS],
-    destination: &'static [Command<H>; NUMBERS],
-) -> [Command<H>; NUMBERS] {
-    let mut commands = [Command::new("", 0, Group::Generic, "", handlers[0]); NUMBERS];
+    handlers: [H; COMMAND_COUNT],
+    destination: &'static [Command<H>; COMMAND_COUNT],
+) -> [Command<H>; COMMAND_COUNT] {
+    let mut commands = [Command::new("", 0, Group::Generic, "", handlers[0]); COMMAND_COUNT];
     let (mut number, mut at, mut next_rule) = (0, 0, 0);
-    while number < NUMBERS {
+    while number < COMMAND_COUNT {
         let entry = &ENTRIES[number];
         let mut key_specs = entry.rules;
         if key_specs.is_empty() {

@@ -108,7 +108,7 @@ impl KeySpec {
     /// Creates a specification for the single key that follows the keyword `word`. The search for
     /// the keyword starts at position `start_from`.
     #[must_use]
-    pub const fn behind(word: &'static str, start_from: i16, flags: KeyFlags) -> Self {
+    pub const fn after_keyword(word: &'static str, start_from: i16, flags: KeyFlags) -> Self {
         let begin = BeginSearch::Keyword { word, start_from };
         Self {
             begin,
@@ -123,7 +123,7 @@ impl KeySpec {
 
     /// Sets the human-readable note that `COMMAND` reports for this key specification.
     #[must_use]
-    pub const fn noting(self, notes: &'static str) -> Self {
+    pub const fn with_notes(self, notes: &'static str) -> Self {
         Self {
             notes: Some(notes),
             ..self

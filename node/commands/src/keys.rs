@@ -397,8 +397,8 @@ mod tests {
         assert_eq!(positions(TWO, "copy a"), []);
         const STORED: &[KeySpec] = &[
             KeySpec::one(1, KeyFlags::RO),
-            KeySpec::behind("STORE", 2, KeyFlags::OW),
-            KeySpec::behind("STOREDIST", 2, KeyFlags::OW),
+            KeySpec::after_keyword("STORE", 2, KeyFlags::OW),
+            KeySpec::after_keyword("STOREDIST", 2, KeyFlags::OW),
         ];
         assert_eq!(positions(STORED, "georadius a"), [1]);
         assert_eq!(positions(STORED, "georadius a store b"), [1, 3]);

@@ -27,10 +27,10 @@ pub use command::Command;
 #[expect(deprecated, reason = "re-exported for compatibility")]
 pub use compat::{
     AclCommand, ClientCommand, ClusterCommand, CommandCommand, CommandlogCommand, ConfigCommand,
-    FunctionCommand, HotkeysCommand, LatencyCommand, MemoryCommand, ModuleCommand, NodeCommand,
-    PubsubCommand, ScriptCommand, SlowlogCommand,
+    FunctionCommand, HotkeysCommand, LatencyCommand, MemoryCommand, ModuleCommand, NUMBERS,
+    NodeCommand, PubsubCommand, ScriptCommand, SlowlogCommand,
 };
-pub use entries::{NUMBERS, TABLE};
+pub use entries::{COMMAND_COUNT, TABLE};
 pub use error::CommandError;
 pub use flags::{AclCategories, CommandFlags, KeyFlags};
 pub use glob::{Glob, glob_matches};

@@ -2,7 +2,7 @@
 //! usually one comparison, and never allocates.
 
 use crate::command::Command;
-use crate::entries::NUMBERS;
+use crate::entries::COMMAND_COUNT;
 
 /// Number of hash table buckets: a power of two, several times the number of commands.
 const SIZE: usize = 1024;
@@ -32,12 +32,12 @@ impl<H> NameIndex<H> {
     /// const evaluation, so the buckets point into `destination`, the static that will hold these
     /// commands.
     pub(crate) const fn new(
-        commands: &[Command<H>; NUMBERS],
-        destination: &'static [Command<H>; NUMBERS],
+        commands: &[Command<H>; COMMAND_COUNT],
+        destination: &'static [Command<H>; COMMAND_COUNT],
     ) -> Self {
         let mut buckets = [const { None }; SIZE];
         let (mut number, mut used) = (0, 0);
-        while number < NUMBERS {
+        while number < COMMAND_COUNT {
             let name = PackedName::new(commands[number].name.as_bytes());
             let mut at = name.hash();
             while buckets[at % SIZE].is_some() {
@@ -164,7 +164,7 @@ mod tests {
             .flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
         let mut numbers: Vec<usize> = all.map(|spec| TABLE.number_of(spec)).collect();
         numbers.sort_unstable();
-        assert_eq!(numbers, (0..NUMBERS).collect::<Vec<_>>());
+        assert_eq!(numbers, (0..COMMAND_COUNT).collect::<Vec<_>>());
     }
 
     #[test]

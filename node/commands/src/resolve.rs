@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use shoal_resp::Args;
 
 use crate::command::Command;
-use crate::entries::{self, NUMBERS};
+use crate::entries::{self, COMMAND_COUNT};
 use crate::error::CommandError;
 use crate::lookup::NameIndex;
 
@@ -17,7 +17,7 @@ const ECHO_LEN_MAX: usize = 128;
 /// All commands, each with a handler of type `H`. [`TABLE`](crate::TABLE) has no handlers.
 #[derive(Debug)]
 pub struct Table<H: 'static = ()> {
-    commands: [Command<H>; NUMBERS],
+    commands: [Command<H>; COMMAND_COUNT],
     names: NameIndex<H>,
 }
 
@@ -34,7 +34,7 @@ impl<H: Copy> Table<H> {
     /// assert_eq!(TABLE.lookup(b"get").map(|command| command.handler), Some("not written yet"));
     /// ```
     #[must_use]
-    pub const fn new(handlers: [H; NUMBERS], itself: &'static Self) -> Self {
+    pub const fn new(handlers: [H; COMMAND_COUNT], itself: &'static Self) -> Self {
         let commands = entries::commands(handlers, &itself.commands);
         let names = NameIndex::new(&commands, &itself.commands);
         Self { commands, names }
@@ -50,7 +50,7 @@ impl<H> Table<H> {
     /// Returns all commands and subcommands, in the order of [`number_of`](Self::number_of).
     /// Subcommands directly follow their container command.
     #[must_use]
-    pub const fn all(&'static self) -> &'static [Command<H>; NUMBERS] {
+    pub const fn all(&'static self) -> &'static [Command<H>; COMMAND_COUNT] {
         &self.commands
     }
 
@@ -79,14 +79,14 @@ impl<H> Table<H> {
     }
 
     /// Returns the command number, which is the index of a command or subcommand in this table. The
-    /// number is less than [`NUMBERS`]. Numbers are not stable between builds and must not be
+    /// number is less than [`COMMAND_COUNT`]. Numbers are not stable between builds and must not be
     /// persisted.
     #[inline]
     #[must_use]
     pub fn number_of(&'static self, command: &Command<H>) -> usize {
         let address = core::ptr::from_ref(command).addr();
         let number = address.wrapping_sub(self.commands.as_ptr().addr()) / size_of::<Command<H>>();
-        if number < NUMBERS {
+        if number < COMMAND_COUNT {
             number
         } else {
             command.number()
@@ -127,7 +127,7 @@ impl<H> Table<H> {
                 .subcommand(word)
                 .ok_or_else(|| unknown_subcommand(command.name, word))?;
         }
-        if command.takes(args.len()) {
+        if command.accepts_arg_count(args.len()) {
             Ok(command)
         } else {
             Err(wrong_arity(command.name))

@@ -14,7 +14,7 @@
 ///         [$($syntax),*]
 ///     };
 /// }
-/// let syntaxes: [&str; shoal_commands::NUMBERS] = shoal_commands::table!(syntaxes);
+/// let syntaxes: [&str; shoal_commands::COMMAND_COUNT] = shoal_commands::table!(syntaxes);
 /// assert_eq!(syntaxes[0], "GET key");
 /// ```
 ///
@@ -702,7 +702,7 @@ macro_rules! full_table {
     fn georadius "GEORADIUS key longitude latitude radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC] store=[STORE storekey=key | STOREDIST storedistkey=key]" {
         group: Geo, since: "3.2.0", cost: "O(N+log(M)) for M members, of which N are in the geohash cells that cover the area",
         flags: "write denyoom movablekeys",
-        rules: &[KeySpec::one(1, READ), KeySpec::behind("STORE", 6, OVERWRITTEN), KeySpec::behind("STOREDIST", 6, OVERWRITTEN)],
+        rules: &[KeySpec::one(1, READ), KeySpec::after_keyword("STORE", 6, OVERWRITTEN), KeySpec::after_keyword("STOREDIST", 6, OVERWRITTEN)],
         added: "6.2.0 ANY", history: &[("6.2.0", "Added `ANY` to `COUNT`."), ("7.0.0", "Units can be uppercase.")],
         deprecated: Some(("6.2.0", "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument")),
     }
@@ -716,7 +716,7 @@ macro_rules! full_table {
     fn georadiusbymember "GEORADIUSBYMEMBER key member radius (M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC] store=[STORE storekey=key | STOREDIST storedistkey=key]" {
         group: Geo, since: "3.2.0", cost: "O(N+log(M)) for M members, of which N are in the geohash cells that cover the area",
         flags: "write denyoom movablekeys",
-        rules: &[KeySpec::one(1, READ), KeySpec::behind("STORE", 5, OVERWRITTEN), KeySpec::behind("STOREDIST", 5, OVERWRITTEN)],
+        rules: &[KeySpec::one(1, READ), KeySpec::after_keyword("STORE", 5, OVERWRITTEN), KeySpec::after_keyword("STOREDIST", 5, OVERWRITTEN)],
         history: &[("7.0.0", "Units can be uppercase.")],
         deprecated: Some(("6.2.0", "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments")),
     }
