@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use crate::line::{quote, split_words};
+use crate::line::{quote, split_args};
 use crate::text::read_text;
 
 /// A parsed server command line.
@@ -73,7 +73,7 @@ impl CommandLine {
             .extend_from_slice(arg.get(2..).unwrap_or_default());
         self.options.push(b' ');
         // A single argument such as `"--port 7000"` already includes its value.
-        if split_words(arg).is_none_or(|args| args.len() != 1) {
+        if split_args(arg).is_none_or(|args| args.len() != 1) {
             return true;
         }
         let next_is_option = next.is_some_and(|next| next.starts_with(b"--"));

@@ -6,14 +6,47 @@
 #![allow(deprecated, reason = "these items refer to each other")]
 
 use crate::error::lossy;
-use crate::options::{self, Id};
+use crate::options::{self, Definition, Id};
 use crate::{Config, Flags, Kind, SetContext, SetError, Value};
+
+#[doc(hidden)]
+#[deprecated = "renamed to `NamedPlace`"]
+pub type Seed = crate::NamedPlace;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `parse_cpu_list`"]
+#[must_use]
+pub fn processors(list: &str) -> Option<Vec<usize>> {
+    crate::parse_cpu_list(list)
+}
+
+#[doc(hidden)]
+#[deprecated = "renamed to `split_args`"]
+#[must_use]
+pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+    crate::split_args(line)
+}
+
+impl Flags {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `UNIMPLEMENTED`"]
+    pub const LATER: Self = Self::UNIMPLEMENTED;
+}
+
+impl Definition {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `is_implemented`"]
+    #[must_use]
+    pub const fn is_built(&self) -> bool {
+        self.is_implemented()
+    }
+}
 
 /// An option's index in [`TABLE`].
 ///
 /// This enum is frozen: options added later have only an [`Id`].
+#[doc(hidden)]
 #[deprecated = "use the constants in `options`, or `options::Id`"]
-#[allow(missing_docs, reason = "each variant is named after its option")]
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum OptionId {
     AclPubsubDefault = 0,
@@ -237,6 +270,7 @@ pub enum OptionId {
 }
 
 /// The definition of an option that has an [`OptionId`].
+#[doc(hidden)]
 #[deprecated = "use `options::Definition`"]
 #[derive(Clone, Copy, Debug)]
 pub struct OptionSpec {
@@ -274,7 +308,7 @@ impl OptionSpec {
     /// Returns whether the option has an effect in this version.
     #[must_use]
     pub const fn is_built(&self) -> bool {
-        !self.flags.contains(Flags::LATER)
+        !self.flags.contains(Flags::UNIMPLEMENTED)
     }
 
     /// Returns whether the option takes several arguments.
@@ -292,6 +326,7 @@ impl OptionSpec {
 
 /// Finds an option by name, like [`options::find`], but returns `None` for an option that has no
 /// [`OptionId`].
+#[doc(hidden)]
 #[deprecated = "use `options::find`"]
 #[must_use]
 pub fn lookup(name: &[u8]) -> Option<(&'static OptionSpec, &'static str)> {
@@ -300,6 +335,7 @@ pub fn lookup(name: &[u8]) -> Option<(&'static OptionSpec, &'static str)> {
 }
 
 /// An option that [`Config::set`] changed.
+#[doc(hidden)]
 #[deprecated = "use `Update`"]
 #[derive(Clone, Debug, PartialEq)]
 pub struct Change {
@@ -315,6 +351,7 @@ pub struct Change {
 
 impl Config {
     /// Returns the stored value of an option.
+    #[doc(hidden)]
     #[deprecated = "use `Config::raw`"]
     #[must_use]
     pub fn value(&self, id: OptionId) -> &Value {
@@ -322,6 +359,7 @@ impl Config {
     }
 
     /// Returns whether a `yes`/`no` option is on.
+    #[doc(hidden)]
     #[deprecated = "use `Config::read`"]
     #[must_use]
     pub fn is_on(&self, id: OptionId) -> bool {
@@ -329,6 +367,7 @@ impl Config {
     }
 
     /// Returns a numeric option, saturated at `i64::MAX`; 0 for other kinds.
+    #[doc(hidden)]
     #[deprecated = "use `Config::read`"]
     #[must_use]
     pub fn number(&self, id: OptionId) -> i64 {
@@ -336,6 +375,7 @@ impl Config {
     }
 
     /// Returns a numeric option; 0 for negative values and other kinds.
+    #[doc(hidden)]
     #[deprecated = "use `Config::read`"]
     #[must_use]
     pub fn size(&self, id: OptionId) -> u64 {
@@ -343,6 +383,7 @@ impl Config {
     }
 
     /// Returns a text option, or `None` if it is unset or empty.
+    #[doc(hidden)]
     #[deprecated = "use `Config::read`"]
     #[must_use]
     pub fn text(&self, id: OptionId) -> Option<&[u8]> {
@@ -350,6 +391,7 @@ impl Config {
     }
 
     /// Like [`Config::text`], but converts to UTF-8 and replaces invalid bytes.
+    #[doc(hidden)]
     #[deprecated = "use `Config::read`"]
     #[must_use]
     pub fn string(&self, id: OptionId) -> Option<String> {
@@ -358,6 +400,7 @@ impl Config {
 
     /// Returns the number that represents the keyword of an enumerated option. For an option with
     /// several keywords, returns the bitwise OR of their numbers.
+    #[doc(hidden)]
     #[deprecated = "use `Config::read`"]
     #[must_use]
     pub fn word(&self, id: OptionId) -> u32 {
@@ -365,6 +408,7 @@ impl Config {
     }
 
     /// Returns an option as CONFIG GET formats it.
+    #[doc(hidden)]
     #[deprecated = "use `Config::display`"]
     #[must_use]
     pub fn shown(&self, id: OptionId) -> Vec<u8> {
@@ -372,6 +416,7 @@ impl Config {
     }
 
     /// Returns whether an option has its default value.
+    #[doc(hidden)]
     #[deprecated = "use `Config::has_default`"]
     #[must_use]
     pub fn is_default(&self, id: OptionId) -> bool {
@@ -383,6 +428,7 @@ impl Config {
     /// # Errors
     /// As for `update`. An option without an `OptionId` is [`SetError::Unknown`], because no
     /// [`Change`] could describe or undo it.
+    #[doc(hidden)]
     #[deprecated = "use `Config::update`"]
     pub fn set(
         &mut self,
@@ -407,6 +453,7 @@ impl Config {
     }
 
     /// Restores the values that [`Config::set`] replaced.
+    #[doc(hidden)]
     #[deprecated = "use `Config::revert`"]
     pub fn undo(&mut self, changes: Vec<Change>) {
         for change in changes.into_iter().rev() {
@@ -418,6 +465,7 @@ impl Config {
 macro_rules! frozen {
     ($($variant:ident => $id:ident,)*) => {
         /// The options that have an [`OptionId`], sorted by name and indexed by it.
+        #[doc(hidden)]
         #[deprecated = "use `options::all`, which includes later options"]
         pub static TABLE: &[OptionSpec] = &[$(OptionSpec::new(OptionId::$variant, Id::$id),)*];
 

@@ -82,7 +82,7 @@ impl Flags {
     /// such as that of a TLS certificate, and the file may have new contents.
     pub const VOLATILE: Self = Self(128);
     /// The option is accepted and stored, but Shoal does not implement it, so it has no effect.
-    pub const LATER: Self = Self(64);
+    pub const UNIMPLEMENTED: Self = Self(64);
     /// The numeric option also accepts `auto`, which is stored as zero.
     pub const AUTO: Self = Self(256);
 

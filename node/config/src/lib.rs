@@ -30,18 +30,16 @@ mod value;
 pub use append_only::{AppendFsync, AppendOnly};
 pub use args::CommandLine;
 #[expect(deprecated, reason = "existing programs use them")]
-pub use compat::{Change, OptionId, OptionSpec, TABLE, lookup};
+pub use compat::{Change, OptionId, OptionSpec, Seed, TABLE, lookup, processors, split_words};
 pub use config::{Config, Directives, is_sensitive};
 pub use error::{FatalError, NO_SENTINEL, REDIS_VERSION, SetError};
 pub use getters::{Allowed, DisklessLoad, LogLevel, ShutdownFlags, Supervised, TlsAuthClients};
 pub use kind::{Check, Flags, Kind};
-pub use line::{quote, split_words};
+pub use line::{quote, split_args};
 pub use load::{Host, LINE_LEN_MAX};
 pub use number::memory;
-pub use process::{OomScores, Syslog, processors};
+pub use process::{OomScores, Syslog, parse_cpu_list};
 pub use set::{SetContext, Update};
-/// The former name of [`NamedPlace`].
-pub use shoal_slots::NamedPlace as Seed;
 pub use shoal_slots::{ClusterAuth, EndpointType, NamedPlace};
 pub use text::{TextError, read_text};
 pub use value::{BufferLimit, Value};

@@ -95,7 +95,7 @@ pub(crate) fn split(line: &[u8]) -> Split {
 /// Splits a line into arguments as Redis does, without recognizing trailing comments. Returns
 /// `None` if the quotes are unbalanced.
 #[must_use]
-pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+pub fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let split = split(line);
     split
         .balanced
@@ -179,7 +179,7 @@ fn unescape(escaped: u8) -> u8 {
     }
 }
 
-/// Appends `bytes` as a quoted argument that [`split_words`] parses back unchanged.
+/// Appends `bytes` as a quoted argument that [`split_args`] parses back unchanged.
 pub fn quote(bytes: &[u8], out: &mut Vec<u8>) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     out.push(b'"');
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     fn tokens(line: &str) -> Option<Vec<String>> {
-        let split = split_words(line.as_bytes())?;
+        let split = split_args(line.as_bytes())?;
         Some(
             split
                 .iter()
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn row_36_escape_sequences_in_quoted_tokens_are_decoded() {
         assert_eq!(
-            split_words(br#""\xff\x00\n\q\"\\" '\'\n'"#),
+            split_args(br#""\xff\x00\n\q\"\\" '\'\n'"#),
             Some(vec![b"\xff\x00\nq\"\\".to_vec(), b"'\\n".to_vec()])
         );
         // An invalid hex escape yields the letter x, not an error.
@@ -254,6 +254,6 @@ mod tests {
         let all: Vec<u8> = (0..=255).collect();
         let mut line = Vec::new();
         quote(&all, &mut line);
-        assert_eq!(split_words(&line), Some(vec![all]));
+        assert_eq!(split_args(&line), Some(vec![all]));
     }
 }

@@ -9,7 +9,7 @@ use shoal_slots::ClusterAuth;
 use crate::comment::ParsedLine;
 use crate::config::{Config, is_sensitive};
 use crate::error::{FatalError, NO_SENTINEL, lossy, truncate};
-use crate::line::{split_words, trim};
+use crate::line::{split_args, trim};
 use crate::newer::{check_unsupported, translate};
 use crate::options::{self, Definition, Id};
 use crate::text::read_text;
@@ -203,7 +203,7 @@ impl Loader<'_> {
         }
         let split_values = match values {
             [one] if spec.is_multi() && !one.is_empty() => {
-                Some(split_words(one).unwrap_or_default())
+                Some(split_args(one).unwrap_or_default())
             }
             _ => None,
         };
@@ -349,7 +349,7 @@ impl Loader<'_> {
         self.config.put(Id::HZ, Value::Number(hz));
         let unimplemented = options::all()
             .iter()
-            .filter(|spec| !spec.is_built() && !self.config.has_default(spec.id));
+            .filter(|spec| !spec.is_implemented() && !self.config.has_default(spec.id));
         let warnings = unimplemented.map(|spec| {
             format!(
                 "The option '{}' is kept but has no effect in this version",

@@ -98,8 +98,8 @@ pub struct Definition {
 impl Definition {
     /// Returns whether the option has an effect in this version.
     #[must_use]
-    pub const fn is_built(&self) -> bool {
-        !self.flags.contains(Flags::LATER)
+    pub const fn is_implemented(&self) -> bool {
+        !self.flags.contains(Flags::UNIMPLEMENTED)
     }
 
     /// Returns whether the option takes several arguments.

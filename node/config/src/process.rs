@@ -24,10 +24,10 @@ pub struct Syslog {
 /// Parses a CPU list such as `0,2,8-11` or `0-7:2` (every second CPU). Returns `None` if invalid.
 ///
 /// ```
-/// assert_eq!(shoal_config::processors("0,4-8:2"), Some(vec![0, 4, 6, 8]));
+/// assert_eq!(shoal_config::parse_cpu_list("0,4-8:2"), Some(vec![0, 4, 6, 8]));
 /// ```
 #[must_use]
-pub fn processors(list: &str) -> Option<Vec<usize>> {
+pub fn parse_cpu_list(list: &str) -> Option<Vec<usize>> {
     let mut all = Vec::new();
     for part in list.split(',') {
         let (range, step) = part.split_once(':').unwrap_or((part, "1"));
@@ -56,10 +56,10 @@ mod tests {
             ("1, 10-11", vec![1, 10, 11]),
             ("2-1", vec![1, 2]),
         ] {
-            assert_eq!(processors(list), Some(expected), "{list}");
+            assert_eq!(parse_cpu_list(list), Some(expected), "{list}");
         }
         for bad in ["", "x", "0,", "0-", "0:0", "0-1:", "-1", "70000"] {
-            assert_eq!(processors(bad), None, "{bad}");
+            assert_eq!(parse_cpu_list(bad), None, "{bad}");
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::config::Config;
 use crate::kind::Kind;
-use crate::line::{quote, split_words};
+use crate::line::{quote, split_args};
 use crate::number::show_memory;
 use crate::options::{self, Definition};
 use crate::rewrite_lines::Rewriter;
@@ -76,7 +76,7 @@ fn user_line(user: &[u8]) -> Vec<u8> {
     let mut line = b"user".to_vec();
     for token in user.split(|byte| *byte == b' ') {
         line.push(b' ');
-        match split_words(token) {
+        match split_args(token) {
             Some(args) if args == [token] => line.extend_from_slice(token),
             _ => quote(token, &mut line),
         }
@@ -362,7 +362,7 @@ mod tests {
         let text = Config::new().rewrite(b"", Some(&users));
         let lines = text.split(|byte| *byte == b'\n');
         let lines = lines.filter_map(|line| {
-            split_words(line).filter(|args| args.first().is_some_and(|token| token == b"user"))
+            split_args(line).filter(|args| args.first().is_some_and(|token| token == b"user"))
         });
         let read: Vec<Vec<u8>> = lines.map(|args| args[1..].join(&b' ')).collect();
         assert_eq!(read, users);

@@ -25,7 +25,7 @@ const MULTI: u16 = Flags::MULTI.0;
 const DENY_LOADING: u16 = Flags::DENY_LOADING.0;
 const VOLATILE: u16 = Flags::VOLATILE.0;
 const AUTO: u16 = Flags::AUTO.0;
-const LATER: u16 = Flags::LATER.0;
+const UNIMPLEMENTED: u16 = Flags::UNIMPLEMENTED.0;
 
 const INT_MIN: i128 = i32::MIN as i128;
 const INT_MAX: i128 = i32::MAX as i128;
@@ -93,26 +93,26 @@ options! {
     /// Maximum number of entries that `ACL LOG` keeps.
     (ACLLOG_MAX_LEN: usize, "acllog-max-len", "", int(0, LONG_MAX), "128", MUTABLE),
     /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_CYCLE_MAX: u32, "active-defrag-cycle-max", "", int(1, 99), "25", LATER),
+    (ACTIVE_DEFRAG_CYCLE_MAX: u32, "active-defrag-cycle-max", "", int(1, 99), "25", UNIMPLEMENTED),
     /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_CYCLE_MIN: u32, "active-defrag-cycle-min", "", int(1, 99), "1", LATER),
+    (ACTIVE_DEFRAG_CYCLE_MIN: u32, "active-defrag-cycle-min", "", int(1, 99), "1", UNIMPLEMENTED),
     /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_IGNORE_BYTES: u64, "active-defrag-ignore-bytes", "", memory(1, LONG_MAX), "104857600", LATER),
+    (ACTIVE_DEFRAG_IGNORE_BYTES: u64, "active-defrag-ignore-bytes", "", memory(1, LONG_MAX), "104857600", UNIMPLEMENTED),
     /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_MAX_SCAN_FIELDS: u64, "active-defrag-max-scan-fields", "", int(1, LONG_MAX), "1000", LATER),
+    (ACTIVE_DEFRAG_MAX_SCAN_FIELDS: u64, "active-defrag-max-scan-fields", "", int(1, LONG_MAX), "1000", UNIMPLEMENTED),
     /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_THRESHOLD_LOWER: u32, "active-defrag-threshold-lower", "", int(0, 1000), "10", LATER),
+    (ACTIVE_DEFRAG_THRESHOLD_LOWER: u32, "active-defrag-threshold-lower", "", int(0, 1000), "10", UNIMPLEMENTED),
     /// Has no effect, because Shoal does not defragment.
-    (ACTIVE_DEFRAG_THRESHOLD_UPPER: u32, "active-defrag-threshold-upper", "", int(0, 1000), "100", LATER),
+    (ACTIVE_DEFRAG_THRESHOLD_UPPER: u32, "active-defrag-threshold-upper", "", int(0, 1000), "100", UNIMPLEMENTED),
     /// Effort spent on finding and deleting expired keys in the background. Higher values free
     /// memory sooner and use more CPU.
     (ACTIVE_EXPIRE_EFFORT: u32, "active-expire-effort", "", int(1, 10), "1", MUTABLE) => active_expire_effort,
     /// Has no effect, because Shoal does not defragment. `CONFIG SET activedefrag yes` returns the
     /// same error as a redis-server built without defragmentation.
-    (ACTIVEDEFRAG: bool, "activedefrag", "", BOOL, "no", LATER),
+    (ACTIVEDEFRAG: bool, "activedefrag", "", BOOL, "no", UNIMPLEMENTED),
     /// Has no effect. Hash tables grow incrementally with each write, so no background rehashing is
     /// needed.
-    (ACTIVEREHASHING: bool, "activerehashing", "", BOOL, "yes", LATER),
+    (ACTIVEREHASHING: bool, "activerehashing", "", BOOL, "yes", UNIMPLEMENTED),
     /// Whether the startup logo is printed even if the server log does not go to a terminal.
     (ALWAYS_SHOW_LOGO: bool, "always-show-logo", "", BOOL, "no", IMMUTABLE) => always_show_logo,
     /// Whether AOF files that a rewrite has made obsolete are kept instead of deleted. For tests.
@@ -155,7 +155,7 @@ options! {
     /// limit.
     (BUSY_REPLY_THRESHOLD: Duration, "busy-reply-threshold", "lua-time-limit", millis(0, LONG_MAX), "5000", MUTABLE),
     /// Has no effect. The option applies only to a Redis build that validates its own replies.
-    (CLIENT_DEFAULT_RESP: u32, "client-default-resp", "", int(2, 3), "2", IMMUTABLE | HIDDEN | LATER),
+    (CLIENT_DEFAULT_RESP: u32, "client-default-resp", "", int(2, 3), "2", IMMUTABLE | HIDDEN | UNIMPLEMENTED),
     /// Limits on a client's unsent output, per class of client (`normal`, `replica` or `pubsub`). A
     /// client is disconnected if it exceeds the hard limit, or exceeds the soft limit for the given
     /// number of seconds. `0` disables a limit.
@@ -286,7 +286,7 @@ options! {
     /// Whether a crash writes a detailed report to the server log.
     (CRASH_LOG_ENABLED: bool, "crash-log-enabled", "", BOOL, "yes", MUTABLE) => crash_log_enabled,
     /// Has no effect. Shoal logs a crash report, but runs no memory test.
-    (CRASH_MEMCHECK_ENABLED: bool, "crash-memcheck-enabled", "", BOOL, "yes", LATER),
+    (CRASH_MEMCHECK_ENABLED: bool, "crash-memcheck-enabled", "", BOOL, "yes", UNIMPLEMENTED),
     /// Whether the process detaches from its terminal and runs in the background.
     (DAEMONIZE: bool, "daemonize", "", BOOL, "no", IMMUTABLE) => daemonize,
     /// Number of databases outside cluster mode. In cluster mode, `cluster-databases` applies.
@@ -298,7 +298,7 @@ options! {
     /// Whether transparent huge pages are disabled for the process.
     (DISABLE_THP: bool, "disable-thp", "", BOOL, "yes", IMMUTABLE) => disable_thp,
     /// Has no effect. Idle clients cost no CPU time, so `hz` is never scaled.
-    (DYNAMIC_HZ: bool, "dynamic-hz", "", BOOL, "yes", LATER),
+    (DYNAMIC_HZ: bool, "dynamic-hz", "", BOOL, "yes", UNIMPLEMENTED),
     /// Which clients may run `DEBUG`: none, all, or those on this machine.
     (ENABLE_DEBUG_COMMAND: Allowed, "enable-debug-command", "", ACCESS_LEVELS, "no", IMMUTABLE) => enable_debug_command,
     /// Which clients may run the `MODULE` subcommands that load and unload modules: none, all, or
@@ -330,7 +330,7 @@ options! {
     (HZ: u32, "hz", "", int(0, INT_MAX), "10", MUTABLE) => hz,
     /// Has no effect. The warning that this option suppresses in Redis concerns a kernel bug that
     /// affects only programs that fork.
-    (IGNORE_WARNINGS: String, "ignore-warnings", "", text(Check::Any), "", LATER),
+    (IGNORE_WARNINGS: String, "ignore-warnings", "", text(Check::Any), "", UNIMPLEMENTED),
     /// Number of threads that perform client I/O, including the data thread, which executes
     /// commands. `auto` derives the number from the available CPUs.
     (IO_THREADS: Option<usize>, "io-threads", "", int(1, 128), "1", AUTO) => io_threads,
@@ -338,7 +338,7 @@ options! {
     /// Valkey 9.1.
     (IO_THREADS_ALWAYS_ACTIVE: bool, "io-threads-always-active", "", BOOL, "no", HIDDEN) => io_threads_always_active,
     /// Has no effect, because I/O threads always perform both reads and writes.
-    (IO_THREADS_DO_READS: bool, "io-threads-do-reads", "", BOOL, "no", IMMUTABLE | LATER),
+    (IO_THREADS_DO_READS: bool, "io-threads-do-reads", "", BOOL, "no", IMMUTABLE | UNIMPLEMENTED),
     /// Whether io_uring is used to read all ready client sockets with one system call, and to write
     /// them with another. Shoal falls back to ordinary system calls before Linux 6.1, and where
     /// io_uring is denied (most containers). Set `no` if a system call filter kills processes that
@@ -379,14 +379,14 @@ options! {
     /// takes more accesses.
     (LFU_LOG_FACTOR: u32, "lfu-log-factor", "", int(0, INT_MAX), "10", MUTABLE),
     /// Has no effect. Lists are not compressed, so all positions in a list have the same cost.
-    (LIST_COMPRESS_DEPTH: usize, "list-compress-depth", "", int(0, INT_MAX), "0", LATER),
+    (LIST_COMPRESS_DEPTH: usize, "list-compress-depth", "", int(0, INT_MAX), "0", UNIMPLEMENTED),
     /// Maximum size of one node of a list. A positive value is a number of elements, and `-1` to
     /// `-5` mean 4, 8, 16, 32 and 64 KiB.
     (LIST_MAX_LISTPACK_SIZE: i64, "list-max-listpack-size", "list-max-ziplist-size", int(INT_MIN, INT_MAX), "-2", MUTABLE) => list_max_listpack_size,
     /// Number of bytes that are loaded from a data file before clients are served again.
     (LOADING_PROCESS_EVENTS_INTERVAL_BYTES: u64, "loading-process-events-interval-bytes", "", int(1024, INT_MAX), "2097152", HIDDEN),
     /// Has no effect, because `SORT … ALPHA` compares bytes.
-    (LOCALE_COLLATE: String, "locale-collate", "", text(Check::Any), "", LATER),
+    (LOCALE_COLLATE: String, "locale-collate", "", text(Check::Any), "", UNIMPLEMENTED),
     /// Path of the server log. If empty, the log goes to standard output.
     (LOGFILE: Option<String>, "logfile", "", TEXT_OR_NONE, "", IMMUTABLE) => logfile,
     /// Minimum severity of the messages in the server log.
@@ -510,7 +510,7 @@ options! {
     /// Whether Sentinel includes this replica in its replies to clients.
     (REPLICA_ANNOUNCED: bool, "replica-announced", "", BOOL, "yes", MUTABLE) => replica_announced,
     /// Has no effect. A replica keeps running when its disk fails, as with `yes`.
-    (REPLICA_IGNORE_DISK_WRITE_ERRORS: bool, "replica-ignore-disk-write-errors", "", BOOL, "no", LATER),
+    (REPLICA_IGNORE_DISK_WRITE_ERRORS: bool, "replica-ignore-disk-write-errors", "", BOOL, "no", UNIMPLEMENTED),
     /// Whether a replica ignores `maxmemory`, and leaves eviction to its primary.
     (REPLICA_IGNORE_MAXMEMORY: bool, "replica-ignore-maxmemory", "slave-ignore-maxmemory", BOOL, "yes", MUTABLE),
     /// In Redis, makes a full resync free the replica's old data in the background. Shoal ignores
@@ -528,7 +528,7 @@ options! {
     /// `REPLICAOF` command.
     (REPLICAOF: Option<(String, u16)>, "replicaof", "slaveof", PRIMARY, "no one", IMMUTABLE | MULTI) => replicaof,
     /// Has no effect. The option applies only to a Redis build that validates its own replies.
-    (REQ_RES_LOGFILE: Option<String>, "req-res-logfile", "", optional_text(Check::Any), "", IMMUTABLE | HIDDEN | LATER),
+    (REQ_RES_LOGFILE: Option<String>, "req-res-logfile", "", optional_text(Check::Any), "", IMMUTABLE | HIDDEN | UNIMPLEMENTED),
     /// Password of the `default` user. If empty, that user needs no password.
     (REQUIREPASS: Option<Vec<u8>>, "requirepass", "", CREDENTIAL, "", SENSITIVE) => requirepass,
     /// In Redis, selects which RDB and `RESTORE` payloads are fully validated. Shoal validates
@@ -610,7 +610,7 @@ options! {
     /// Whether the cluster bus uses TLS.
     (TLS_CLUSTER: bool, "tls-cluster", "", BOOL, "no", MUTABLE) => tls_cluster,
     /// Has no effect, because no supported cipher suite needs DH parameters.
-    (TLS_DH_PARAMS_FILE: Option<String>, "tls-dh-params-file", "", optional_text(Check::Any), "", LATER),
+    (TLS_DH_PARAMS_FILE: Option<String>, "tls-dh-params-file", "", optional_text(Check::Any), "", UNIMPLEMENTED),
     /// Path of the private key for `tls-cert-file`.
     (TLS_KEY_FILE: Option<String>, "tls-key-file", "", optional_text(Check::Any), "", VOLATILE) => tls_key_file,
     /// Passphrase of `tls-key-file`, if the key is encrypted.
@@ -640,7 +640,7 @@ options! {
     /// Whether a crash exits with an error status instead of dumping core.
     (USE_EXIT_ON_PANIC: bool, "use-exit-on-panic", "", BOOL, "no", HIDDEN) => use_exit_on_panic,
     /// Has no effect. The cluster bus thread reports a stalled data thread without this option.
-    (WATCHDOG_PERIOD: Duration, "watchdog-period", "", millis(0, INT_MAX), "0", HIDDEN | LATER),
+    (WATCHDOG_PERIOD: Duration, "watchdog-period", "", millis(0, INT_MAX), "0", HIDDEN | UNIMPLEMENTED),
     /// Maximum number of members in a sorted set with the compact `listpack` encoding.
     (ZSET_MAX_LISTPACK_ENTRIES: u64, "zset-max-listpack-entries", "zset-max-ziplist-entries", int(0, LONG_MAX), "128", MUTABLE) => zset_max_listpack_entries,
     /// Maximum size of a member in a sorted set with the compact `listpack` encoding.

@@ -27,7 +27,7 @@ fn options_that_do_nothing_are_listed() {
         .collect();
     let idle: BTreeSet<&str> = options::all()
         .iter()
-        .filter(|spec| !spec.is_built())
+        .filter(|spec| !spec.is_implemented())
         .map(|spec| spec.name)
         .collect();
     assert_eq!(listed, idle);
