@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_commands::{AclCategories, Command, CommandFlags, NUMBERS, TABLE};
+use shoal_commands::{AclCategories, COMMAND_COUNT, Command, CommandFlags, TABLE};
 use shoal_resp::Args;
 
 use crate::error::RuleError;
@@ -26,11 +26,11 @@ pub(crate) struct AllowedCommands {
 
 /// A set of commands, with one bit for each command and subcommand in the command table.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-struct CommandSet([u64; NUMBERS.div_ceil(64)]);
+struct CommandSet([u64; COMMAND_COUNT.div_ceil(64)]);
 
 impl CommandSet {
-    const NONE: Self = Self([0; NUMBERS.div_ceil(64)]);
-    const ALL: Self = Self([u64::MAX; NUMBERS.div_ceil(64)]);
+    const NONE: Self = Self([0; COMMAND_COUNT.div_ceil(64)]);
+    const ALL: Self = Self([u64::MAX; COMMAND_COUNT.div_ceil(64)]);
 
     fn contains(&self, number: usize) -> bool {
         let word = self.0.get(number / 64);

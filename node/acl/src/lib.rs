@@ -15,13 +15,15 @@ mod selector;
 mod user;
 mod users;
 
+#[expect(deprecated, reason = "re-exported for compatibility")]
+pub use compat::Tokens;
 pub use databases::Databases;
 pub use denied::{Denied, Reason};
 pub use error::{RuleError, SetUserError};
 pub use log::{Context, Entry, Log};
 pub use parse::is_name;
 pub use password::PasswordHash;
-pub use password_generator::Tokens;
+pub use password_generator::PasswordGenerator;
 pub use selector::{KeyPattern, Permissions, Selector};
 pub use user::{Policy, User, UserFlags};
 pub use users::{Changed, Users};

@@ -11,21 +11,21 @@ use crate::password::hex;
 
 /// A generator of random passwords.
 #[derive(Clone)]
-pub struct Tokens {
+pub struct PasswordGenerator {
     secret: [u8; 32],
     counter: u64,
 }
 
-impl fmt::Debug for Tokens {
+impl fmt::Debug for PasswordGenerator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Keep the secret out of logs.
-        f.debug_struct("Tokens")
-            .field("drawn", &self.counter)
+        f.debug_struct("PasswordGenerator")
+            .field("counter", &self.counter)
             .finish_non_exhaustive()
     }
 }
 
-impl Tokens {
+impl PasswordGenerator {
     /// The maximum length of a password, in bits.
     pub const BITS_MAX: usize = 4096;
 
@@ -36,7 +36,7 @@ impl Tokens {
     }
 
     /// Generates a password of `bits` bits, rounded up to whole hexadecimal digits.
-    pub fn draw(&mut self, bits: usize) -> Vec<u8> {
+    pub fn generate(&mut self, bits: usize) -> Vec<u8> {
         let len = bits.min(Self::BITS_MAX).div_ceil(4);
         let mut digits = vec![0; len];
         for chunk in digits.chunks_mut(64) {
@@ -56,9 +56,9 @@ mod tests {
 
     #[test]
     fn generated_passwords_have_requested_length_and_differ() {
-        let mut generator = Tokens::new([7; 32]);
+        let mut generator = PasswordGenerator::new([7; 32]);
         for (bits, len) in [(1, 1), (4, 1), (5, 2), (256, 64), (4096, 1024)] {
-            let (one, other) = (generator.draw(bits), generator.draw(bits));
+            let (one, other) = (generator.generate(bits), generator.generate(bits));
             assert_eq!((one.len(), other.len()), (len, len));
             assert!(one.iter().all(u8::is_ascii_hexdigit));
             assert!(len < 64 || one != other);

@@ -140,7 +140,7 @@ impl User {
 
     /// Returns whether the user is enabled and requires no password.
     #[must_use]
-    pub const fn is_open(&self) -> bool {
+    pub const fn accepts_any_password(&self) -> bool {
         self.flags.contains(UserFlags::NOPASS) && !self.flags.contains(UserFlags::OFF)
     }
 
@@ -304,7 +304,7 @@ impl User {
 
     /// Returns whether this user may subscribe to a channel or a channel pattern.
     #[must_use]
-    pub fn may_hear(&self, channel: &[u8], is_pattern: bool) -> bool {
+    pub fn may_subscribe(&self, channel: &[u8], is_pattern: bool) -> bool {
         self.all_selectors()
             .any(|selector| selector.allows_channel(channel, is_pattern))
     }
@@ -314,7 +314,7 @@ impl User {
     /// Channel patterns are compared literally. The result is therefore `false` for `&a*` and
     /// `&ab`, although the first pattern covers the second.
     #[must_use]
-    pub fn hears_all_of(&self, other: &Self) -> bool {
+    pub fn allows_all_channels_of(&self, other: &Self) -> bool {
         if self.all_selectors().any(Selector::allows_all_channels) {
             return true;
         }
@@ -428,7 +428,7 @@ mod tests {
         assert!(user.accepts(b"a") && !user.accepts(b"b"));
         assert_eq!(user.passwords.len(), 1);
         let user = apply(&["on", ">a", "nopass"]).expect("valid rules");
-        assert!(user.accepts(b"anything") && user.is_open());
+        assert!(user.accepts(b"anything") && user.accepts_any_password());
         let user = apply(&["on", ">a", "resetpass"]).expect("valid rules");
         assert!(!user.accepts(b"a"));
         assert!(

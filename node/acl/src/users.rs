@@ -57,7 +57,7 @@ impl Users {
     /// Returns whether new connections must authenticate before running commands.
     #[must_use]
     pub fn must_authenticate(&self) -> bool {
-        !self.default.is_open()
+        !self.default.accepts_any_password()
     }
 
     /// Returns the user with the given name.
