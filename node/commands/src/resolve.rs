@@ -28,10 +28,10 @@ impl<H: Copy> Table<H> {
     /// holds references to its subcommands, which are stored in the same table:
     ///
     /// ```
-    /// use shoal_commands::{NUMBERS, Table};
+    /// use shoal_commands::{COMMAND_COUNT, Table};
     ///
-    /// static TABLE: Table<&str> = Table::new(["not written yet"; NUMBERS], &TABLE);
-    /// assert_eq!(TABLE.lookup(b"get").map(|command| command.handler), Some("not written yet"));
+    /// static TABLE: Table<&str> = Table::new(["unimplemented"; COMMAND_COUNT], &TABLE);
+    /// assert_eq!(TABLE.lookup(b"get").map(|command| command.handler), Some("unimplemented"));
     /// ```
     #[must_use]
     pub const fn new(handlers: [H; COMMAND_COUNT], itself: &'static Self) -> Self {
