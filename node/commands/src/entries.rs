@@ -139,7 +139,7 @@ const SORT_STORE_KEY: KeySpec = KeySpec {
          argument array",
     ),
     begin: BeginSearch::Option {
-        first_word: "STORE",
+        word: "STORE",
         others: &[("LIMIT", 2), ("GET", 1), ("BY", 1)],
     },
     ..KeySpec::one(0, OVERWRITTEN)
@@ -296,7 +296,7 @@ const fn parse_arguments<const N: usize>(
             entry,
             lowercase: lowercase(at, at + end),
             key_spec_count: entry.key_spec_count(),
-            next_rule: 0,
+            next_key_spec: 0,
         };
         ranges[number] = parser.list(name(number, at).len(), end);
         number += 1;

@@ -313,7 +313,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
 /// Returns the version under which `list` names the argument `wanted`. In the list
 /// `2.6.12 EX PX; 6.0.0 KEEPTTL`, the version of `PX` is `2.6.12`.
 const fn version_of(wanted: &str, list: &'static str) -> Option<&'static str> {
-    let (mut words, mut version) = (Words::describe_arguments_of(list), "");
+    let (mut words, mut version) = (Words::of(list), "");
     while let Some(word) = words.next() {
         let word = match word.as_bytes() {
             [.., b';'] => substring(word, 0, word.len() - 1),
