@@ -323,7 +323,7 @@ fn command_list_filters_by_category_and_pattern() {
 
 #[test]
 fn command_docs_includes_arguments_flags_and_subcommands() {
-    let get = "*2 $3 get *10 $7 summary $28 Returns the string of a key. $5 since $5 1.0.0 $5 group $6 string \
+    let get = "*2 $3 get *10 $7 summary $35 Returns the string stored at a key. $5 since $5 1.0.0 $5 group $6 string \
                $10 complexity $4 O(1) $9 arguments *1 *8 $4 name $3 key $4 type $3 key $12 display_text $3 key \
                $14 key_spec_index :0";
     assert_eq!(text("COMMAND DOCS nosuch get"), get);
