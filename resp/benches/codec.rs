@@ -66,13 +66,14 @@ fn requests(criterion: &mut Criterion) {
                 b.iter(|| decode_all(black_box(input)));
             },
         );
-        peers(&mut group, commands, &input);
+        other_crates(&mut group, commands, &input);
     }
     group.finish();
 }
 
-/// Benchmarks the other crates on the same input.
-fn peers(
+/// Benchmarks the `redis-protocol` and `redis` parsers on `input`, a pipeline of `commands`
+/// commands.
+fn other_crates(
     group: &mut criterion::BenchmarkGroup<'_, criterion::measurement::WallTime>,
     commands: usize,
     input: &Bytes,
@@ -123,9 +124,14 @@ fn peers(
             b.iter(|| {
                 let mut rest = black_box(&input[..]);
                 let mut parser = redis::Parser::new();
-                // This parser buffers ahead, so `rest` cannot show when it has finished.
+                // `redis::Parser` copies input into its own buffer, so `rest` can be empty before
+                // all commands are parsed. Count the commands instead.
                 for _ in 0..commands {
-                    black_box(&parser.parse_value(&mut rest).expect("a value"));
+                    black_box(
+                        &parser
+                            .parse_value(&mut rest)
+                            .expect("the input holds another command"),
+                    );
                 }
             });
         },
@@ -154,9 +160,11 @@ fn big_bulk(criterion: &mut Criterion) {
             let mut found = None;
             for read in input.chunks(16 * 1024) {
                 buffer.extend_from_slice(black_box(read));
-                found = decoder.decode(&mut buffer).expect("valid");
+                found = decoder
+                    .decode(&mut buffer)
+                    .expect("the input is valid RESP");
             }
-            found.expect("a frame")
+            found.expect("the input holds a complete frame")
         });
     });
     group.finish();

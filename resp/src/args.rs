@@ -20,7 +20,8 @@ pub struct ArgRange {
 #[derive(Clone, Copy, Debug)]
 pub struct Args<'a>(Source<'a>);
 
-/// The storage of the arguments. The hot path uses `Ranges`.
+/// The backing storage of an [`Args`]. Requests that were just parsed, the common case, use
+/// `Ranges`.
 #[derive(Clone, Copy, Debug)]
 enum Source<'a> {
     Ranges {
@@ -32,14 +33,16 @@ enum Source<'a> {
 }
 
 impl<'a> Args<'a> {
-    /// Creates arguments from ranges of `buffer`. An out-of-bounds range reads as `None`.
+    /// Creates arguments from byte ranges of `buffer`. If a range is out of bounds, [`Args::get`]
+    /// returns `None` for that argument.
     #[inline]
     #[must_use]
     pub fn from_ranges(buffer: &'a [u8], ranges: &'a [ArgRange]) -> Self {
         Self(Source::Ranges { buffer, ranges })
     }
 
-    /// Creates arguments from separate slices, as for tests and rewritten commands.
+    /// Creates arguments from one slice per argument, for a command that was built in code instead
+    /// of parsed from a buffer.
     #[inline]
     #[must_use]
     pub fn from_slices(slices: &'a [&'a [u8]]) -> Self {
@@ -202,7 +205,7 @@ mod tests {
     const SLICES: [&[u8]; 4] = [b"SET", b"key", b"", b"EX"];
 
     #[test]
-    fn all_sources_yield_same_arguments() {
+    fn args_built_from_slices_ranges_or_bytes_are_equal() {
         let buffer = b"SET key  EX";
         let ranges = [(0, 3), (4, 7), (8, 8), (9, 11)].map(|(start, end)| ArgRange { start, end });
         let shared = SLICES.map(Bytes::from_static);

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::{Attributed, DecodeError, Frame, Items, Pairs};
 
-/// Length in bytes of the shortest possible element, `_\r\n`.
+/// Length in bytes of the shortest possible RESP value, the null `_\r\n`.
 const ELEMENT_LEN_MIN: usize = 3;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -17,7 +17,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Returns the type of an aggregate. Callers never pass a leaf, which would yield `Array`.
+    /// Returns the kind of an array, map, set, push or attributed frame. Callers never pass any
+    /// other frame, for which the result would be `Array`.
     pub(crate) fn of(frame: &Frame) -> Self {
         match frame {
             Frame::Map(_) => Self::Map,
@@ -44,12 +45,13 @@ impl Kind {
     }
 }
 
-/// An aggregate that is still incomplete.
+/// An aggregate (such as an array or map) whose elements have not all arrived yet.
 #[derive(Debug)]
-struct Open {
+struct OpenAggregate {
     kind: Kind,
     frames: Items,
-    /// Number of frames still expected. For a streamed aggregate, this is only an upper limit.
+    /// Number of elements still expected. A RESP3 streamed aggregate declares no length, so in that
+    /// case this is the number of further elements allowed.
     missing: usize,
     /// Whether the aggregate ends with a `.` terminator instead of having a declared length.
     streamed: bool,
@@ -58,8 +60,9 @@ struct Open {
 /// A stack of incomplete aggregates, with the innermost on top.
 #[derive(Debug, Default)]
 pub(crate) struct Builder {
-    open: Vec<Open>,
-    /// Capacity preallocated for frames that have not arrived yet.
+    open: Vec<OpenAggregate>,
+    /// Total number of `Vec` elements that are reserved, across all open aggregates, for frames
+    /// that have not arrived yet.
     preallocated: usize,
 }
 
@@ -73,11 +76,11 @@ impl Builder {
     /// Because `len` is untrusted, the total preallocated capacity is limited to the number of
     /// frames that could fit in `available` bytes of input.
     pub(crate) fn open(&mut self, kind: Kind, len: usize, available: usize) {
-        let justified = (available / ELEMENT_LEN_MIN).saturating_sub(self.preallocated);
-        let reserved = len.min(justified);
+        let budget = (available / ELEMENT_LEN_MIN).saturating_sub(self.preallocated);
+        let reserved = len.min(budget);
         self.preallocated += reserved;
         let frames = Items(Vec::with_capacity(reserved));
-        self.open.push(Open {
+        self.open.push(OpenAggregate {
             kind,
             frames,
             missing: len,
@@ -86,7 +89,7 @@ impl Builder {
     }
 
     pub(crate) fn open_streamed(&mut self, kind: Kind, max: usize) {
-        self.open.push(Open {
+        self.open.push(OpenAggregate {
             kind,
             frames: Items::default(),
             missing: max,
@@ -122,7 +125,9 @@ impl Builder {
             .map(|open| open.kind.finish(open.frames.into_vec()))
     }
 
-    /// Closes the innermost aggregate, which must be streamed. The caller must `push` the result.
+    /// Handles the `.` terminator of a RESP3 streamed aggregate by closing and returning the
+    /// innermost aggregate. The caller must `push` the result. Fails if that aggregate is not
+    /// streamed, or is a map whose last key has no value.
     pub(crate) fn end_streamed(&mut self) -> Result<Frame, DecodeError> {
         let innermost = self.open.last().filter(|open| open.streamed);
         let innermost = innermost.ok_or(DecodeError::UnexpectedEnd)?;

@@ -51,9 +51,10 @@ enum Payload {
 }
 
 enum Step {
-    /// A frame without children.
+    /// A complete frame was decoded, and can be added to its parent or returned.
     Leaf(Frame),
-    /// A header or chunk was consumed, and the frame continues.
+    /// A header or a string chunk was consumed, but the frame that it belongs to is not complete
+    /// yet.
     Opened,
     /// More input is needed.
     Wait,
@@ -124,7 +125,8 @@ impl Decoder {
         self.state != State::Line || self.builder.depth() > 0
     }
 
-    /// Decodes the first line of a frame, with a fast path for short `$`, `*` and `:` headers.
+    /// Decodes the first line of a frame. Bulk string (`$`), array (`*`) and integer (`:`) lines
+    /// with a small non-negative number take a fast path.
     #[inline]
     fn header(&mut self, input: &mut BytesMut) -> Result<Step, DecodeError> {
         let Some(&kind) = input.first() else {
@@ -146,7 +148,7 @@ impl Decoder {
             input.advance(taken);
             return match kind {
                 b':' => Ok(Step::Leaf(Frame::Integer(number as i64))),
-                _ => self.counted(kind, number as u64, input),
+                _ => self.begin_sized(kind, number as u64, input),
             };
         }
         self.header_slow(input)
@@ -172,12 +174,13 @@ impl Decoder {
             b':' | b'_' | b'#' | b',' | b'(' => scalar(kind, line.freeze()).map(Step::Leaf),
             b'.' if line.is_empty() => self.builder.end_streamed().map(Step::Leaf),
             b'.' => Err(DecodeError::UnexpectedEnd),
-            _ => self.long_header(kind, &line, input),
+            _ => self.length_header(kind, &line, input),
         }
     }
 
-    /// Parses the length of a string or aggregate: a number, `?` (streamed) or `-1` (null).
-    fn long_header(
+    /// Handles the header of a string or aggregate on the slow path. `digits` is the declared
+    /// length: a number, `?` for a RESP3 streamed value, or `-1` for a null.
+    fn length_header(
         &mut self,
         kind: u8,
         digits: &[u8],
@@ -188,15 +191,21 @@ impl Decoder {
         }
         let number = canonical_integer(digits).ok_or(DecodeError::BadLength)?;
         match (kind, u64::try_from(number)) {
-            (_, Ok(number)) => self.counted(kind, number, input),
+            (_, Ok(number)) => self.begin_sized(kind, number, input),
             (b'$', Err(_)) if number == -1 => Ok(Step::Leaf(Frame::Null)),
             (b'*', Err(_)) if number == -1 => Ok(Step::Leaf(Frame::NullArray)),
             _ => Err(DecodeError::BadLength),
         }
     }
 
-    /// Starts a payload or an aggregate of known length. `input` holds the bytes after the header.
-    fn counted(&mut self, kind: u8, number: u64, input: &BytesMut) -> Result<Step, DecodeError> {
+    /// Starts decoding a string or aggregate whose header declared `number` bytes or elements.
+    /// `kind` is the RESP type byte, and `input` holds the bytes after the header.
+    fn begin_sized(
+        &mut self,
+        kind: u8,
+        number: u64,
+        input: &BytesMut,
+    ) -> Result<Step, DecodeError> {
         let aggregate = match kind {
             b'$' => return self.begin_payload(Payload::Bulk, number),
             b'!' => return self.begin_payload(Payload::BulkError, number),

@@ -24,8 +24,8 @@ pub fn push_double(out: &mut Vec<u8>, value: f64) {
     }
 }
 
-/// Like [`push_double`], but large integral values also get an exponent. Matches the places where
-/// Redis formats a double without its special case for integers.
+/// Like [`push_double`], but without the special case for integers: `1e17` is written as `1e+17`,
+/// not with all its zeros. Redis uses both formats, depending on the context.
 pub fn push_shortest_double(out: &mut Vec<u8>, value: f64) {
     if value.is_nan() {
         return out.extend_from_slice(b"nan");
@@ -45,7 +45,8 @@ pub fn push_shortest_double(out: &mut Vec<u8>, value: f64) {
     }
 }
 
-/// Returns the significant digits of `text`, their count, and the last digit's power of ten.
+/// Splits the decimal number `text` into its significant digits, the number of those digits, and
+/// the power of ten of the last digit. For example, `1.25e3` yields `125`, 3 and 1.
 fn significant(text: &[u8]) -> ([u8; 32], usize, i32) {
     let (mut digits, mut count) = ([b'0'; 32], 0usize);
     let (mut exponent, mut after_point) = (0i32, false);
@@ -88,7 +89,8 @@ fn push_shortest(out: &mut Vec<u8>, digits: &[u8], exponent: i32) {
     }
 }
 
-/// Writes `digits` with a decimal point after `whole` digits, zero-padded if `whole <= 0`.
+/// Writes `digits` with a decimal point after the first `whole` digits. If `whole` is zero or
+/// negative, writes `0.`, then `-whole` zeros, then `digits`.
 fn push_plain_fraction(out: &mut Vec<u8>, digits: &[u8], whole: i32) {
     match usize::try_from(whole) {
         Ok(whole @ 1..) => {

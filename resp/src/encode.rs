@@ -35,7 +35,8 @@ pub fn encode(frame: &Frame, version: Version, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a leaf, or the header of an aggregate.
+/// Writes `frame` without its children: the whole value for a scalar, or only the header for an
+/// aggregate such as an array.
 fn write_head(frame: &Frame, writer: &mut ReplyWriter<'_>) {
     match frame {
         Frame::Simple(text) => writer.simple_str(text),

@@ -37,8 +37,8 @@ pub enum RequestError {
     /// An inline request has an unclosed quote, or a closing quote not followed by whitespace.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// The request exceeds `query_buffer_max`. As in Redis, this error [is
-    /// silent](Self::is_silent).
+    /// The request exceeds [`Limits::query_buffer_max`](crate::Limits::query_buffer_max). As in
+    /// Redis, the connection is closed without an error reply.
     #[error("Protocol error: query buffer limit exceeded")]
     QueryBufferTooLong,
 }
@@ -50,7 +50,8 @@ impl RequestError {
             return;
         }
         match self {
-            // Write the raw byte, because `Display` would encode it as UTF-8.
+            // Write the offending byte unchanged, as Redis does. `Display` would turn a byte above
+            // 127 into two bytes of UTF-8.
             Self::ExpectedBulk { got } => {
                 out.extend_from_slice(b"-ERR Protocol error: expected '$', got '");
                 out.push(if matches!(got, b'\r' | b'\n') {

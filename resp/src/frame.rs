@@ -70,7 +70,8 @@ impl Frame {
         Self::Array(items.into_iter().collect())
     }
 
-    /// Returns the frame without its attributes, if it has any.
+    /// Strips any RESP3 attributes and returns the frame that they annotate. A frame without
+    /// attributes is returned as is.
     #[must_use]
     pub fn value(&self) -> &Frame {
         let mut frame = self;
@@ -213,7 +214,8 @@ impl Frame {
     }
 }
 
-/// Compares doubles bitwise and treats all NaNs as equal, so that frames round-trip as equal.
+/// Compares doubles by their bits and treats all NaNs as equal. As a result, a frame that contains
+/// NaN still equals its encoded and decoded copy.
 impl PartialEq for Frame {
     fn eq(&self, other: &Self) -> bool {
         let children = self.children().map(|items| &items[..]).unwrap_or_default();

@@ -83,7 +83,8 @@ impl Drop for Items {
                     .filter(|items| !items.is_empty())
                     .map(|items| core::mem::take(&mut items.0)),
             );
-            // Dropping `frames` here cannot recurse, because its aggregates are now empty.
+            // `frames` is dropped here. That cannot recurse, because the children of its aggregates
+            // were just moved to `pending`.
         }
     }
 }
@@ -101,7 +102,7 @@ impl Clone for Items {
                     builder.open(Kind::of(frame), items.len(), usize::MAX);
                     None
                 }
-                // Cloning a leaf or an empty aggregate does not recurse further.
+                // `frame` has no children here, so cloning it does not recurse.
                 _ => builder.push(frame.clone()).ok().flatten(),
             };
             if let Some(Frame::Array(copy)) = finished {
@@ -209,7 +210,7 @@ impl Attributed {
     /// Returns the frame that the attributes describe.
     #[must_use]
     pub fn value(&self) -> &Frame {
-        // The list is never empty; the fallback only avoids an `unwrap`.
+        // An `Attributed` always stores its value last, so the `Null` fallback is unreachable.
         self.0.last().unwrap_or(&Frame::Null)
     }
 
@@ -227,7 +228,8 @@ pub(crate) fn pairs_of(flat: &[Frame]) -> impl ExactSizeIterator<Item = (&Frame,
 
 /// Compares two lists of frames deeply.
 pub(crate) fn same(left: &[Frame], right: &[Frame]) -> bool {
-    // `same_head` compares the number of children, so the two traversals stay aligned.
+    // Comparing the flattened traversals is enough to compare the trees, because `same_head` also
+    // checks that each pair of frames has the same number of children.
     left.len() == right.len()
         && Walk::new(left)
             .zip(Walk::new(right))

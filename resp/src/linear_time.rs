@@ -1,5 +1,6 @@
-//! Tests that parsing takes linear time (row 24 of `fuzz/bad-input.md`). Both parsers count the
-//! bytes that they scan, and the count must be proportional to the input however it is split.
+//! Tests that parsing takes linear time. In test builds, both parsers count the bytes that they
+//! scan. That count must be proportional to the input size, however the input is split into reads.
+//! This is row 24 of `fuzz/bad-input.md`.
 
 use std::vec::Vec;
 
@@ -7,7 +8,7 @@ use bytes::BytesMut;
 
 use crate::{Decoder, Limits, Progress, RequestParser, write_command};
 
-/// The allowed work per input byte, and the extra work allowed per read.
+/// The number of scanned bytes allowed per input byte, and the additional number allowed per read.
 const PER_BYTE: u64 = 3;
 const PER_READ: u64 = 16;
 
@@ -53,7 +54,7 @@ fn reply_work(input: &[u8], read: usize) -> (u64, u64) {
 }
 
 #[test]
-fn row_24_work_is_linear_for_any_chunking() {
+fn row_24_parsers_scan_linear_number_of_bytes_for_any_read_size() {
     let line = [&[b'a'; 60_000][..], b"\r\n"].concat();
     for read in [1, 2, 3, 7, 100, 4096, usize::MAX / 2] {
         for input in inputs().iter().chain([&line]) {

@@ -10,7 +10,7 @@
 #[must_use]
 #[inline]
 pub fn canonical_integer(text: &[u8]) -> Option<i64> {
-    // The longest is "-9223372036854775808".
+    // The longest valid integer is "-9223372036854775808", which has 20 bytes.
     const LEN_MAX: usize = 20;
     let (negative, digits) = match text {
         [] => return None,
@@ -59,7 +59,8 @@ pub(crate) fn short_header(rest: &[u8], kind: u8) -> Option<(usize, usize)> {
     longer_length(rest.get(1..)?).map(|(number, taken)| (number, taken + 1))
 }
 
-/// Parses three to nine digits and a CRLF. Nine digits cannot overflow 32 bits.
+/// Parses a number of up to nine digits followed by CRLF, and returns the number and the bytes
+/// consumed. The limit of nine digits prevents overflow, even with a 32-bit `usize`.
 fn longer_length(rest: &[u8]) -> Option<(usize, usize)> {
     let mut value = 0usize;
     for (index, &byte) in rest.iter().enumerate().take(10) {
@@ -77,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn canonical_integer_rejects_other_forms() {
+    fn canonical_integer_rejects_plus_sign_leading_zeros_spaces_and_overflow() {
         let good: [(&[u8], i64); 6] = [
             (b"0", 0),
             (b"7", 7),

@@ -70,7 +70,8 @@ impl<'a> ReplyWriter<'a> {
         self.version
     }
 
-    /// Changes the version, as `HELLO` does before its own reply.
+    /// Changes the protocol version of subsequent writes. `HELLO` needs this, because its reply
+    /// already uses the new version.
     pub fn set_version(&mut self, version: Version) {
         self.version = version;
     }
@@ -245,11 +246,11 @@ impl<'a> ReplyWriter<'a> {
     /// In RESP2, writes nothing and returns `false`; the caller must then omit the pairs.
     #[must_use = "in RESP2 the pairs must be left out"]
     pub fn attribute(&mut self, pairs: usize) -> bool {
-        let known = self.version == Version::Resp3;
-        if known {
+        let supported = self.version == Version::Resp3;
+        if supported {
             self.header(b'|', pairs);
         }
-        known
+        supported
     }
 
     /// Writes a boolean, which is the integer 0 or 1 in RESP2.
@@ -338,7 +339,8 @@ impl<'a> ReplyWriter<'a> {
         let body_end = self.out.len();
         write(&mut self.reborrow());
         if let Some(tail) = self.out.get_mut(mark.0..) {
-            // The header was appended after the body, so swap the two in place.
+            // The buffer now holds the elements followed by their header. Rotate those bytes in
+            // place so that the header comes first.
             let body_len = body_end.saturating_sub(mark.0).min(tail.len());
             tail.rotate_left(body_len);
         }

@@ -23,9 +23,11 @@ use crate::number::{canonical_integer, short_header};
 use crate::{ArgRange, Args, Limits, RequestError};
 use inline::{split_plain, split_quoted};
 
-/// The argument list is freed after a request if its capacity exceeds this number of entries.
+/// Maximum capacity, in entries, of the argument list that the parser reuses between requests. A
+/// larger list is freed, so that one huge request does not pin memory.
 const RANGES_KEPT_MAX: usize = 4096;
-/// The buffer for unquoted inline arguments is freed if its capacity exceeds this number of bytes.
+/// Maximum capacity, in bytes, of the buffer for unquoted inline arguments that the parser reuses
+/// between requests. A larger buffer is freed.
 const UNQUOTED_KEPT_MAX: usize = 4096;
 
 /// The result of [`RequestParser::parse`].
@@ -49,13 +51,13 @@ pub enum Progress {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Stage {
     Start,
-    /// In the line `*<count>`.
+    /// The `*<count>` line that starts a multibulk request.
     Count,
-    /// In the line of an inline request.
+    /// The rest of an inline request, which is a single line of text.
     Inline,
-    /// In the line `$<length>` of the next argument.
+    /// The `$<length>` line of the next argument.
     Length,
-    /// In the payload of an argument of this length.
+    /// The bytes of an argument whose header declared this length.
     Payload(usize),
 }
 
@@ -84,7 +86,8 @@ struct Line {
     after: usize,
 }
 
-/// The form of the last request, which determines the buffer that `ranges` refers to.
+/// The syntax of the last parsed request. It determines whether the argument ranges point into the
+/// caller's input or, for an inline request with quotes, into the parser's `unquoted` buffer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Source {
     Multibulk,
@@ -157,13 +160,15 @@ impl RequestParser {
         Args::from_ranges(buffer, &self.ranges)
     }
 
-    /// Returns the argument ranges in the input, or `None` for an inline request with quotes.
+    /// Returns the byte ranges of the last request's arguments within the input. Returns `None` for
+    /// an inline request with quotes, whose arguments were unescaped into a separate buffer.
     #[must_use]
     pub fn ranges(&self) -> Option<&[ArgRange]> {
         (self.source != Source::InlineUnquoted).then_some(&self.ranges[..])
     }
 
-    /// Returns whether the last request was inline, and so must be re-encoded for replicas.
+    /// Returns whether the last request was an inline command instead of a RESP array. The raw
+    /// bytes of an inline command must not be forwarded to replicas; encode its arguments instead.
     #[must_use]
     pub fn is_inline(&self) -> bool {
         self.source != Source::Multibulk
@@ -211,7 +216,8 @@ impl RequestParser {
         self.ranges.clear();
     }
 
-    /// The slow path: resumes an incomplete request, or parses one that the fast path declined.
+    /// The slow path of [`parse`](Self::parse). Resumes an incomplete request, or starts on one
+    /// that is inline or whose `*<count>` line is incomplete, unusual or invalid.
     #[cold]
     fn resume(&mut self, input: &[u8]) -> Result<Progress, RequestError> {
         match self.stage {
@@ -227,7 +233,8 @@ impl RequestParser {
         }
     }
 
-    /// Parses `missing` arguments starting at offset `at`, falling back to the slow path if needed.
+    /// Parses `missing` bulk string arguments starting at offset `at`. Falls back to
+    /// `arguments_slow` at the first argument that is incomplete or invalid.
     #[inline]
     fn arguments(
         &mut self,
@@ -281,12 +288,14 @@ impl RequestParser {
         self.arguments_slow(input, None)
     }
 
-    /// The slow path for arguments. `open` is the length of one whose header is already parsed.
+    /// Parses the remaining arguments, handling partial input and reporting errors. `pending_len`
+    /// is `Some` if the previous call stopped after an argument's `$<length>` line, and holds that
+    /// length.
     #[cold]
     fn arguments_slow(
         &mut self,
         input: &[u8],
-        mut open: Option<usize>,
+        mut pending_len: Option<usize>,
     ) -> Result<Progress, RequestError> {
         let bound = self.limits.bulk_len_bound();
         while self.missing > 0 {
@@ -294,8 +303,9 @@ impl RequestParser {
             {
                 self.work += 12;
             }
-            // Retry the fast path, since the arguments after a fragmented one are usually complete.
-            if open.is_none()
+            // Try the fast path again for each argument. After one argument that was split across
+            // reads, the following ones are usually complete.
+            if pending_len.is_none()
                 && let Some(range) = whole_argument(input, self.position, bound)
             {
                 self.ranges.push(range);
@@ -304,7 +314,7 @@ impl RequestParser {
                 self.scanned = 0;
                 continue;
             }
-            let len = match open.take() {
+            let len = match pending_len.take() {
                 Some(len) => len,
                 None => match self.length(input)? {
                     Some(len) => len,
@@ -381,10 +391,10 @@ impl RequestParser {
             return Ok(None);
         };
         self.scanned = 0;
-        // The caller checks the first byte, which is the type marker.
+        // Skip the first byte, the `*` or `$` type marker. The caller validates it.
         let digits = rest.get(1..end).unwrap_or_default();
-        let well_ended = line_feed == b'\n' || !self.limits.check_line_ends;
-        let value = if well_ended {
+        let has_valid_terminator = line_feed == b'\n' || !self.limits.check_line_ends;
+        let value = if has_valid_terminator {
             canonical_integer(digits)
         } else {
             None
@@ -395,8 +405,9 @@ impl RequestParser {
         }))
     }
 
-    /// Finds `wanted` in `rest`. As in Redis, the search stops at a NUL byte, so such a line never
-    /// ends and eventually exceeds the length limit.
+    /// Returns the index of the line terminator `wanted` in `rest`, or `None` if the line is
+    /// incomplete. As in Redis, the search stops at a NUL byte. A line that contains NUL therefore
+    /// never ends, and eventually fails with `too_big`.
     fn find_end(
         &mut self,
         rest: &[u8],
@@ -414,7 +425,8 @@ impl RequestParser {
             return Err(too_big);
         }
         if ended.is_none() {
-            // Do not advance past a NUL, so that the next call stops there again.
+            // Record where the next call resumes the search. If a NUL byte stopped this search,
+            // resume at the NUL so that it stops the next search too.
             self.scanned = found.unwrap_or(rest.len());
         }
         Ok(ended)

@@ -55,7 +55,7 @@ fn read_unsigned(text: &[u8]) -> Option<DoublePrefix> {
     } else if word(b"nan") {
         special(f64::NAN, 3)
     } else if word(b"0x") {
-        // If no digits follow `0x`, only the zero is a number.
+        // If no hexadecimal digits follow `0x`, `strtod` parses just the leading `0`.
         read_hex(text).or(special(0.0, 1))
     } else {
         read_decimal(text)
@@ -134,7 +134,8 @@ fn read_hex(text: &[u8]) -> Option<DoublePrefix> {
     })
 }
 
-/// Parses an exponent. Saturates at a magnitude that yields zero or infinity for any mantissa.
+/// Parses an exponent and clamps its magnitude to 2^40. That prevents integer overflow, and is
+/// still large enough to make the final number zero or infinite.
 fn saturating_int(text: &[u8]) -> i64 {
     let (negative, digits) = split_sign(text);
     let magnitude = digits.iter().fold(0i64, |sum, digit| {
@@ -143,20 +144,20 @@ fn saturating_int(text: &[u8]) -> i64 {
     if negative { -magnitude } else { magnitude }
 }
 
-/// Rounds `bits * 2^exponent` to the nearest double, ties to even. `lost` means that nonzero bits
-/// below `bits` were discarded.
+/// Rounds `bits * 2^exponent` to the nearest double, with ties to even. `lost` means that the
+/// number had further nonzero digits that did not fit in `bits`, so an apparent tie rounds up.
 fn scaled(bits: u64, lost: bool, exponent: i64) -> f64 {
     if bits == 0 {
         return 0.0;
     }
     let shift = bits.leading_zeros();
     let (bits, exponent) = (bits << shift, exponent - i64::from(shift));
-    // The exponent of the most significant bit.
+    // The binary exponent of the value's highest set bit, which is now bit 63 of `bits`.
     let power = exponent + 63;
     if power > 1023 {
         return f64::INFINITY;
     }
-    // A double keeps 53 bits, or fewer near zero.
+    // A normal double has 53 significant bits. A subnormal one has fewer.
     let kept = (power + 1075).min(53);
     if kept < 0 {
         return 0.0;
@@ -167,10 +168,12 @@ fn scaled(bits: u64, lost: bool, exponent: i64) -> f64 {
     let half = 1u64 << 63;
     let above = rest > half || (rest == half && (lost || whole & 1 == 1));
     let rounded = whole + u64::from(above);
-    // Both factors are exact, and so is their product, unless it is too large.
+    // The result is `rounded * 2^unit`. `2^unit` may be subnormal, so it is applied as two smaller
+    // powers of two. The multiplications are exact unless the result overflows.
     let unit = exponent + i64::from(dropped);
     let (high, low) = (unit / 2, unit - unit / 2);
-    // `f64::powi` needs `std`. Both exponents are within the normal range.
+    // Build the powers of two from their bit patterns, because `f64::powi` needs `std`. `high` and
+    // `low` are both valid exponents of a normal double.
     let power_of_two = |exponent: i64| f64::from_bits(((exponent + 1023) as u64) << 52);
     rounded as f64 * power_of_two(high) * power_of_two(low)
 }

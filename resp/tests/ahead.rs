@@ -25,7 +25,8 @@ fn one_by_one(limits: Limits, input: &[u8]) -> (Vec<Parsed>, usize) {
     }
 }
 
-/// Parses in batches, using `parse` for each request that ends a batch.
+/// Parses with `parse_ahead`, and with plain `parse` for each request that `parse_ahead` stops at.
+/// Returns the results and the number of bytes consumed.
 fn in_batches(limits: Limits, input: &[u8]) -> (Vec<Parsed>, usize) {
     let (mut parser, mut batch) = (RequestParser::new(limits), RequestBatch::default());
     let (mut results, mut done) = (Vec::new(), 0);
@@ -89,13 +90,14 @@ proptest! {
         input.truncate(input.len().saturating_sub(cut));
         let mut limits = if unauthenticated { Limits::unauthenticated() } else { Limits::default() };
         limits.query_buffer_max = query_buffer_max;
-        // The last request may be truncated, but both parsers get the same bytes of it.
+        // `cut` may have truncated the last request. Both ways of parsing must agree on that input
+        // too.
         prop_assert_eq!(in_batches(limits, &input), one_by_one(limits, &input));
     }
 }
 
 #[test]
-fn parse_ahead_in_partial_request_returns_empty_batch() {
+fn parse_ahead_in_middle_of_request_returns_empty_batch() {
     let mut parser = RequestParser::new(Limits::default());
     let mut batch = RequestBatch::default();
     let request = b"*2\r\n$4\r\nECHO\r\n$1\r\nx\r\n";
@@ -109,7 +111,7 @@ fn parse_ahead_in_partial_request_returns_empty_batch() {
 }
 
 #[test]
-fn batch_stops_at_capacity() {
+fn parse_ahead_with_long_pipeline_stops_at_batch_capacity() {
     let parser = RequestParser::new(Limits::default());
     let mut batch = RequestBatch::default();
     let input = b"*1\r\n$4\r\nPING\r\n".repeat(RequestBatch::CAPACITY + 1);

@@ -1,5 +1,6 @@
-//! Tests with a counting allocator that memory is allocated for received bytes, never for declared
-//! lengths. Row numbers refer to `fuzz/bad-input.md`.
+//! Uses a counting allocator to check that the parsers allocate memory only for bytes that have
+//! arrived, never for a length that a header declares. Covers rows 13, 16 and 23 of
+//! `fuzz/bad-input.md`.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -38,7 +39,8 @@ fn allocated_by(work: impl FnOnce()) -> usize {
 /// All cases share one test, so that no other test thread allocates concurrently.
 #[test]
 fn row_23_declared_lengths_do_not_cause_allocation() {
-    // Row 13: a thousand connections each send the largest allowed headers.
+    // A thousand connections each send the largest allowed request headers but no payload. The
+    // parsers must allocate nothing.
     for limits in [Limits::unauthenticated(), Limits::default()] {
         let header: &[u8] = if limits.unauthenticated {
             b"*10\r\n$16384\r\n"
@@ -54,14 +56,16 @@ fn row_23_declared_lengths_do_not_cause_allocation() {
         assert_eq!(bytes, 0);
     }
 
-    // Row 16: the argument list stays proportional to the input size.
+    // For a request with 100,000 empty arguments, the memory used by the argument list must stay
+    // proportional to the input size.
     let many = [&b"*100000\r\n"[..], &b"$0\r\n\r\n".repeat(100_000)].concat();
     let mut parser = RequestParser::new(Limits::default());
     let bytes =
         allocated_by(|| assert!(matches!(parser.parse(&many), Ok(Progress::Request { .. }))));
     assert!(bytes < 12 * many.len(), "{bytes} for {}", many.len());
 
-    // Row 23: replies declare billions of elements, both flat and nested.
+    // These replies declare billions of elements, both flat and nested, but send few of them.
+    // Memory use must stay proportional to the bytes received.
     let nested = "*2000000000\r\n".repeat(1000);
     let maps = "%4294967\r\n:1\r\n".repeat(1000);
     let padded = format!("*2000000000\r\n*2000000000\r\n{}", "_\r\n".repeat(10_000));

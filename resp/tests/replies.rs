@@ -12,7 +12,8 @@ use shoal_resp::{
 
 type Decoded = (Vec<Frame>, Option<DecodeError>);
 
-/// Decodes `input` in reads that end at each of `ends`.
+/// Decodes `input` as if it arrived in several reads. `ends` lists the offsets at which it is
+/// split.
 fn decode(limits: Limits, input: &[u8], ends: impl IntoIterator<Item = usize>) -> Decoded {
     let (mut decoder, mut buffer, mut found) = (Decoder::new(limits), BytesMut::new(), Vec::new());
     let mut read = 0;
@@ -24,7 +25,11 @@ fn decode(limits: Limits, input: &[u8], ends: impl IntoIterator<Item = usize>) -
                 Ok(Some(frame)) => found.push(frame),
                 Ok(None) => break,
                 Err(error) => {
-                    assert_eq!(decoder.decode(&mut buffer), Err(error), "an error stays");
+                    assert_eq!(
+                        decoder.decode(&mut buffer),
+                        Err(error),
+                        "the decoder must repeat its error"
+                    );
                     return (found, Some(error));
                 }
             }
@@ -174,7 +179,7 @@ fn vectors() -> Vec<(&'static str, Frame, &'static str)> {
 }
 
 #[test]
-fn every_type_decodes_and_encodes_in_both_versions() {
+fn every_frame_type_decodes_from_resp3_and_encodes_to_resp2_and_resp3() {
     for (resp3, frame, resp2) in vectors() {
         assert_eq!(one(resp3.as_bytes()), frame, "{resp3:?}");
         assert_eq!(
@@ -203,7 +208,7 @@ fn concatenated_frames_decode_in_order() {
 }
 
 #[test]
-fn captured_replies_round_trip_byte_for_byte() {
+fn replies_captured_from_redis_and_valkey_round_trip_byte_for_byte() {
     let captures: [(&[u8], Version); 6] = [
         (
             include_bytes!("captures/redis-7.0.15.resp2"),
@@ -244,7 +249,7 @@ fn captured_replies_round_trip_byte_for_byte() {
 }
 
 #[test]
-fn accessors_ignore_attributes_and_protocol_version() {
+fn frame_accessors_skip_attributes_and_accept_resp2_and_resp3_maps() {
     let resp3 = one(b"|1\r\n+a\r\n:1\r\n%1\r\n$1\r\nk\r\n:7\r\n");
     let resp2 = one(b"*2\r\n$1\r\nk\r\n:7\r\n");
     for frame in [&resp3, &resp2] {
@@ -316,12 +321,13 @@ fn row_22_deep_nesting_does_not_overflow_stack() {
         let input = [open.repeat(depth).as_bytes(), b":1\r\n", close.as_bytes()].concat();
         let (frames, error) = decode(limits, &input, []);
         assert_eq!((frames.len(), error), (1, None), "{open:?}");
-        // Encoding, cloning, comparing, formatting and dropping must not recurse either.
+        // Encoding, cloning, comparing, formatting and dropping the deeply nested frame must not
+        // overflow the stack either.
         let copy = frames.clone();
         assert!(copy == frames);
         assert!(written(&frames[0], Version::Resp3).len() > depth);
         assert!(format!("{:?}", frames[0]).len() > depth);
-        // Dropping a decoder that holds an incomplete frame must not recurse either.
+        // Dropping a decoder in the middle of a deeply nested frame must not overflow the stack.
         let mut half = Decoder::new(limits);
         assert_eq!(
             half.decode(&mut BytesMut::from(open.repeat(depth).as_bytes())),
@@ -332,7 +338,7 @@ fn row_22_deep_nesting_does_not_overflow_stack() {
 }
 
 #[test]
-fn row_26_streamed_types_decode_within_limits() {
+fn row_26_resp3_streamed_strings_and_aggregates_decode_and_obey_size_limits() {
     assert_eq!(
         one(b"$?\r\n;4\r\nHell\r\n;6\r\no worl\r\n;1\r\nd\r\n;0\r\n"),
         bulk("Hello world")
@@ -370,7 +376,7 @@ fn row_26_streamed_types_decode_within_limits() {
 }
 
 #[test]
-fn row_26_attribute_attaches_to_push_not_to_next_reply() {
+fn row_26_resp3_attribute_before_push_attaches_to_push_not_to_next_reply() {
     let (frames, error) = decode_all_ways(b"|1\r\n+a\r\n:1\r\n>1\r\n+pong\r\n+OK\r\n");
     assert_eq!((frames.len(), error), (2, None));
     assert!(matches!(frames[0].value(), Frame::Push(items) if items.len() == 1));
@@ -462,7 +468,7 @@ fn any_frame() -> impl Strategy<Value = Frame> {
 
 proptest! {
     #[test]
-    fn writer_over_limit_discards_every_value(number: i64, text in ".*", resp3: bool) {
+    fn reply_writer_over_its_size_limit_discards_further_writes(number: i64, text in ".*", resp3: bool) {
         let mut out = Vec::new();
         let version = if resp3 { Version::Resp3 } else { Version::Resp2 };
         let mut writer = ReplyWriter::new(&mut out, version).limited(4);

@@ -15,8 +15,8 @@ struct Parsed {
     error: Option<RequestError>,
 }
 
-/// Feeds `input` in reads that end at each of `ends`. Consumed bytes are removed from the start of
-/// the buffer, as on a real connection.
+/// Parses `input` as if it arrived in several reads, split at the offsets in `ends`. Consumed bytes
+/// are removed from the start of the buffer, as on a real connection.
 fn parse(limits: Limits, input: &[u8], ends: impl IntoIterator<Item = usize>) -> Parsed {
     let (mut parser, mut parsed, mut buffer) =
         (RequestParser::new(limits), Parsed::default(), Vec::new());
@@ -135,7 +135,7 @@ fn captured_replica_requests_round_trip() {
 }
 
 #[test]
-fn row_13_unauthenticated_requests_have_lower_limits() {
+fn row_13_unauthenticated_request_is_limited_to_10_arguments_of_16384_bytes() {
     let limits = Limits::unauthenticated();
     assert_error(limits, b"*11\r\n", "unauthenticated multibulk length");
     assert_error(limits, b"*10\r\n$16385\r\n", "unauthenticated bulk length");
@@ -145,7 +145,8 @@ fn row_13_unauthenticated_requests_have_lower_limits() {
     allowed.extend_from_slice(&[b'p'; 16384]);
     allowed.extend_from_slice(b"\r\n");
     assert_eq!(parse(limits, &allowed, []).requests.len(), 1);
-    // The argument count limit does not apply to inline requests, whose line length is limited.
+    // The limit of 10 arguments for unauthenticated clients does not apply to inline requests.
+    // Those are limited by their line length instead.
     assert_eq!(
         parse(limits, b"a a a a a a a a a a a a\r\n", []).requests[0].len(),
         12
@@ -235,7 +236,8 @@ fn row_18_out_of_range_bulk_lengths_are_rejected_without_overflow() {
             "invalid bulk length",
         );
     }
-    // With the maximum limit, the parser waits for the payload, and no length overflows.
+    // `Limits::primary_link` allows bulk strings of up to `i64::MAX` bytes. The parser must accept
+    // these lengths and wait for the payload without an arithmetic overflow.
     for length in ["536870912", "2147483647", "9223372036854775807"] {
         let input = format!("*1\r\n${length}\r\nabc\r\n");
         let parsed = parse_all_ways(Limits::primary_link(), input.as_bytes());
@@ -250,7 +252,8 @@ fn unterminated_lines_over_limit_are_rejected() {
         (b"*", "too big mbulk count string"),
         (b"*1\r\n$", "too big bulk count string"),
         (b"a", "too big inline request"),
-        // As in Redis, a NUL byte hides the line terminator that follows it.
+        // As in Redis, the search for the end of a line stops at a NUL byte. This line therefore
+        // never ends, and grows past the limit.
         (b"PING\0\r\n", "too big inline request"),
     ];
     for (start, text) in cases {
@@ -268,7 +271,7 @@ fn unterminated_lines_over_limit_are_rejected() {
 }
 
 #[test]
-fn crlf_is_required_unless_check_is_disabled() {
+fn request_without_crlf_terminators_is_rejected_unless_check_line_ends_is_off() {
     let hidden = b"*1\r\n$4\r\nPINGxx*1\r\n$4\r\nPING\r\n";
     assert_error(Limits::default(), hidden, "invalid bulk length");
     assert_error(

@@ -38,7 +38,8 @@ impl Decoder {
 /// Converts a line into the text of a simple string or error.
 pub(super) fn one_line(line: BytesMut) -> Result<SimpleStr, DecodeError> {
     let text = match &line[..] {
-        // Avoid holding a reference to the input buffer for the most frequent reply.
+        // `OK` is the most frequent reply. Using a static string for it avoids keeping the input
+        // buffer alive.
         b"OK" => Bytes::from_static(b"OK"),
         _ => line.freeze(),
     };

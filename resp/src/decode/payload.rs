@@ -88,8 +88,9 @@ impl Decoder {
     }
 }
 
-/// Splits a complete, nonempty bulk string off `input` with a single buffer split. Returns `None`
-/// if the general path must handle it.
+/// Fast path for a bulk string whose `header` bytes and `len` payload bytes are all in `input`.
+/// Removes both with a single buffer split and returns the payload. Returns `None`, leaving `input`
+/// unchanged, if the string is incomplete, empty, malformed or longer than `max`.
 #[inline]
 pub(super) fn whole_payload(
     input: &mut BytesMut,

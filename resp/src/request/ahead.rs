@@ -2,9 +2,9 @@
 //!
 //! Parsing a pipeline before executing it lets the server prefetch the keys into the CPU cache. A
 //! batch includes only complete multibulk requests that have few arguments and are within the
-//! limits. The first other request ends the batch and is left to [`RequestParser::parse`], so
-//! look-ahead never changes a result. Only that request is scanned twice, and only during the read
-//! in which it starts.
+//! limits. The first request that does not qualify ends the batch and is left to
+//! [`RequestParser::parse`], so look-ahead never changes a result. That request is the only one
+//! that is scanned twice, and only during the read in which it starts.
 
 use alloc::vec::Vec;
 
@@ -12,7 +12,8 @@ use super::{RequestParser, Stage, whole_argument};
 use crate::number::short_header;
 use crate::{ArgRange, Args};
 
-/// Requests with more arguments are not batched, since one of them is enough work by itself.
+/// Maximum number of arguments of a request that is parsed ahead in a batch. A longer request is
+/// already a batch's worth of work, so it is parsed and executed on its own.
 const ARGUMENTS_MAX: usize = 64;
 
 /// Complete requests from the start of an input buffer, found by [`RequestParser::parse_ahead`].
@@ -21,17 +22,17 @@ const ARGUMENTS_MAX: usize = 64;
 /// 64 arguments each.
 #[derive(Clone, Debug, Default)]
 pub struct RequestBatch {
-    /// The arguments of all requests.
+    /// The byte ranges of the arguments of all requests in the batch, concatenated.
     ranges: Vec<ArgRange>,
-    /// The end of each request.
-    ends: Vec<End>,
+    /// One entry per request, marking where that request ends in `ranges` and in the input.
+    ends: Vec<RequestEnd>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct End {
-    /// End index in `RequestBatch::ranges`.
+struct RequestEnd {
+    /// Index in `RequestBatch::ranges` just past the request's last argument.
     ranges: usize,
-    /// End offset in the input.
+    /// Offset in the input just past the request's last byte.
     bytes: usize,
 }
 
@@ -78,7 +79,7 @@ impl RequestBatch {
     /// Returns an iterator over the requests, which must have been parsed from this `input`.
     #[inline]
     pub fn iter<'a>(&'a self, input: &'a [u8]) -> impl Iterator<Item = WholeRequest<'a>> {
-        let mut start = End::default();
+        let mut start = RequestEnd::default();
         self.ends.iter().map_while(move |&end| {
             let ranges = self.ranges.get(start.ranges..end.ranges)?;
             let bytes = input.get(start.bytes..end.bytes)?;
@@ -117,7 +118,7 @@ impl RequestParser {
                 return;
             };
             at = end;
-            batch.ends.push(End {
+            batch.ends.push(RequestEnd {
                 ranges: batch.ranges.len(),
                 bytes: at,
             });
@@ -133,8 +134,8 @@ impl RequestParser {
         ranges: &mut Vec<ArgRange>,
     ) -> Option<usize> {
         let (count, taken) = short_header(input.get(start..)?, b'*')?;
-        let most = self.limits.multibulk_len_bound().min(ARGUMENTS_MAX as u64);
-        if count == 0 || count as u64 > most {
+        let max_count = self.limits.multibulk_len_bound().min(ARGUMENTS_MAX as u64);
+        if count == 0 || count as u64 > max_count {
             return None;
         }
         let bound = self.limits.bulk_len_bound();

@@ -19,7 +19,8 @@ pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     ranges.iter().map(token).collect()
 }
 
-/// Splits a `line` that has no quotes at whitespace.
+/// Splits `line`, which must contain no quotes, at whitespace and appends each argument's range to
+/// `ranges`.
 pub(in crate::request) fn split_plain(line: &[u8], ranges: &mut Vec<ArgRange>) {
     let mut at = 0;
     while let Some(start) = next_token(line, at) {
@@ -66,8 +67,8 @@ fn next_token(line: &[u8], at: usize) -> Option<usize> {
 fn token(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     while let Some(&byte) = line.get(at) {
         match byte {
-            b'"' => return closed(line, double_quoted(line, at + 1, text)?),
-            b'\'' => return closed(line, single_quoted(line, at + 1, text)?),
+            b'"' => return check_after_quote(line, double_quoted(line, at + 1, text)?),
+            b'\'' => return check_after_quote(line, single_quoted(line, at + 1, text)?),
             byte if ends_token(byte) => break,
             byte => text.push(byte),
         }
@@ -77,14 +78,15 @@ fn token(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, Reques
 }
 
 /// Checks that a closing quote is followed by whitespace or the end of the line.
-fn closed(line: &[u8], at: usize) -> Result<usize, RequestError> {
+fn check_after_quote(line: &[u8], at: usize) -> Result<usize, RequestError> {
     match line.get(at) {
         Some(&byte) if !is_space(byte) => Err(RequestError::UnbalancedQuotes),
         _ => Ok(at),
     }
 }
 
-/// Reads through the closing `"`, resolving C-style escapes.
+/// Appends the contents of a double-quoted string to `text`, resolving C-style escapes. `at` is
+/// just past the opening quote, and the result is just past the closing quote.
 fn double_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     loop {
         match line.get(at..).unwrap_or_default() {
@@ -106,7 +108,8 @@ fn double_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize
     }
 }
 
-/// Reads through the closing `'`. The only escape is `\'`.
+/// Appends the contents of a single-quoted string to `text`, resolving its only escape, `\'`. `at`
+/// is just past the opening quote, and the result is just past the closing quote.
 fn single_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     loop {
         match line.get(at..).unwrap_or_default() {
