@@ -39,19 +39,22 @@ fn of_key(c: &mut Criterion) {
 fn view() -> ClusterView {
     let node = |digit: u8| {
         ViewNode::new(
-            NodeId::parse(&[digit; 40]).expect("an id"),
+            NodeId::parse(&[digit; 40]).expect("valid node ID"),
             "127.0.0.1",
             7000,
         )
     };
     let mut builder = ClusterView::builder(node(b'a'));
-    let (me, other) = (builder.myself(), builder.add(node(b'b')).expect("room"));
+    let (me, other) = (
+        builder.myself(),
+        builder.add(node(b'b')).expect("the view is not full"),
+    );
     builder
         .table_mut()
-        .assign(&"0-8191".parse().expect("slots"), me);
+        .assign(&"0-8191".parse().expect("valid slot range"), me);
     builder
         .table_mut()
-        .assign(&"8192-16383".parse().expect("slots"), other);
+        .assign(&"8192-16383".parse().expect("valid slot range"), other);
     let migrating = Slot::of_key(b"{06S}");
     builder.table_mut().set_migrating(migrating, Some(other));
     builder.state(ClusterState::Ok);

@@ -1,7 +1,7 @@
-//! The builder with which the control plane creates a [`ClusterView`].
+//! The builder for a [`ClusterView`], which is one node's snapshot of the cluster state.
 //!
-//! Every view contains this node, at index 0. The builder precomputes the slot sets that the data
-//! plane checks on every command.
+//! Every view contains the local node, at index 0. The builder precomputes which slots that node
+//! can serve without routing checks, because every command needs that answer.
 
 use alloc::vec::Vec;
 
@@ -51,7 +51,8 @@ impl ViewBuilder {
         Some(index)
     }
 
-    /// Returns a mutable reference to a node, for example to set a `primary` that was added later.
+    /// Returns a mutable reference to the node at `index`. This allows setting a replica's
+    /// `primary` field when the primary was added after the replica.
     pub fn node_mut(&mut self, index: NodeIndex) -> Option<&mut ViewNode> {
         self.nodes.get_mut(index.get())
     }
@@ -78,9 +79,10 @@ impl ViewBuilder {
     pub fn build(mut self) -> ClusterView {
         self.clear_invalid_indices();
         let me = self.nodes.first().cloned();
-        // The builder starts with a node and never removes one.
+        // The builder is created with the local node and never removes nodes, so the fallback below
+        // is unreachable.
         let me = me.unwrap_or_else(|| ViewNode::new(NodeId::ZERO, "", 0));
-        let (plain, plain_reads) = self.plain_slots(&me);
+        let (plain, plain_reads) = self.fast_path_slots(&me);
         let Self {
             nodes,
             table,
@@ -102,7 +104,8 @@ impl ViewBuilder {
     fn clear_invalid_indices(&mut self) {
         let count = self.nodes.len();
         let is_invalid = |node: NodeIndex| node.get() >= count;
-        // This runs once per migrated slot, and there is almost never anything to clear.
+        // Collect only the invalid entries, of which there are almost never any. This code has to
+        // be cheap, because a resharding rebuilds the view once per migrated slot.
         let invalid_slot = |(slot, node): (Slot, NodeIndex)| is_invalid(node).then_some(slot);
         let migrating: Vec<Slot> = self.table.migrations().filter_map(invalid_slot).collect();
         let importing: Vec<Slot> = self.table.imports().filter_map(invalid_slot).collect();
@@ -115,7 +118,7 @@ impl ViewBuilder {
         }
     }
 
-    fn plain_slots(&self, me: &ViewNode) -> (SlotSet, SlotSet) {
+    fn fast_path_slots(&self, me: &ViewNode) -> (SlotSet, SlotSet) {
         if self.state == ClusterState::Fail {
             return (SlotSet::new(), SlotSet::new());
         }

@@ -13,7 +13,8 @@ use crate::topology::Topology;
 struct MapShard {
     primary: Address,
     replicas: Vec<Address>,
-    /// Number of slots assigned. Entries without slots are reused, which bounds the map's size.
+    /// Number of slots that this shard owns. The entry of a shard without slots is reused for the
+    /// next new shard, which bounds the map's size.
     slots: u16,
 }
 
@@ -40,9 +41,11 @@ pub struct SlotMap {
 /// The effect of a MOVED error on the map, which indicates how urgently to refresh the topology.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Patch {
-    /// The map already had this address. The request was routed with an older map.
+    /// The map already had the address in the MOVED error, so the request must have been sent
+    /// before the map's last update.
     Unchanged,
-    /// A failover: the address was a replica in the slot's shard. All its slots are updated.
+    /// The new owner was a replica of the slot's old owner, which indicates a failover. All slots
+    /// of that shard now map to the new owner.
     Promoted,
     /// The slot moved to another known primary, as during resharding.
     SlotMoved,
@@ -191,7 +194,8 @@ impl SlotMap {
         self.shards.get(usize::from(self.shard_index(slot)?))
     }
 
-    /// Stores the shard, reusing an entry without slots if possible, and returns its index.
+    /// Adds `shard` to `self.shards` and returns its index. Overwrites a shard that owns no slots
+    /// if there is one, and appends otherwise.
     fn add(&mut self, shard: MapShard) -> Option<u16> {
         let free = self.shards.iter().position(|old| old.slots == 0);
         let position = free.unwrap_or(self.shards.len());

@@ -26,15 +26,19 @@ pub enum EndpointType {
     Unknown,
 }
 
-/// The policy for authenticating cluster bus packets with a shared-secret MAC (`cluster-auth`).
+/// The policy for authenticating cluster bus packets (`cluster-auth`). An authenticated packet
+/// carries a message authentication code (MAC) computed from a shared secret.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum ClusterAuth {
-    /// MACs are neither sent nor verified.
+    /// Cluster bus packets are not authenticated: message authentication codes (MACs) are neither
+    /// sent nor verified.
     #[default]
     Off,
-    /// Outgoing packets carry a MAC, but incoming packets without one are accepted.
+    /// Outgoing cluster bus packets carry a message authentication code (MAC), but incoming packets
+    /// without one are still accepted.
     Prefer,
-    /// Both outgoing and incoming packets must carry a MAC.
+    /// Outgoing cluster bus packets carry a message authentication code (MAC), and incoming packets
+    /// without one are rejected.
     Require,
 }
 
@@ -57,7 +61,8 @@ pub struct ViewNode {
     pub role: Role,
     /// The index of the node's primary, if the node is a replica and its primary is known.
     pub primary: Option<NodeIndex>,
-    /// Whether a majority of voters has reported the node as unreachable (FAIL).
+    /// Whether the node is flagged FAIL, because a majority of the slot-owning primaries reported
+    /// it as unreachable.
     pub failing: bool,
     /// Whether the local node cannot reach the node, without confirmation by a majority (PFAIL).
     pub suspected: bool,

@@ -6,9 +6,10 @@ use alloc::string::String;
 /// port of the local machine.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct NamedPlace {
-    /// A host name, or an address.
+    /// A host name or an IP address.
     pub host: String,
-    /// The client port, or 0 if omitted, in which case a node assumes its own port.
+    /// The client port, or 0 if the address omits it. A node then assumes that the peer uses the
+    /// same port as itself.
     pub port: u16,
     /// The cluster bus port. Defaults to the client port plus 10000, or 0 if both are omitted.
     pub bus_port: u16,
@@ -17,7 +18,8 @@ pub struct NamedPlace {
 const BUS_PORT_OFFSET: u16 = 10_000;
 
 impl NamedPlace {
-    /// Parses one entry of `cluster-seeds`. Returns `None` if it is invalid.
+    /// Parses an address such as `db:7000@17000`, as listed in the `cluster-seeds` option. Returns
+    /// `None` if it is invalid.
     #[must_use]
     pub fn parse(entry: &[u8]) -> Option<Self> {
         let text = core::str::from_utf8(entry).ok()?;
@@ -59,10 +61,11 @@ impl NamedPlace {
         })
     }
 
-    /// Returns whether `host` is a single positive number, which is probably a misplaced port.
+    /// Returns whether `host` is a single positive number, which is probably a port given in place
+    /// of a host.
     ///
-    /// Resolvers turn such text into an unexpected address: `7100` into 0.0.27.188. The shorthands
-    /// `0` and `127.1` are not affected.
+    /// Resolvers turn such text into an unexpected IP address: `7100` becomes 0.0.27.188. The
+    /// result is `false` for the common shorthands `0` and `127.1`.
     #[must_use]
     pub fn is_bare_number(host: &str) -> bool {
         host.trim_ascii()
@@ -76,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bare_port_parses_as_local_port() {
+    fn address_with_only_port_number_parses_as_port_on_localhost() {
         for (entry, explicit) in [
             ("7000", "127.0.0.1:7000"),
             ("7000@7001", "127.0.0.1:7000@7001"),
@@ -87,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn bare_number_as_host_is_rejected() {
+    fn address_with_numeric_host_or_out_of_range_port_is_rejected() {
         for entry in ["0", "70000", "7000:7000"] {
             assert_eq!(NamedPlace::parse(entry.as_bytes()), None, "{entry}");
         }

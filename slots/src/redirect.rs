@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn parse_accepts_every_host_form() {
+    fn redirect_parse_accepts_ipv4_ipv6_named_empty_and_unknown_hosts() {
         use RedirectKind::{Ask, Moved};
         for (error, kind, slot, address) in [
             (
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn other_errors_are_not_redirections() {
+    fn redirect_parse_returns_none_for_malformed_or_unrelated_errors() {
         for error in [
             "",
             "-",

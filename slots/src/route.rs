@@ -15,12 +15,14 @@ use crate::view::{ClusterState, ClusterView};
 /// The classification of a command for routing.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum CommandKind {
-    /// A command without the write flag. Includes EVAL, whose calls are checked one by one.
+    /// A command without the write flag. EVAL counts as a read, because each command that its
+    /// script calls is routed separately.
     #[default]
     Read,
     /// A command with the write flag, or an EXEC whose transaction contains such a command.
     Write,
-    /// SSUBSCRIBE, SUNSUBSCRIBE or SPUBLISH. The keys are channels, so existence is not checked.
+    /// A sharded Pub/Sub command: SSUBSCRIBE, SUNSUBSCRIBE or SPUBLISH. Channel names take the
+    /// place of keys, so routing never checks whether they exist.
     ShardPubSub,
 }
 
@@ -102,8 +104,9 @@ impl Route<'_> {
         self.error_text_with(|node| node.client_host(endpoint), tls)
     }
 
-    /// Like [`error_text`](Self::error_text), but redirects to `host`, for a client that reaches
-    /// all nodes at one host, such as through published container ports.
+    /// Like [`error_text`](Self::error_text), but MOVED and ASK name `host` instead of the target
+    /// node's own host. This suits a client that reaches all nodes on different ports of one host,
+    /// such as published container ports.
     #[must_use]
     pub fn error_text_at(&self, host: &str, tls: bool) -> Option<String> {
         self.error_text_with(|_| host, tls)
@@ -146,8 +149,8 @@ impl Route<'_> {
 
 /// The fast path of [`route`], which neither allocates nor looks up keys.
 ///
-/// Returns the slot if all keys hash to it and [`ClusterView::serves_plainly`] is true for it. On
-/// `None`, the caller must use [`route`].
+/// Returns the slot if all keys hash to it and this node can serve it without further checks (see
+/// [`ClusterView::serves_plainly`]). On `None`, the caller must use [`route`].
 #[inline]
 #[must_use]
 pub fn plain_slot<'k>(
@@ -179,14 +182,14 @@ pub fn route<'v, 'k>(
     if keys.clone().any(|key| Slot::of_key(key) != slot) {
         return Route::CrossSlot;
     }
-    if let Some(reason) = refused_while_down(view, request.kind) {
+    if let Some(reason) = down_reason(view, request.kind) {
         return Route::Down(reason);
     }
     let open_slot_route = route_open_slot(view, request, slot, keys, present);
     open_slot_route.unwrap_or_else(|| route_by_owner(view, request, slot, owner))
 }
 
-fn refused_while_down(view: &ClusterView, kind: CommandKind) -> Option<DownReason> {
+fn down_reason(view: &ClusterView, kind: CommandKind) -> Option<DownReason> {
     let options = view.options();
     match (view.state(), kind) {
         (ClusterState::Ok, _) => None,
@@ -230,7 +233,8 @@ impl Presence {
     }
 }
 
-/// Routes a request for a migrating or importing slot. Returns `None` if ownership alone decides.
+/// Applies the ASK and TRYAGAIN rules if `slot` is migrating or importing. Returns `None` if those
+/// rules do not apply, so that the request is routed by the slot's owner.
 fn route_open_slot<'v, 'k>(
     view: &'v ClusterView,
     request: &RouteRequest,
@@ -238,10 +242,12 @@ fn route_open_slot<'v, 'k>(
     keys: impl Iterator<Item = &'k [u8]> + Clone,
     present: impl FnMut(&[u8]) -> bool,
 ) -> Option<Route<'v>> {
-    // A replica that knows of its primary's migration also replies ASK to reads it would serve.
+    // The migrating state also applies on a replica that serves this request for its primary. Like
+    // the primary, the replica then replies ASK if the keys are missing.
     let serves = view.is_mine(slot) || serves_as_replica(view, request, slot);
     let migrating = view.migrating(slot).filter(|_| serves);
-    // An importing slot must not make a replica accept writes.
+    // A replica ignores the importing state for writes. Otherwise a client could send ASKING and
+    // then write to the replica.
     let importing = migrating.is_none()
         && view.importing(slot).is_some()
         && (view.my_role() == Role::Primary || request.kind != CommandKind::Write);
@@ -286,12 +292,12 @@ const fn redirect<'v>(target: &ViewNode, redirection: Route<'v>) -> Route<'v> {
 }
 
 fn serves_as_replica(view: &ClusterView, request: &RouteRequest, slot: Slot) -> bool {
-    let may = match request.kind {
+    let allowed = match request.kind {
         CommandKind::Read => request.readonly_client,
         CommandKind::ShardPubSub => true,
         CommandKind::Write => false,
     };
-    may && view.is_my_primarys(slot)
+    allowed && view.is_my_primarys(slot)
 }
 
 /// Returns the error with which to unblock a client that is blocked on a key in `slot`, after a

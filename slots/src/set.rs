@@ -97,7 +97,8 @@ impl SlotSet {
     /// Returns the number of slots in the set.
     #[must_use]
     pub fn len(&self) -> usize {
-        // Skip zero words, which are common, because not every CPU has a popcount instruction.
+        // Skip zero words, which are common. `count_ones` is slow when the target has no popcount
+        // instruction.
         let words = self.words().filter(|word| *word != 0);
         words.map(|word| word.count_ones() as usize).sum()
     }

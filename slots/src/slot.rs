@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn empty_tags_hash_the_whole_key() {
+    fn key_with_empty_or_unclosed_hash_tag_is_hashed_whole() {
         for (key, slot) in [
             (&b"foo{}{bar}"[..], 8363),
             (b"", 0),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn of_pattern_requires_literal_or_leading_hash_tag() {
+    fn glob_pattern_has_slot_only_if_literal_or_hash_tag_precedes_wildcards() {
         for (pattern, key) in [
             ("x", Some("x")),
             ("{a}*", Some("a")),

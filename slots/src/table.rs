@@ -13,11 +13,13 @@ use core::ops::RangeInclusive;
 use crate::set::{SLOT_BYTES, SlotSet};
 use crate::slot::{SLOT_COUNT, Slot};
 
-/// An index into a view's node list. It is valid only for that view.
+/// The position of a node in the node list of a [`ClusterView`](crate::ClusterView). It is valid
+/// only for the view that it came from.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct NodeIndex(u16);
 
-/// The sentinel for an unassigned slot, which keeps each entry at two bytes.
+/// The owner index stored for an unassigned slot. Using a sentinel instead of `Option` keeps each
+/// table entry at two bytes.
 const UNOWNED: u16 = u16::MAX;
 
 impl NodeIndex {
@@ -27,7 +29,7 @@ impl NodeIndex {
     /// Creates a node index. Returns `None` for 65535 and above, far beyond any real cluster size.
     #[must_use]
     pub const fn new(index: usize) -> Option<Self> {
-        // The comparison makes the cast exact.
+        // The range check guarantees that the cast to `u16` does not truncate.
         if index < UNOWNED as usize {
             Some(Self(index as u16))
         } else {
@@ -105,14 +107,16 @@ impl SlotTable {
 
     /// Assigns a set of slots to `owner`.
     pub fn assign(&mut self, slots: &SlotSet, owner: NodeIndex) {
-        // A view is rebuilt for each migrated slot, so special-case the common bytes 0 and 0xff.
-        let (eights, _) = self.owners.as_chunks_mut::<8>();
-        for (eight, &bits) in eights.iter_mut().zip(slots.as_bytes()) {
+        // Each byte of the set covers eight slots. Bytes with no bits or all bits set are the most
+        // common, so handle them without a loop. Speed matters because a resharding rebuilds the
+        // table once per migrated slot.
+        let (groups, _) = self.owners.as_chunks_mut::<8>();
+        for (group, &bits) in groups.iter_mut().zip(slots.as_bytes()) {
             match bits {
                 0 => {}
-                0xff => *eight = [owner.0; 8],
+                0xff => *group = [owner.0; 8],
                 _ => {
-                    for (index, entry) in eight.iter_mut().enumerate() {
+                    for (index, entry) in group.iter_mut().enumerate() {
                         if bits & (1 << index) != 0 {
                             *entry = owner.0;
                         }
@@ -128,7 +132,8 @@ impl SlotTable {
         let mut bytes = [0; SLOT_BYTES];
         let (blocks, _) = self.owners.as_chunks::<64>();
         for (bytes, block) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(blocks) {
-            // Most blocks are all or nothing, and counting is much faster than collecting bits.
+            // A node usually owns either all or none of a block of 64 slots. Counting the matches
+            // detects both cases, and is much faster than building the bitmap bit by bit.
             let is_owned = |entry: &u16| *entry == owner.0;
             let count: u16 = block.iter().map(|entry| u16::from(is_owned(entry))).sum();
             let bits = match count {
@@ -141,11 +146,12 @@ impl SlotTable {
         SlotSet::from_bytes(bytes)
     }
 
-    /// Unassigns the slots whose owner index is `nodes` or greater.
+    /// Unassigns every slot whose owner index is out of range for a list of `nodes` nodes.
     pub(crate) fn drop_owners_from(&mut self, nodes: usize) {
         let nodes = u16::try_from(nodes).unwrap_or(UNOWNED);
         let is_invalid = |owner: u16| (nodes..UNOWNED).contains(&owner);
-        // Invalid owners are rare, so check first with a read-only scan that takes a microsecond.
+        // Out-of-range owner indices are rare. Check for any with a read-only scan, which takes a
+        // microsecond, before running the loop that clears them.
         if self
             .owners
             .iter()
@@ -289,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn node_index_rejects_sentinel_value() {
+    fn node_index_rejects_65535_which_is_reserved_for_unassigned_slots() {
         assert_eq!(NodeIndex::new(65535), None);
         assert_eq!(NodeIndex::new(65534).map(NodeIndex::get), Some(65534));
     }

@@ -7,7 +7,7 @@
 use core::ops::{Add, AddAssign, Sub};
 use core::time::Duration;
 
-/// A point on the driver's monotonic clock, in microseconds since the driver's own origin.
+/// A point on the caller's monotonic clock, in microseconds since an origin that the caller picks.
 ///
 /// ```
 /// use core::time::Duration;
@@ -22,7 +22,7 @@ use core::time::Duration;
 pub struct Instant(u64);
 
 impl Instant {
-    /// The zero point of the driver's clock.
+    /// The zero point of the monotonic clock, such as the start of the process.
     pub const ORIGIN: Self = Self(0);
 
     /// Returns the instant `micros` microseconds after the origin.
@@ -47,7 +47,8 @@ impl Instant {
 impl Add<Duration> for Instant {
     type Output = Self;
 
-    /// Saturates on overflow, so that such a deadline never expires.
+    /// Saturates on overflow, so that adding a huge timeout yields a deadline that is never
+    /// reached.
     fn add(self, rhs: Duration) -> Self {
         Self(
             self.0
@@ -93,7 +94,8 @@ impl Add<Duration> for UnixMillis {
     }
 }
 
-/// A reading of both clocks, which the driver takes once per event-loop iteration.
+/// The current time on both the monotonic clock and the wall clock. The caller reads the clocks
+/// once per event-loop iteration and passes this value to the state machines.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Now {
     /// The monotonic time, for deadlines and elapsed times.

@@ -1,5 +1,5 @@
-//! An immutable snapshot of the cluster state for the data plane. The control plane replaces the
-//! whole snapshot, so every command sees a consistent state without locking.
+//! An immutable snapshot of the cluster state, used to route commands. When the cluster changes, a
+//! new snapshot replaces the old one, so every command sees a consistent state without locking.
 //!
 //! A precomputed bit per slot records whether this node serves the slot unconditionally. The full
 //! [`route`](crate::route) logic runs only if that bit is clear.
@@ -30,7 +30,8 @@ pub struct RouteOptions {
     pub allow_reads_when_down: bool,
     /// Whether to serve sharded Pub/Sub while down (`cluster-allow-pubsubshard-when-down`).
     pub allow_pubsubshard_when_down: bool,
-    /// `cluster-require-full-coverage`, for display only. The cluster state already reflects it.
+    /// The `cluster-require-full-coverage` option. Routing does not read it, because its effect is
+    /// already part of the [`ClusterState`]; it is stored only for display.
     pub require_full_coverage: bool,
     /// The kind of host used in redirections (`cluster-preferred-endpoint-type`).
     pub endpoint: EndpointType,
@@ -91,7 +92,8 @@ impl ClusterView {
         self.plain.contains(slot)
     }
 
-    /// Like [`Self::serves_plainly`] for READONLY reads, so this node's primary's slots also count.
+    /// Returns whether a read from a READONLY client can run locally without further checks. This
+    /// is [`Self::serves_plainly`], extended on a replica to the slots that its primary owns.
     #[inline]
     #[must_use]
     pub const fn serves_reads_plainly(&self, slot: Slot) -> bool {

@@ -30,7 +30,7 @@ mod nodes {
     }
 
     #[test]
-    fn three_primaries_cover_all_slots() {
+    fn cluster_nodes_with_three_primaries_yields_map_of_all_slots() {
         for text in each_server!("02-three-masters") {
             let map = SlotMap::from_topology(&parse_nodes(text).unwrap(), "127.0.0.1", false);
             assert_eq!(
@@ -42,7 +42,7 @@ mod nodes {
     }
 
     #[test]
-    fn migration_states_do_not_affect_slot_map() {
+    fn migrating_slot_entries_in_cluster_nodes_do_not_affect_slot_map() {
         for text in each_server!("05-migrating-source") {
             let map = SlotMap::from_topology(&parse_nodes(text).unwrap(), "127.0.0.1", false);
             let expected = [
@@ -93,7 +93,7 @@ mod nodes {
     }
 
     #[test]
-    fn failure_flags_set_node_health() {
+    fn fail_and_pfail_flags_in_cluster_nodes_set_node_health() {
         let health_of = |text: &str, port: u16| {
             let topology = parse_nodes(text).unwrap();
             let mut nodes = topology
@@ -113,13 +113,13 @@ mod nodes {
             assert_eq!(
                 health_of(text, 0),
                 None,
-                "a node without an address is left out"
+                "a node without an address must be omitted"
             );
         }
     }
 
     #[test]
-    fn node_with_empty_host_uses_connected_host() {
+    fn node_with_empty_host_resolves_to_host_of_current_connection() {
         let line = "c51bc6de584804cd2c30381504acf5a425815f8c :21200@31200 myself,master - 0 0 0 connected 7\n";
         let topology = parse_nodes(line).unwrap();
         assert_eq!(
@@ -164,7 +164,7 @@ mod map {
     }
 
     #[test]
-    fn moved_to_replica_updates_whole_shard() {
+    fn moved_error_naming_replica_remaps_all_slots_of_its_shard() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 3)), Patch::Promoted);
         assert_eq!(lines(&map), ["0-99 3", "100-199 2"]);
@@ -173,14 +173,14 @@ mod map {
     }
 
     #[test]
-    fn moved_to_other_primary_updates_one_slot() {
+    fn moved_error_naming_other_primary_remaps_only_that_slot() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 2)), Patch::SlotMoved);
         assert_eq!(lines(&map), ["0-4 1", "5-5 2", "6-99 1", "100-199 2"]);
     }
 
     #[test]
-    fn moved_to_unknown_address_reports_new_node() {
+    fn moved_error_naming_unknown_address_reports_new_node() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 9)), Patch::NewNode);
         assert_eq!(map.patch(slot(300), Address::new("h", 9)), Patch::SlotMoved);
@@ -194,7 +194,7 @@ mod map {
     }
 
     #[test]
-    fn moved_to_many_addresses_does_not_grow_map() {
+    fn repeated_moved_errors_with_new_addresses_do_not_grow_slot_map() {
         let mut map = two_shards();
         for port in 1000..60_000 {
             map.patch(slot(5), Address::new("liar", port));
@@ -232,7 +232,7 @@ mod replies {
         }
         assert!(
             replies.len() >= 18,
-            "every server, every state, both protocols"
+            "expected captures for every server, cluster state and protocol version"
         );
         replies
     }
@@ -323,7 +323,7 @@ mod replies {
     }
 
     #[test]
-    fn null_host_in_cluster_slots_uses_connected_host() {
+    fn null_host_in_cluster_slots_resolves_to_host_of_current_connection() {
         let reply = decode(b"*1\r\n*3\r\n:5\r\n:6\r\n*2\r\n$-1\r\n:7000\r\n");
         let map = SlotMap::from_topology(&parse_slots(&reply).unwrap(), "here", false);
         assert_eq!(map.primary(slot(6)), Some(&Address::new("here", 7000)));
@@ -342,7 +342,7 @@ mod replies {
     }
 
     #[test]
-    fn malformed_replies_are_rejected() {
+    fn malformed_cluster_slots_and_cluster_shards_replies_are_rejected() {
         for reply in [
             ":1\r\n",
             "*1\r\n:1\r\n",
@@ -360,7 +360,7 @@ mod replies {
         assert!(parse_shards(&decode(b"*1\r\n*2\r\n$5\r\nslots\r\n*1\r\n:1\r\n")).is_err());
         assert!(
             parse_shards(&decode(b"*1\r\n*2\r\n$5\r\nnodes\r\n*1\r\n*0\r\n")).is_err(),
-            "a node without an id"
+            "a node without an ID must be rejected"
         );
     }
 }

@@ -1,5 +1,6 @@
-//! Replays sessions captured from real servers in 40 scenarios, and checks that `route` produces
-//! the same routing errors byte for byte. Every captured scenario must have a setup here.
+//! Replays client sessions captured from real servers in 40 scenarios, and checks that `route`
+//! produces the same routing errors byte for byte. `setup_of` must describe the cluster state of
+//! every captured scenario.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeSet;
@@ -14,7 +15,8 @@ const REDIS_70: &str = include_str!("data/redirects/redis-7.0.15.json");
 const REDIS_72: &str = include_str!("data/redirects/redis-7.2.6.json");
 const VALKEY_80: &str = include_str!("data/redirects/valkey-8.0.1.json");
 
-/// A node of the captured cluster. A, B and C are primaries on the first ports; D replicates A.
+/// A node of the cluster on which the sessions were captured. That cluster has the primaries A, B
+/// and C on consecutive ports, and D is a replica of A.
 #[derive(Clone, Copy)]
 enum Node {
     A,
@@ -77,7 +79,8 @@ fn setup_of(situation: &str, is_valkey: bool) -> Setup {
         | "replica, READONLY"
         | "replica, READONLY, transaction with a write"
         | "sharded pubsub on the replica" => setup(Node::D),
-        // Only Valkey replicates migration states to replicas.
+        // A Valkey replica knows that its primary is migrating a slot, but a Redis replica does
+        // not.
         "replica of the migrating source, READONLY" => Setup {
             migrating: is_valkey,
             ..setup(Node::D)
@@ -193,8 +196,9 @@ fn command_of(args: &[&str]) -> Command {
     }
 }
 
-/// Returns the keys of an EVAL. The captured scripts contain spaces, so `numkeys` is found as the
-/// last token that is followed by exactly that many tokens.
+/// Returns the keys of an EVAL command line that was split at spaces. The script itself contains
+/// spaces, so `numkeys` has no fixed position. It is the last token whose value equals the number
+/// of tokens after it.
 fn eval_keys<'a>(args: &[&'a str]) -> Vec<&'a str> {
     for count in 0..3 {
         let index = args.len() - count - 1;

@@ -15,7 +15,7 @@ enum Step {
 }
 
 fn number() -> impl Strategy<Value = u16> {
-    // Bias toward word boundaries and both ends of the slot range.
+    // Prefer slots at the boundaries of the bitmap's 64-bit words, and the first and last slot.
     prop_oneof![
         0..SLOT_COUNT,
         (0..SLOT_COUNT / 64, 0u16..3)
@@ -70,7 +70,7 @@ fn ranges_of(model: &BTreeSet<Slot>) -> Vec<(u16, u16)> {
 
 proptest! {
     #[test]
-    fn contents_match_model_after_updates(steps in prop::collection::vec(step(), 0..60)) {
+    fn slot_set_matches_btreeset_after_random_inserts_and_removals(steps in prop::collection::vec(step(), 0..60)) {
         let (set, model) = apply(&steps);
         prop_assert_eq!(set.len(), model.len());
         prop_assert_eq!(set.is_empty(), model.is_empty());
@@ -91,7 +91,7 @@ proptest! {
     }
 
     #[test]
-    fn set_operations_match_model(
+    fn union_difference_and_intersection_match_btreeset(
         one in prop::collection::vec(step(), 0..30),
         two in prop::collection::vec(step(), 0..30),
     ) {
@@ -138,7 +138,7 @@ fn full_and_empty_sets_have_expected_length_and_text() {
 }
 
 #[test]
-fn invalid_ranges_return_matching_error() {
+fn parse_range_distinguishes_non_numeric_out_of_range_and_reversed_input() {
     use ParseSlotsError::{Backwards, NotANumber, OutOfRange};
     for (text, error) in [
         ("x", NotANumber),

@@ -112,7 +112,8 @@ impl Shard {
     fn add(&mut self, node: TopologyNode) {
         match (node.role, &self.primary) {
             (Role::Primary, None) => self.primary = Some(node),
-            // A shard can list two primaries mid-failover. Use the second if the first has failed.
+            // During a failover, a shard can list two primaries. If the one listed first has
+            // failed, replace it with this one.
             (Role::Primary, Some(earlier)) if earlier.health == Health::Failed => {
                 self.primary = Some(node)
             }

@@ -78,10 +78,12 @@ fn parse_line(text: &str) -> Option<Option<Line>> {
         "-" => None,
         name => Some(NodeId::parse(name.as_bytes()).ok()?),
     };
-    // The ping, pong, epoch and link state fields are required but unused.
+    // Skip the ping, pong, epoch and link state fields. They must be present, but a client does not
+    // need them.
     tokens.nth(3)?;
     let has = |flag: &str| flags.split(',').any(|token| token == flag);
-    // Skip the bracketed migrating and importing entries, since clients follow ASK instead.
+    // Skip the entries for migrating and importing slots, such as `[5->-id]`. A client does not
+    // need them, because ASK redirections guide it during a migration.
     let owned = tokens.filter(|token| !token.is_empty() && !token.starts_with('['));
     let slots = owned
         .map(|token| parse_range(token).ok())

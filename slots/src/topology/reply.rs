@@ -1,4 +1,5 @@
-//! Typed accessors for the parts of a reply. On failure, the error names the `part`.
+//! Helpers that extract an array, integer or string from a CLUSTER SLOTS or CLUSTER SHARDS reply.
+//! Each takes the name of the expected field as `part`, for use in the error.
 
 use alloc::string::{String, ToString};
 
