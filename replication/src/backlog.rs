@@ -1,9 +1,12 @@
 //! The replication backlog.
 //!
-//! One copy of the stream serves both partial resyncs and attached replicas, which are cursors into
-//! it and have no output buffers. Chunks have a fixed size, so finding an offset is a division and
-//! a huge command can be trimmed in parts. With one buffer per command, a value larger than every
-//! limit made Redis replicas resync in an endless loop (Redis issue 11666).
+//! One copy of the replication stream serves both partial resyncs and attached replicas. A replica
+//! has no output buffer of its own, only a read position in the backlog.
+//!
+//! The bytes are stored in fixed-size chunks, so an offset is located by a division, and a huge
+//! command can be trimmed one chunk at a time. In contrast, Redis stored a huge command in a single
+//! buffer, and a value larger than every limit made its replicas resync in an endless loop (Redis
+//! issue 11666).
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -14,7 +17,7 @@ use crate::config::BACKLOG_SIZE_MIN;
 
 const CHUNK_LEN: usize = BACKLOG_SIZE_MIN as usize;
 
-/// Queue capacity, in chunks, above which a mostly empty queue is shrunk.
+/// Capacity of the chunk `VecDeque` above which it is shrunk once it is less than a quarter full.
 const SHRINK_FROM: usize = 256;
 
 /// The most recent bytes of a replication stream, addressed by [`ReplOffset`].
@@ -54,7 +57,8 @@ impl Backlog {
         }
     }
 
-    /// Returns the number of bytes retained unless a replica needs more (`repl_backlog_size`).
+    /// Returns the configured size in bytes (`repl_backlog_size`). The backlog grows beyond this
+    /// size while a slow replica still needs older bytes.
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.size
@@ -138,12 +142,17 @@ impl Backlog {
                 return;
             }
             self.start = first_end;
-            // Steady state needs one spare chunk. Free the rest, which a slow replica had pinned.
-            let many = core::mem::replace(&mut dropped, true);
-            self.spare = self.chunks.pop_front().filter(|_| !many).map(|mut chunk| {
-                chunk.clear();
-                chunk
-            });
+            // In steady state, one chunk is dropped per call; keep it for reuse by `append`. If
+            // several are dropped, a slow replica had made the backlog grow, so free them all.
+            let dropped_several = core::mem::replace(&mut dropped, true);
+            self.spare = self
+                .chunks
+                .pop_front()
+                .filter(|_| !dropped_several)
+                .map(|mut chunk| {
+                    chunk.clear();
+                    chunk
+                });
             if self.chunks.capacity() > SHRINK_FROM
                 && self.chunks.len() < self.chunks.capacity() / 4
             {

@@ -7,7 +7,8 @@ use core::time::Duration;
 
 use shoal_slots::NodeId;
 
-/// Minimum backlog size in bytes, as in Redis. Also the size of one backlog chunk.
+/// Minimum backlog size in bytes, as in Redis. The backlog also allocates its memory in chunks of
+/// this size.
 pub const BACKLOG_SIZE_MIN: u64 = 16 * 1024;
 
 /// Limits on a replica's unsent bytes (`client-output-buffer-limit replica`). Zero means no limit.
@@ -27,7 +28,8 @@ pub struct LagLimit {
 pub struct PrimaryConfig {
     /// `repl-backlog-size`: number of recent bytes kept for partial resyncs.
     pub backlog_size: u64,
-    /// `repl-backlog-ttl`: time without replicas after which the backlog is freed. Zero: never.
+    /// `repl-backlog-ttl`: time without replicas after which the backlog is freed. Zero keeps the
+    /// backlog forever.
     pub backlog_ttl: Duration,
     /// `repl-ping-replica-period`: interval between PINGs in the replication stream.
     pub ping_period: Duration,
@@ -41,14 +43,18 @@ pub struct PrimaryConfig {
     /// `repl-diskless-sync-max-replicas`: number of waiting replicas that ends the delay early.
     /// Zero disables this.
     pub diskless_sync_max_replicas: usize,
-    /// `client-output-buffer-limit replica`.
+    /// `client-output-buffer-limit replica`: how many unsent bytes a replica may accumulate before
+    /// it is disconnected.
     pub lag_limit: LagLimit,
-    /// Maximum time that writes stay paused for an unresponsive replica near the hard limit. While
-    /// the replica responds, the pause has no time limit. Zero disables pausing, so that the
-    /// replica is disconnected at the limit.
+    /// Enables write backpressure for slow replicas. If nonzero, the primary pauses client writes
+    /// when a replica's lag nears the hard output buffer limit, so that the replica can catch up.
+    /// The pause lasts as long as necessary while the replica responds, and ends once the replica
+    /// has been silent for this duration. If zero, writes are never paused and the replica is
+    /// disconnected at the limit.
     pub writer_patience: Duration,
-    /// Snapshot bytes that may be queued for the slowest receiver before
-    /// [`crate::Primary::snapshot_room`] returns zero.
+    /// Maximum number of snapshot bytes to queue for the slowest replica during a full resync. At
+    /// this limit, [`crate::Primary::snapshot_room`] returns zero and the caller should stop
+    /// producing data.
     pub snapshot_queue_len: usize,
     /// Whether to accept `REPLCONF version`, as Valkey 8 does. The version determines which
     /// snapshots a replica can load. Redis 7.2 rejects this option.
@@ -92,9 +98,9 @@ impl Default for PrimaryConfig {
 /// The credentials with which a replica authenticates to its primary.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Credentials {
-    /// `masteruser`, if set.
+    /// The ACL user to authenticate as (`masteruser`), or `None` for the default user.
     pub user: Option<Vec<u8>>,
-    /// `masterauth`.
+    /// The password to authenticate with (`masterauth`).
     pub password: Vec<u8>,
 }
 
@@ -104,14 +110,16 @@ pub struct Credentials {
 pub struct ReplicaConfig {
     /// This node's client port (`replica-announce-port`, or else the TLS or plaintext port).
     pub listening_port: u16,
-    /// `replica-announce-ip`, if set.
+    /// The IP address to report to the primary (`replica-announce-ip`), if set.
     pub announce_ip: Option<String>,
-    /// `masteruser` and `masterauth`, if set.
+    /// The user and password for the primary (`masteruser` and `masterauth`), if set.
     pub credentials: Option<Credentials>,
-    /// Sent as `REPLCONF version` if set, as in Valkey 8. An error reply is ignored.
+    /// The server version that the replica reports with `REPLCONF version`, as in Valkey 8. If the
+    /// primary rejects the option, the handshake continues.
     pub announce_version: Option<String>,
-    /// Sent as `REPLCONF set-cluster-node-id` if set, as in Valkey 9, so that a primary that shuts
-    /// down can fail over to this node. An error reply is ignored.
+    /// The cluster node ID that the replica reports with `REPLCONF set-cluster-node-id`, as in
+    /// Valkey 9. A primary that shuts down needs it to fail over to this replica. If the primary
+    /// rejects the option, the handshake continues.
     pub node_id: Option<NodeId>,
     /// `repl-timeout`: time without data from the primary after which the replica reconnects.
     pub timeout: Duration,

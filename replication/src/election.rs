@@ -35,12 +35,13 @@ pub enum ElectionAction {
         /// Whether to set FORCEACK, which requests votes even if the primary has not failed.
         force: bool,
     },
-    /// Resend the AUTH_REQUEST, because the request or a vote may have been lost with a connection.
-    /// Voters only repeat a vote that they already granted to this node.
+    /// Broadcast the vote request (AUTH_REQUEST) again in the same epoch, because the request or a
+    /// vote may have been lost when a connection broke. A voter that has already voted in this
+    /// epoch replies only if it voted for this node.
     RepeatRequest {
         /// The epoch of the election.
         epoch: Epoch,
-        /// As in [`ElectionAction::RequestVotes`].
+        /// Whether to set FORCEACK, which requests votes even if the primary has not failed.
         force: bool,
     },
     /// The election is won. Claim the primary's slots with `epoch` as the config epoch, persist the
@@ -51,17 +52,19 @@ pub enum ElectionAction {
     },
 }
 
-/// A handler with one method per [`ElectionAction`], so that a new variant cannot be overlooked.
+/// A handler with one method per [`ElectionAction`] variant. Unlike a `match` on that
+/// non-exhaustive enum, an implementation stops compiling if a variant is added.
 pub trait ElectionHandler {
-    /// [`ElectionAction::AnnounceOffset`]
+    /// Sends this replica's offset to the primary's other replicas. See
+    /// [`ElectionAction::AnnounceOffset`].
     fn announce_offset(&mut self);
-    /// [`ElectionAction::AnnounceFailure`]
+    /// Broadcasts FAIL for `primary`. See [`ElectionAction::AnnounceFailure`].
     fn announce_failure(&mut self, primary: NodeId);
-    /// [`ElectionAction::RequestVotes`]
+    /// Persists `epoch` and broadcasts a vote request. See [`ElectionAction::RequestVotes`].
     fn request_votes(&mut self, epoch: Epoch, force: bool);
-    /// [`ElectionAction::RepeatRequest`]
+    /// Broadcasts the vote request again in the same epoch. See [`ElectionAction::RepeatRequest`].
     fn repeat_request(&mut self, epoch: Epoch, force: bool);
-    /// [`ElectionAction::Won`]
+    /// Promotes this replica, which won the election in `epoch`. See [`ElectionAction::Won`].
     fn won(&mut self, epoch: Epoch);
 }
 
@@ -87,7 +90,8 @@ pub enum ElectionStatus {
     Scheduled {
         /// The time at which votes will be requested.
         due: Instant,
-        /// The number of replicas that rank ahead of this node.
+        /// The number of other replicas of the same primary that are better candidates, and so
+        /// request votes earlier.
         rank: u32,
     },
     /// Votes have been requested.
@@ -114,9 +118,10 @@ struct Attempt {
     primary: NodeId,
     manual: bool,
     scheduled_at: Instant,
-    /// Time of the vote request, including the full delay.
+    /// The time at which votes are requested if the full election delay applies.
     due: Instant,
-    /// `due`, or an earlier time if an early start is allowed.
+    /// The time at which votes are actually requested. This is earlier than `due` if
+    /// [`crate::EarlyStart`] lets the candidate skip the election delay.
     effective_due: Instant,
     rank: u32,
     shard_rank: u32,
@@ -124,15 +129,18 @@ struct Attempt {
     /// When to request votes again: in a new epoch if the votes may have gone to another candidate,
     /// and otherwise in the same epoch.
     resend_at: Option<Instant>,
-    /// Number of resends scheduled so far; the exponent of the backoff.
+    /// Number of times that a repeat of the vote request has been scheduled. The delay doubles each
+    /// time.
     backoffs: u32,
-    /// Whether another replica requested votes in the same epoch or a later one.
+    /// Whether another replica has requested votes in the epoch of this node's request, or in a
+    /// later epoch.
     contested: bool,
-    /// Number of resends in the current epoch.
+    /// Number of times that the vote request was repeated in the current epoch.
     repeats: u32,
     votes: BTreeSet<NodeId>,
     won: bool,
-    /// Whether the attempt has expired. If so, nothing happens until the retry time.
+    /// Whether this election attempt has timed out. If so, the replica stays idle until it is time
+    /// for the next attempt.
     expired: bool,
 }
 
@@ -143,8 +151,9 @@ pub struct Election {
     rng: Pcg64Mcg,
     attempt: Option<Attempt>,
     refusal: Option<ElectionRefusal>,
-    /// Whether this node was eligible at the last check. Only new cluster state can make it
-    /// eligible, so no timer is needed while this is `false`.
+    /// Whether this replica was allowed to run for election at the last check. While this is
+    /// `false`, no timer is needed, because only a change in the cluster state can make the replica
+    /// eligible.
     eligible: bool,
     actions: VecDeque<ElectionAction>,
 }
@@ -176,7 +185,9 @@ impl Election {
     /// Advances the election. Call this when `facts` change and at [`Election::poll_timeout`].
     /// Extra calls are harmless.
     pub fn handle_timeout(&mut self, now: Now, facts: &ElectionFacts) {
-        // Drop a manual attempt when its manual failover ends, so that the operator can retry.
+        // Once a `CLUSTER FAILOVER` has ended, discard the election attempt that it started.
+        // Otherwise the operator's next `CLUSTER FAILOVER` would have to wait for the election
+        // retry delay.
         if !facts.manual && self.attempt.as_ref().is_some_and(|attempt| attempt.manual) {
             self.attempt = None;
         }
@@ -193,8 +204,8 @@ impl Election {
         }
     }
 
-    /// Handles a vote (AUTH_ACK). `voting` is whether the sender is a primary with slots, and
-    /// `epoch` is the current epoch in its packet. Duplicate votes count once.
+    /// Handles a vote (AUTH_ACK) from node `from`. `voting` is whether the sender is a primary with
+    /// slots, and `epoch` is the current epoch in the sender's packet. Duplicate votes count once.
     pub fn vote_received(
         &mut self,
         now: Now,
@@ -216,11 +227,14 @@ impl Election {
         }
     }
 
-    /// Records that another replica requested votes in `epoch`. The vote may then be split, so the
-    /// next request uses a new epoch.
+    /// Records that another replica requested votes in `epoch`. If that request competes with this
+    /// node's own, some voters may have voted for the other replica, so this node's next request
+    /// uses a new epoch.
     pub fn rival_asked(&mut self, epoch: Epoch) {
         if let Some(attempt) = &mut self.attempt {
-            attempt.contested |= attempt.requested.is_some_and(|ours| epoch >= ours);
+            attempt.contested |= attempt
+                .requested
+                .is_some_and(|requested_epoch| epoch >= requested_epoch);
         }
     }
 
@@ -274,14 +288,16 @@ impl Election {
         }
     }
 
-    /// Returns why this node last could not run or did not win (`cluster_failover_last_refusal`).
+    /// Returns the most recent reason why this replica could not start an election or did not win
+    /// one. `CLUSTER INFO` reports it as `cluster_failover_last_refusal`.
     #[must_use]
     pub const fn last_refusal(&self) -> Option<ElectionRefusal> {
         self.refusal
     }
 
-    /// Drops the attempt unless it has requested votes. In that case it keeps its epoch and retry
-    /// time, so that a flapping primary does not cause repeated requests.
+    /// Cancels the election attempt if it has not requested votes yet. An attempt that has
+    /// requested votes is kept, with its epoch and retry time. Otherwise a primary that repeatedly
+    /// fails and recovers would trigger a new request each time.
     fn withdraw(&mut self) {
         if self
             .attempt
@@ -400,7 +416,8 @@ impl Election {
             .push_back(ElectionAction::RepeatRequest { epoch, force });
     }
 
-    /// Rebroadcasts FAIL, because a voter refuses its vote until it knows of the failure.
+    /// Rebroadcasts FAIL for `primary` ahead of a vote request, if early starts are enabled. A
+    /// voter that has not yet learned of the failure would refuse its vote.
     fn announce_failure(&mut self, facts: &ElectionFacts, primary: NodeId) {
         if facts.primary_failed && self.timing.early_start.is_some() {
             self.actions
@@ -434,21 +451,24 @@ impl Election {
 }
 
 impl Attempt {
-    /// Returns `true` if resending has failed often enough to assume that an unreachable rival
-    /// holds the votes. The limit allows for packet loss, and is higher if this node has votes,
-    /// which a new epoch would discard.
+    /// Returns `true` if the vote request has been repeated in this epoch so often that the missing
+    /// votes probably went to another candidate, one that this node cannot reach. A new epoch is
+    /// then needed. A few repeats are allowed in case packets were lost, and more if this node
+    /// already has votes, because a new epoch discards them.
     fn resends_exhausted(&self) -> bool {
         let max_repeats = if self.votes.is_empty() { 1 } else { 3 };
         self.repeats > max_repeats
     }
 
-    /// Recomputes the ranks and shifts `due` to match.
+    /// Recomputes this replica's rank among its siblings, and its shard's rank among the failed
+    /// shards. Each rank adds to the election delay, so the request time `due` moves accordingly.
     fn update_rank(&mut self, facts: &ElectionFacts, timing: &Timing) {
         if self.manual {
             return;
         }
-        // The shard rank never decreases. Otherwise one shard's recovery would move all the
-        // remaining elections forward together.
+        // Failed shards hold their elections one after another, in the order of `shard_rank`. Never
+        // lower that rank. Otherwise each shard that recovers would make the elections of all the
+        // waiting shards start earlier at once.
         let (rank, shard_rank) = (
             facts.rank(),
             facts.shard_rank(self.primary).max(self.shard_rank),
@@ -463,12 +483,13 @@ impl Attempt {
         (self.rank, self.shard_rank) = (rank, shard_rank);
     }
 
-    /// Returns the early start time, if this node ranks first and every rival has reported its
-    /// offset since the failure.
+    /// Returns the time at which to request votes without the usual election delay, or `None` if
+    /// that is not allowed. This replica must be the best candidate in its shard, and every other
+    /// eligible replica must have reported its offset since the primary failed.
     fn early_due(&self, facts: &ElectionFacts, timing: &Timing) -> Option<Instant> {
         let early = timing.early_start?;
-        let alone = !self.manual && self.rank == 0 && facts.rivals_have_spoken();
+        let is_best = !self.manual && self.rank == 0 && facts.rivals_have_spoken();
         let due = self.scheduled_at + early.delay + timing.shard_step * self.shard_rank;
-        alone.then(|| due.min(self.due))
+        is_best.then(|| due.min(self.due))
     }
 }

@@ -54,8 +54,9 @@ pub enum PsyncRefusal {
     /// A coordinated `FAILOVER` is in progress.
     #[error("NOMASTERLINK Can't SYNC while failing over")]
     FailingOver,
-    /// The replica's version does not support hash field expiration. The `NOMASTERLINK` prefix
-    /// makes replicas wait a second; after any other error they retry with `SYNC` in a tight loop.
+    /// The dataset has hash fields with a TTL, which the replica's server version cannot load. The
+    /// reply uses the `NOMASTERLINK` code because a replica then waits a second before it retries.
+    /// After any other error, it would retry with `SYNC` in a tight loop.
     #[error(
         "NOMASTERLINK Can't SYNC: fields of hashes have times to live, which version {0} cannot hold. Upgrade this replica to Valkey 9"
     )]

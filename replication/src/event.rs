@@ -5,7 +5,8 @@ use shoal_slots::{NodeId, ReplId, ReplOffset};
 
 use crate::error::{LineError, StreamError};
 
-/// The client ID of a connection that is, or may become, a replica.
+/// Identifies a client connection that is, or may become, a replica. The caller chooses the value,
+/// typically the client ID.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ReplicaKey(pub u64);
 
@@ -18,7 +19,7 @@ pub struct History {
     pub offset: ReplOffset,
 }
 
-/// An event that the driver of a [`crate::Primary`] must handle.
+/// An event from a [`crate::Primary`], which the code that performs its I/O must handle.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum PrimaryEvent {
@@ -33,27 +34,32 @@ pub enum PrimaryEvent {
     Online(ReplicaKey),
     /// Replicas are waiting for a snapshot. See [`crate::Primary::snapshot_wanted`].
     SnapshotWanted,
-    /// The running snapshot has no receivers left. Stop producing it.
+    /// All replicas that were receiving the snapshot have disconnected. Stop producing it.
     SnapshotAbandoned,
     /// The backlog and replication ID were discarded after `repl-backlog-ttl` without replicas.
     HistoryDropped,
-    /// This connection has new output that is not a reply to one of its commands.
+    /// [`crate::Primary::output`] has new bytes for this replica, such as snapshot data or a
+    /// keepalive. Write them to its socket. Direct replies to the replica's commands do not emit
+    /// this event.
     Output(ReplicaKey),
 }
 
-/// A handler with one method per [`PrimaryEvent`], so that a new variant cannot be overlooked.
+/// A handler with one method per [`PrimaryEvent`] variant. Unlike a `match` on that non-exhaustive
+/// enum, an implementation stops compiling if a variant is added.
 pub trait PrimaryEventHandler {
-    /// [`PrimaryEvent::Close`]
+    /// Closes the connection to `replica`. See [`PrimaryEvent::Close`].
     fn close(&mut self, replica: ReplicaKey, reason: CloseReason);
-    /// [`PrimaryEvent::Online`]
+    /// Called when `replica` has finished its resync. See [`PrimaryEvent::Online`].
     fn online(&mut self, replica: ReplicaKey);
-    /// [`PrimaryEvent::SnapshotWanted`]
+    /// Called when replicas are waiting for an RDB snapshot. See [`PrimaryEvent::SnapshotWanted`].
     fn snapshot_wanted(&mut self);
-    /// [`PrimaryEvent::SnapshotAbandoned`]
+    /// Stops producing a snapshot that no replica needs any more. See
+    /// [`PrimaryEvent::SnapshotAbandoned`].
     fn snapshot_abandoned(&mut self);
-    /// [`PrimaryEvent::HistoryDropped`]
+    /// Called when the backlog was freed after `repl-backlog-ttl`. See
+    /// [`PrimaryEvent::HistoryDropped`].
     fn history_dropped(&mut self);
-    /// [`PrimaryEvent::Output`]
+    /// Called when there are new bytes to write to `replica`. See [`PrimaryEvent::Output`].
     fn output(&mut self, replica: ReplicaKey);
 }
 
@@ -88,20 +94,21 @@ pub enum CloseReason {
     SnapshotOnly,
     /// The snapshot could not be created.
     SnapshotFailed,
-    /// The replica was waiting for a snapshot that its version can no longer load. See
-    /// [`crate::Primary::set_timed_fields`].
+    /// While the replica was waiting for a snapshot, the dataset gained hash fields with a TTL,
+    /// which the replica's server version cannot load. See [`crate::Primary::set_timed_fields`].
     NeedsUpgrade,
     /// The replication ID or the dataset was replaced, so replicas must send PSYNC again.
     HistoryChanged,
 }
 
-/// An event that the driver of a [`crate::Replica`] must handle.
+/// An event from a [`crate::Replica`], which the code that performs its I/O must handle.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum ReplicaEvent {
     /// Connect to the primary's client port, then call `handle_connected` or `handle_closed`.
     Connect,
-    /// Close the connection; `handle_closed` need not be called.
+    /// Close the connection to the primary. There is no need to call
+    /// [`crate::Replica::handle_closed`] afterwards.
     Disconnect(DisconnectReason),
     /// A full resync is about to begin. The current data remains valid until it is replaced. See
     /// [`crate::Replica::discard_history`].
@@ -132,25 +139,28 @@ pub enum ReplicaEvent {
     LinkUp,
 }
 
-/// A handler with one method per [`ReplicaEvent`], so that a new variant cannot be overlooked.
+/// A handler with one method per [`ReplicaEvent`] variant. Unlike a `match` on that non-exhaustive
+/// enum, an implementation stops compiling if a variant is added.
 pub trait ReplicaEventHandler {
-    /// [`ReplicaEvent::Connect`]
+    /// Opens a connection to the primary. See [`ReplicaEvent::Connect`].
     fn connect(&mut self);
-    /// [`ReplicaEvent::Disconnect`]
+    /// Closes the connection to the primary. See [`ReplicaEvent::Disconnect`].
     fn disconnect(&mut self, reason: DisconnectReason);
-    /// [`ReplicaEvent::FullSync`]
+    /// Called when a full resync is about to begin. See [`ReplicaEvent::FullSync`].
     fn full_sync(&mut self, history: Option<History>);
-    /// [`ReplicaEvent::SnapshotStart`]
+    /// Called when the RDB snapshot transfer begins. See [`ReplicaEvent::SnapshotStart`].
     fn snapshot_start(&mut self, len: Option<u64>, history: Option<History>);
-    /// [`ReplicaEvent::SnapshotBytes`]
+    /// Receives the next bytes of the RDB snapshot. See [`ReplicaEvent::SnapshotBytes`].
     fn snapshot_bytes(&mut self, bytes: Bytes);
-    /// [`ReplicaEvent::SnapshotDone`]
+    /// Called when the snapshot is complete and must be loaded. See [`ReplicaEvent::SnapshotDone`].
     fn snapshot_done(&mut self);
-    /// [`ReplicaEvent::SnapshotAborted`]
+    /// Discards a partially received snapshot. See [`ReplicaEvent::SnapshotAborted`].
     fn snapshot_aborted(&mut self);
-    /// [`ReplicaEvent::Continue`]
+    /// Called when the primary accepts a partial resync. `renamed` is the new replication ID, if it
+    /// changed. See [`ReplicaEvent::Continue`].
     fn partial_sync(&mut self, renamed: Option<ReplId>);
-    /// [`ReplicaEvent::LinkUp`]
+    /// Called when the resync has finished and the command stream begins. See
+    /// [`ReplicaEvent::LinkUp`].
     fn link_up(&mut self);
 }
 
@@ -193,20 +203,24 @@ pub enum DisconnectReason {
     Aborted(Bytes),
     /// The primary sent an invalid reply line.
     Line(LineError),
-    /// The stream is malformed. The history is discarded, so that those bytes are not resent.
+    /// The replication stream is malformed. The replica discards its replication ID and offset to
+    /// force a full resync, because a partial resync would deliver the same bytes again.
     Stream(StreamError),
     /// The driver could not load the snapshot.
     LoadFailed,
-    /// The driver could not apply a command. The data has diverged, so the history is discarded.
+    /// A replicated command could not be applied, so the data has diverged from the primary. The
+    /// replica discards its replication ID and offset to force a full resync.
     NotApplicable,
     /// The driver called [`crate::Replica::stop`].
     Stopped,
-    /// The server is not the node named by [`crate::Replica::expect_primary`].
+    /// The server at the primary's address is not the cluster node that was passed to
+    /// [`crate::Replica::expect_primary`].
     WrongPrimary {
         /// The server's node ID, or `None` if it does not run in cluster mode.
         found: Option<NodeId>,
     },
-    /// The server did not report its node ID, and the driver did not confirm it in time.
+    /// The identity of the server at the primary's address could not be verified. The server did
+    /// not report its node ID, and [`crate::Replica::confirm_primary`] was not called in time.
     PrimaryUnconfirmed,
 }
 

@@ -5,8 +5,8 @@
 //! starts an election without delay, so no write is lost. FORCE skips the exchange with the
 //! primary, and TAKEOVER also skips the election; both can lose writes.
 //!
-//! Writes are paused only when the data plane confirms it through [`ManualFailover::paused_at`].
-//! Until then the offset can still advance, so nothing is announced.
+//! The primary announces its final offset only after the caller has confirmed, through
+//! [`ManualFailover::paused_at`], that writes are paused. Until then the offset can still advance.
 
 use alloc::collections::VecDeque;
 
@@ -17,7 +17,7 @@ use crate::timing::Timing;
 /// The variant of `CLUSTER FAILOVER`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ManualKind {
-    /// Coordinates with the primary and loses no writes.
+    /// `CLUSTER FAILOVER` without options, which coordinates with the primary and loses no writes.
     Plain,
     /// Holds an election without involving the primary (`FORCE`).
     Force,
@@ -38,12 +38,13 @@ pub struct ManualFacts {
     pub primary_connected: bool,
 }
 
-/// The cluster state that a primary needs to handle MFSTART.
+/// The cluster state that a primary needs to handle MFSTART, a replica's request to start a manual
+/// failover.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PauseFacts {
     /// Whether this node is a primary.
     pub is_primary: bool,
-    /// Whether the sender is a replica of this node.
+    /// Whether the node that sent MFSTART is a replica of this node.
     pub from_my_replica: bool,
 }
 
@@ -62,7 +63,8 @@ pub enum ManualRefusal {
     PrimaryDown,
 }
 
-/// Why MFSTART is ignored.
+/// The reason why a node ignores MFSTART, a replica's request to pause writes for a manual
+/// failover.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PauseRefusal {
@@ -89,47 +91,52 @@ pub enum ManualEnd {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum ManualAction {
-    /// Replica: send MFSTART.
+    /// On the replica: send MFSTART, which asks the primary to pause writes for a manual failover.
     SendMfStart {
         /// This node's primary.
         to: NodeId,
     },
-    /// Replica: [`ManualFailover::may_start`] became `true`, so advance the election now.
+    /// On the replica: the failover election may start, so call [`crate::Election::handle_timeout`]
+    /// now. [`ManualFailover::may_start`] has just become `true`.
     StartElection,
-    /// Replica: bump the config epoch without consensus and claim the primary's slots, before
-    /// replying to the command.
+    /// On the replica, for `CLUSTER FAILOVER TAKEOVER`: bump the config epoch without an election
+    /// and claim the primary's slots. Do this before replying to the command.
     TakeOver,
-    /// Primary: pause writes, then call [`ManualFailover::paused_at`].
+    /// On the primary: pause client writes, then call [`ManualFailover::paused_at`].
     PauseWrites {
         /// The time at which the pause expires.
         until: Instant,
     },
-    /// Primary: send a PING with the PAUSED flag and the final offset.
+    /// On the primary: send the replica a cluster bus PING with the PAUSED flag and the replication
+    /// offset at which writes were paused.
     PingReplica {
         /// The replica that requested the failover.
         to: NodeId,
     },
-    /// Primary: resume writes.
+    /// On the primary: resume client writes.
     ResumeWrites,
     /// The manual failover has ended.
     Ended(ManualEnd),
 }
 
-/// A handler with one method per [`ManualAction`], so that a new variant cannot be overlooked.
+/// A handler with one method per [`ManualAction`] variant. Unlike a `match` on that non-exhaustive
+/// enum, an implementation stops compiling if a variant is added.
 pub trait ManualHandler {
-    /// [`ManualAction::SendMfStart`]
+    /// Sends MFSTART to the primary `to`, asking it to pause writes. See
+    /// [`ManualAction::SendMfStart`].
     fn send_mfstart(&mut self, to: NodeId);
-    /// [`ManualAction::StartElection`]
+    /// Starts this replica's failover election. See [`ManualAction::StartElection`].
     fn start_election(&mut self);
-    /// [`ManualAction::TakeOver`]
+    /// Promotes this replica for `CLUSTER FAILOVER TAKEOVER`. See [`ManualAction::TakeOver`].
     fn take_over_without_votes(&mut self);
-    /// [`ManualAction::PauseWrites`]
+    /// Pauses client writes on this primary until `until`. See [`ManualAction::PauseWrites`].
     fn pause_writes(&mut self, until: Instant);
-    /// [`ManualAction::PingReplica`]
+    /// Sends the paused primary's replication offset to the replica `to`. See
+    /// [`ManualAction::PingReplica`].
     fn ping_replica(&mut self, to: NodeId);
-    /// [`ManualAction::ResumeWrites`]
+    /// Resumes client writes on this primary. See [`ManualAction::ResumeWrites`].
     fn resume_writes(&mut self);
-    /// [`ManualAction::Ended`]
+    /// Called when the manual failover has ended. See [`ManualAction::Ended`].
     fn ended(&mut self, how: ManualEnd);
 }
 
@@ -151,14 +158,15 @@ impl ManualAction {
 #[derive(Clone, Copy, Debug)]
 enum State {
     Idle,
-    /// This node is the replica.
-    Asking {
+    /// This node is the replica that requested the manual failover.
+    Requesting {
         primary: NodeId,
         until: Instant,
         target: Option<ReplOffset>,
         ready: bool,
     },
-    /// This node is the primary.
+    /// This node is the primary, and is pausing writes so that `replica` can catch up and take
+    /// over.
     Pausing {
         replica: NodeId,
         until: Instant,
@@ -225,7 +233,7 @@ impl ManualFailover {
         }
         let until = now.instant + self.timing.manual_timeout;
         let ready = kind == ManualKind::Force;
-        self.state = State::Asking {
+        self.state = State::Requesting {
             primary,
             until,
             target: None,
@@ -238,13 +246,15 @@ impl ManualFailover {
         Ok(())
     }
 
-    fn is_requested_from(&self, asked: NodeId) -> bool {
-        matches!(self.state, State::Asking { primary, .. } if primary == asked)
+    fn is_requested_from(&self, node: NodeId) -> bool {
+        matches!(self.state, State::Requesting { primary, .. } if primary == node)
     }
 
-    /// Records, on a replica, the offset in a PAUSED packet from `from`. Only the first one counts.
+    /// Records, on a replica, the replication offset at which its primary `from` paused writes.
+    /// Call this for each cluster bus packet with the PAUSED flag. Only the first offset of a
+    /// failover is kept.
     pub fn primary_paused(&mut self, from: NodeId, offset: ReplOffset) {
-        if let State::Asking {
+        if let State::Requesting {
             primary, target, ..
         } = &mut self.state
             && *primary == from
@@ -256,7 +266,7 @@ impl ManualFailover {
     /// Updates a replica's processed offset. Call this on every change. The election may start once
     /// it equals the primary's final offset.
     pub fn processed(&mut self, offset: ReplOffset) {
-        if let State::Asking { target, ready, .. } = &mut self.state
+        if let State::Requesting { target, ready, .. } = &mut self.state
             && !*ready
             && *target == Some(offset)
         {
@@ -268,11 +278,12 @@ impl ManualFailover {
     /// Returns `true` if this replica may start the election ([`crate::ElectionFacts::manual`]).
     #[must_use]
     pub const fn may_start(&self) -> bool {
-        matches!(self.state, State::Asking { ready: true, .. })
+        matches!(self.state, State::Requesting { ready: true, .. })
     }
 
-    /// Handles MFSTART on a primary. A request from another replica takes over the current pause. A
-    /// repeated request from the same replica continues the pause and announces it again.
+    /// Handles MFSTART, a replica's request to pause writes for a manual failover. If writes are
+    /// already paused for another replica, the sender takes that replica's place. A repeated
+    /// request from the same replica continues the pause and announces it again.
     ///
     /// # Errors
     /// Returns a [`PauseRefusal`] and leaves the state unchanged.
@@ -323,7 +334,9 @@ impl ManualFailover {
         }
     }
 
-    /// Returns a paused primary's final offset, which every packet must carry with the PAUSED flag.
+    /// Returns the replication offset at which this primary paused writes for a manual failover.
+    /// While this is `Some`, every outgoing cluster bus packet must carry the offset and the PAUSED
+    /// flag.
     #[must_use]
     pub const fn paused_offset(&self) -> Option<ReplOffset> {
         match self.state {
@@ -349,14 +362,14 @@ impl ManualFailover {
         match core::mem::replace(&mut self.state, State::Idle) {
             State::Idle => return,
             State::Pausing { .. } => self.actions.push_back(ManualAction::ResumeWrites),
-            State::Asking { .. } => {}
+            State::Requesting { .. } => {}
         }
         self.actions.push_back(ManualAction::Ended(reason));
     }
 
     /// Processes expired timers. Early or repeated calls have no effect.
     pub fn handle_timeout(&mut self, now: Now) {
-        let (State::Asking { until, .. } | State::Pausing { until, .. }) = self.state else {
+        let (State::Requesting { until, .. } | State::Pausing { until, .. }) = self.state else {
             return;
         };
         if until <= now.instant {
@@ -388,7 +401,7 @@ impl ManualFailover {
                 next_ping,
                 ..
             } => Some(until.min(next_ping)),
-            State::Asking { until, .. } | State::Pausing { until, .. } => Some(until),
+            State::Requesting { until, .. } | State::Pausing { until, .. } => Some(until),
         }
     }
 

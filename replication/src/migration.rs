@@ -30,7 +30,8 @@ pub struct PrimaryFacts {
     pub failed: bool,
     /// Whether the primary owns slots.
     pub has_slots: bool,
-    /// Whether the primary has had replicas before (MIGRATE_TO), which makes it a valid target.
+    /// Whether the primary has had replicas before (the MIGRATE_TO flag). Replicas migrate only to
+    /// such primaries.
     pub migrate_to: bool,
     /// The primary's replicas.
     pub replicas: Vec<ReplicaFacts>,
@@ -45,13 +46,15 @@ pub struct MigrationFacts {
     pub primary: Option<NodeId>,
     /// Whether the cluster state is `ok`.
     pub cluster_ok: bool,
-    /// `cluster-allow-replica-migration`.
+    /// Whether `cluster-allow-replica-migration` is enabled.
     pub allowed: bool,
-    /// Whether the replication link is up. If not, the shard may need this replica's data.
+    /// Whether this replica's link to its primary is up. A replica whose link is down does not
+    /// migrate, because its shard may need its data.
     pub in_step: bool,
     /// `cluster-migration-barrier`: the number of replicas that the primary must keep.
     pub barrier: usize,
-    /// All primaries, in table order.
+    /// All primaries of the cluster. If several are orphaned, the first one is the migration
+    /// target.
     pub primaries: Vec<PrimaryFacts>,
 }
 
@@ -106,7 +109,7 @@ impl Migration {
     /// Updates the set of orphaned primaries and returns the one that this node should migrate to,
     /// if any. Call this periodically; Redis checks every 100 ms.
     pub fn target(&mut self, now: Now, facts: &MigrationFacts) -> Option<NodeId> {
-        self.note_orphans(now, facts);
+        self.update_orphans(now, facts);
         let target = facts
             .primaries
             .iter()
@@ -118,7 +121,7 @@ impl Migration {
             .then_some(target)
     }
 
-    fn note_orphans(&mut self, now: Now, facts: &MigrationFacts) {
+    fn update_orphans(&mut self, now: Now, facts: &MigrationFacts) {
         let before = core::mem::take(&mut self.orphaned);
         for primary in facts
             .primaries
@@ -145,8 +148,9 @@ impl MigrationFacts {
         self.cluster_ok && self.allowed && self.in_step && mine.is_some_and(has_spare)
     }
 
-    /// Returns the replica that should migrate: the smallest ID in the largest shards. Failed
-    /// replicas are skipped. Redis includes them, which can prevent any migration.
+    /// Returns the replica that should migrate to an orphaned primary: the one with the smallest ID
+    /// among the shards that have the most replicas. Failed replicas are skipped. Redis does not
+    /// skip them, so it can choose a failed replica and then none migrates.
     fn candidate(&self) -> Option<NodeId> {
         let most = self.most_replicas();
         let largest = self

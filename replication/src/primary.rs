@@ -31,11 +31,13 @@ pub use snapshot::{FullSync, SnapshotForm, SnapshotReader, SnapshotRequest};
 use stream::Stream;
 pub use sync::{PsyncAnswer, ReplconfReply};
 
-/// The keepalive and GETACK commands, byte for byte as Redis writes them.
+/// The PING and `REPLCONF GETACK` commands that a primary inserts into the replication stream,
+/// encoded exactly as in Redis.
 const PING: &[u8] = b"*1\r\n$4\r\nping\r\n";
 const GETACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
-/// The state of this node's own replication source, which determines whether it can serve PSYNC.
+/// The state of this node's link to its own primary, if it has one. This determines whether the
+/// node can serve PSYNC.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Upstream {
     /// This node is a primary.
@@ -74,17 +76,18 @@ pub struct Primary {
     stream_db: Option<u32>,
     peers: BTreeMap<ReplicaKey, Peer>,
     snapshot: Option<Snapshot>,
-    /// Whether the dataset has hash fields with a TTL.
+    /// Whether the dataset has hash fields with a TTL, which not every replica version can load.
     timed_fields: bool,
-    /// Due time of the last requested snapshot. Limits `SnapshotWanted` to once per tick.
+    /// The due time of the snapshot for which `SnapshotWanted` was last emitted, to avoid duplicate
+    /// events. Cleared once a second, so that the event repeats until the snapshot starts.
     snapshot_asked: Option<Instant>,
     paused: bool,
     /// Start of the current PING period, while replicas are attached.
     ping_base: Option<Instant>,
     next_tick: Option<Instant>,
     no_replicas_since: Option<Instant>,
-    /// Whether writers are paused for a lagging replica.
-    holding: bool,
+    /// Whether client writes are paused so that a lagging replica can catch up.
+    writers_paused: bool,
     stats: SyncStats,
     events: VecDeque<PrimaryEvent>,
 }
@@ -109,7 +112,7 @@ impl Primary {
             ping_base: None,
             next_tick: None,
             no_replicas_since: None,
-            holding: false,
+            writers_paused: false,
             stats: SyncStats::default(),
             events: VecDeque::new(),
         }
@@ -140,7 +143,8 @@ impl Primary {
         self.stream.backlog()
     }
 
-    /// Returns the stream's selected database, or `None` if the next command needs a SELECT.
+    /// Returns the database of the last SELECT in the replication stream, or `None` if a SELECT
+    /// must precede the next command.
     #[must_use]
     pub const fn stream_db(&self) -> Option<u32> {
         self.stream_db
@@ -193,8 +197,9 @@ impl Primary {
         self.stream.history()
     }
 
-    /// Switches from producing the stream to forwarding it. Replicas stay attached. The history is
-    /// kept and should be passed to [`crate::Replica::new`].
+    /// Turns this node into a replica, which forwards its primary's stream instead of producing
+    /// one. Attached replicas stay connected. The replication ID and offset are kept; pass
+    /// [`Primary::history`] to [`crate::Replica::new`] to attempt a partial resync.
     pub fn become_replica(&mut self) {
         self.following = true;
         self.stream_db = None;
@@ -210,8 +215,8 @@ impl Primary {
         self.restart_backlog_ttl(now);
     }
 
-    /// Switches to a new replication ID, as after `+CONTINUE <id>` or a promotion. Disconnects all
-    /// replicas, so that they learn the ID through PSYNC.
+    /// Switches to the replication ID `renamed`, as after `+CONTINUE <id>` or a promotion.
+    /// Disconnects all replicas, so that they learn the new ID when they reconnect and send PSYNC.
     pub fn rename_history(&mut self, renamed: ReplId) {
         if renamed == self.replid() {
             return;
@@ -227,7 +232,7 @@ impl Primary {
         self.close_all(CloseReason::HistoryChanged);
     }
 
-    /// Takes on the primary's replication ID and offset after a full resync.
+    /// Adopts the replication ID and offset of this node's primary after a full resync.
     pub fn adopt(&mut self, history: History) {
         self.close_all(CloseReason::HistoryChanged);
         self.stream = Stream::new(history.replid);
@@ -236,16 +241,18 @@ impl Primary {
         self.stream.open(self.config.backlog_size);
     }
 
-    /// Starts a new history after a full resync by plain `SYNC`, which reports no replication ID.
+    /// Starts over with a random replication ID and offset 0. Call this instead of
+    /// [`Primary::adopt`] after a full resync by plain `SYNC`, which does not report the primary's
+    /// ID or offset.
     pub fn adopt_unnamed(&mut self) {
         let replid = ReplId::random(&mut self.rng);
         let offset = ReplOffset(0);
         self.adopt(History { replid, offset });
     }
 
-    /// Restores the history stored in a snapshot after a restart. A primary switches to a new
-    /// replication ID but still accepts partial resyncs. A replica keeps the ID; also call
-    /// [`Primary::become_replica`].
+    /// Restores the replication ID and offset stored in an RDB file after a restart. A primary
+    /// switches to a new ID but still accepts partial resyncs with the old one. A replica keeps the
+    /// ID, and must also call [`Primary::become_replica`].
     pub fn restore(&mut self, now: Now, history: History, as_replica: bool) {
         self.adopt(history);
         self.following = as_replica;
@@ -282,7 +289,8 @@ impl Primary {
         self.append(command);
     }
 
-    /// Appends a command that needs no SELECT, such as the MULTI and EXEC around a transaction.
+    /// Appends a command to the replication stream without first selecting a database. Use this for
+    /// commands such as the MULTI and EXEC around a transaction.
     pub fn feed_frame(&mut self, command: &[u8]) {
         if !self.following && self.is_listening() {
             self.append(command);
@@ -308,8 +316,9 @@ impl Primary {
         }
     }
 
-    /// Ensures that the offset is above zero. At offset zero, a replica that has never synced
-    /// appears to be up to date and could be promoted without any data.
+    /// Ensures that the replication offset is above zero. A replica that has never synced reports
+    /// offset zero. If the primary were at zero too, that empty replica would appear up to date and
+    /// could be promoted.
     pub fn begin_stream(&mut self) {
         if self.following || self.offset().0 > 0 {
             return;
@@ -331,7 +340,8 @@ impl Primary {
         useful
     }
 
-    /// Suppresses or resumes PING and GETACK in the stream, for a manual failover.
+    /// Suppresses or resumes the PING and GETACK commands in the replication stream. A manual
+    /// failover suppresses them, because the offset must not advance while writes are paused.
     pub fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
     }
@@ -365,7 +375,8 @@ impl Primary {
         self.peers.get(&key).is_some_and(Peer::is_attached)
     }
 
-    /// Returns the port (0 if none) and node ID that a connection announced, even before PSYNC.
+    /// Returns the listening port (0 if none) and cluster node ID that a connection announced with
+    /// REPLCONF. Unlike [`Primary::replica`], this also works before the connection has sent PSYNC.
     #[must_use]
     pub fn introduction(&self, key: ReplicaKey) -> (u16, Option<NodeId>) {
         let peer = self.peers.get(&key);
@@ -468,7 +479,8 @@ impl Primary {
         };
         let Some(front) = peer.queue.front_mut() else {
             peer.cursor = peer.cursor.advance(written as u64);
-            // Trim now, so that chunks pinned by this replica do not linger until the next append.
+            // This replica has advanced, so backlog chunks that were kept only for it can be freed.
+            // Do that now, because the next write may be a long time away.
             if self.stream.is_overfull() {
                 self.stream.trim(self.slowest());
             }
@@ -507,27 +519,30 @@ impl Primary {
             .min()
     }
 
-    /// Returns `true` if writers should pause because a replica is near its hard limit. Pausing
-    /// spares a replica that is still making progress a full resync. Writers resume when its lag
-    /// falls to half the limit, or it is unresponsive for
-    /// [`crate::PrimaryConfig::writer_patience`].
+    /// Returns `true` if client writes should be paused because a replica's lag is near the hard
+    /// output buffer limit. The pause lets a slow replica catch up, instead of being disconnected
+    /// and needing a full resync.
+    ///
+    /// The pause starts at three quarters of the limit. It ends when the lag falls to half the
+    /// limit, or when the replica has been silent for [`crate::PrimaryConfig::writer_patience`].
     pub fn holds_writers(&mut self, now: Now) -> bool {
         if self.config.writer_patience.is_zero() || self.following {
-            self.holding = false;
+            self.writers_paused = false;
             return false;
         }
-        let share = if self.holding { 2 } else { 3 };
-        self.holding = self.is_near_limit(now, share);
-        self.holding
+        let quarters = if self.writers_paused { 2 } else { 3 };
+        self.writers_paused = self.is_near_limit(now, quarters);
+        self.writers_paused
     }
 
-    /// Returns `true` if writers are paused and can now resume.
+    /// Returns `true` if client writes were paused for a lagging replica and can now resume.
     #[must_use]
     pub fn may_release_writers(&self, now: Now) -> bool {
-        self.holding && !self.is_near_limit(now, 2)
+        self.writers_paused && !self.is_near_limit(now, 2)
     }
 
-    /// Returns `true` if a responsive replica lags by more than `quarters` / 4 of the hard limit.
+    /// Returns `true` if a replica that is still responding lags by more than `quarters` quarters
+    /// of the hard output buffer limit.
     fn is_near_limit(&self, now: Now, quarters: u64) -> bool {
         let timeout = self.config.writer_patience;
         let (end, bound) = match self.hard_limit() {
@@ -540,8 +555,10 @@ impl Primary {
             .any(|peer| end.saturating_sub(peer.cursor.0) > bound)
     }
 
-    /// Returns the effective hard limit, which is at least the backlog size. The longest unsent
-    /// command is added, so that one huge value does not force every replica into a full resync.
+    /// Returns the lag in bytes at which a replica is disconnected, or `None` if there is no limit.
+    /// This is the configured hard limit or the backlog size, whichever is larger, plus the length
+    /// of the longest unsent command. Without that allowance, one huge value would force every
+    /// replica into a full resync.
     fn hard_limit(&self) -> Option<u64> {
         let hard = self.config.lag_limit.hard_len;
         (hard > 0).then(|| {
@@ -611,7 +628,7 @@ impl Primary {
             ping,
             self.next_tick,
             self.history_deadline(),
-            self.holding_deadline(),
+            self.writer_pause_deadline(),
         ]
         .into_iter()
         .flatten()
@@ -639,7 +656,8 @@ impl Primary {
         self.close_timed_out(now);
         self.close_over_soft_limit(now);
         self.send_newlines();
-        // Repeat `SnapshotWanted` in case the driver could not start the snapshot.
+        // Allow `SnapshotWanted` to be emitted again, in case the caller could not start the
+        // snapshot the last time.
         self.snapshot_asked = None;
         if self.attached().next().is_none() {
             self.next_tick = None;
@@ -671,7 +689,8 @@ impl Primary {
         }
     }
 
-    /// Sends a keepalive newline to each replica that is waiting for a payload header.
+    /// Sends a keepalive newline to each replica that is waiting for its snapshot transfer to
+    /// begin.
     fn send_newlines(&mut self) {
         let waiting: Vec<ReplicaKey> = self
             .peers
@@ -687,7 +706,8 @@ impl Primary {
         }
     }
 
-    /// Returns the next PING time, computed on demand so that a new period applies immediately.
+    /// Returns when the next PING is due in the replication stream. The time is not stored, so that
+    /// a change of `repl-ping-replica-period` takes effect immediately.
     fn ping_due(&self) -> Option<Instant> {
         self.ping_base.map(|base| base + self.config.ping_period)
     }
@@ -703,7 +723,9 @@ impl Primary {
         if self.may_ping() {
             self.append(PING);
         }
-        // Avoid drift by keeping the schedule, unless this PING is a whole period late.
+        // Start the next PING period at the scheduled time, not at the current time, so that the
+        // schedule does not drift. If this PING is a whole period late, restart the schedule
+        // instead.
         let late = now.instant - due >= self.config.ping_period;
         self.ping_base = Some(if late { now.instant } else { due });
     }
@@ -715,11 +737,12 @@ impl Primary {
             .map(|since| since + ttl)
     }
 
-    /// Returns when paused writers resume if no replica responds.
-    fn holding_deadline(&self) -> Option<Instant> {
+    /// Returns the time at which client writes that are paused for a lagging replica resume if all
+    /// replicas stay silent. Returns `None` if writes are not paused.
+    fn writer_pause_deadline(&self) -> Option<Instant> {
         let reading = self.peers.values().filter(|peer| peer.reads_stream());
         let silent = reading.map(|peer| peer.heard + self.config.writer_patience);
-        silent.max().filter(|_| self.holding)
+        silent.max().filter(|_| self.writers_paused)
     }
 
     fn start_backlog_ttl(&mut self, now: Now) {

@@ -23,7 +23,8 @@ use crate::event::History;
 /// Length in bytes of replication IDs and EOF markers.
 pub(crate) const MARK_LEN: usize = 40;
 
-/// The 40-byte marker that ends a payload of unknown length. Need not be unique or hexadecimal.
+/// The 40-byte marker that ends a diskless snapshot transfer, whose length is not known in advance.
+/// A received marker may consist of any bytes, and may also occur inside the snapshot.
 #[derive(Clone, Copy, Eq, PartialEq)]
 pub struct EofMark([u8; MARK_LEN]);
 
@@ -117,7 +118,8 @@ impl PsyncRequest {
         }
     }
 
-    /// Returns the replica's offset, or `None` if `next` is not positive.
+    /// Returns the replica's current offset, which is `next - 1`, or `None` if `next` is not
+    /// positive.
     #[must_use]
     pub fn offset(&self) -> Option<ReplOffset> {
         u64::try_from(self.next)
@@ -132,16 +134,17 @@ impl PsyncRequest {
 pub enum PsyncReply {
     /// An empty keepalive line. The actual reply follows later.
     KeepWaiting,
-    /// `+FULLRESYNC <id> <offset>`: a payload follows.
+    /// `+FULLRESYNC <id> <offset>`: the primary starts a full resync, and an RDB snapshot follows.
     FullResync(History),
-    /// `+CONTINUE [<id>]`: the stream follows.
+    /// `+CONTINUE [<id>]`: the primary accepts a partial resync, and the command stream follows.
     Continue {
         /// The primary's replication ID, if sent.
         replid: Option<ReplId>,
     },
     /// `-NOMASTERLINK …` or `-LOADING …`: a temporary error.
     TryLater,
-    /// Any other error. The primary may still support `SYNC`.
+    /// An error other than `-NOMASTERLINK` or `-LOADING`. The primary may not know `PSYNC` but
+    /// still support `SYNC`.
     NotSupported,
 }
 
@@ -164,8 +167,8 @@ impl PsyncReply {
         }
     }
 
-    /// Appends the line and its terminator to `out`. Writes nothing for the two error variants,
-    /// whose messages come from [`PsyncRefusal`].
+    /// Appends the reply line and its terminator to `out`. Writes nothing for `TryLater` and
+    /// `NotSupported`, which carry no message; to send an error, format a [`PsyncRefusal`] instead.
     pub fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::KeepWaiting => out.push(b'\n'),
@@ -211,7 +214,7 @@ impl PayloadHeader {
         match line {
             [] => Ok(Self::KeepWaiting),
             [b'-', ..] => Ok(Self::Aborted),
-            [b'$', rest @ ..] => payload_form(rest),
+            [b'$', rest @ ..] => payload_header(rest),
             _ => Err(LineError::Unexpected),
         }
     }
@@ -270,7 +273,7 @@ fn replid(text: &[u8]) -> IResult<&[u8], ReplId> {
     map_res(take(MARK_LEN), ReplId::parse).parse(text)
 }
 
-fn payload_form(text: &[u8]) -> Result<PayloadHeader, LineError> {
+fn payload_header(text: &[u8]) -> Result<PayloadHeader, LineError> {
     match all_consuming(alt((marked, counted))).parse(text) {
         Ok((_, header)) => Ok(header),
         Err(_) => Err(LineError::BadPayloadHeader),

@@ -25,27 +25,29 @@ pub enum SnapshotFilter {
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum ReplconfOption {
-    /// `listening-port`
+    /// `listening-port`: the port on which the replica accepts clients.
     ListeningPort(u16),
-    /// `ip-address`
+    /// `ip-address`: the IP address that the replica announces.
     IpAddress(String),
-    /// `capa eof`: the replica accepts payloads of unknown length.
+    /// `capa eof`: the replica accepts a snapshot that ends with an EOF marker instead of having a
+    /// length prefix.
     CapaEof,
-    /// `capa psync2`: `+CONTINUE` may carry an id.
+    /// `capa psync2`: the replica accepts a new replication ID in the `+CONTINUE` reply.
     CapaPsync2,
     /// `capa` with an unknown capability, which is ignored.
     CapaOther,
-    /// `ack`: the processed offset.
+    /// `ack`: the replication offset that the replica has processed.
     Ack(ReplOffset),
-    /// `fack`: the offset that is on the replica's disk.
+    /// `fack`: the replication offset that the replica has synced to its AOF.
     FsyncedAck(ReplOffset),
     /// `getack`: a request for an ACK, which only replicas act on.
     GetAck,
-    /// `rdb-only`: close after the snapshot.
+    /// `rdb-only`: whether to close the connection after the snapshot, without sending the command
+    /// stream.
     SnapshotOnly(bool),
-    /// `rdb-filter-only`
+    /// `rdb-filter-only`: the data to include in the snapshot.
     Filter(SnapshotFilter),
-    /// `version` of the replica.
+    /// `version`: the replica's server version (Valkey 8).
     Version(String),
     /// `set-cluster-node-id`: the replica's cluster node ID (Valkey 9).
     ClusterNodeId(NodeId),

@@ -1,7 +1,10 @@
 //! The replica's side of replication, from the first PING to the command stream.
 //!
 //! The primary is untrusted, so lines, IDs, numbers and buffers are bounded. A malformed stream
-//! closes the link and discards the history, because a partial resync would repeat the same bytes.
+//! closes the link and forces a full resync, because a partial resync would repeat the same bytes.
+//!
+//! The *history* of a replica is the replication ID and offset that it sends in PSYNC. The
+//! *payload* is the RDB snapshot that the primary sends in a full resync.
 //!
 //! `handshake` covers the exchange up to the PSYNC reply, `payload` finds the end of a snapshot,
 //! and `stream` parses the commands that follow.
@@ -49,12 +52,13 @@ enum Phase {
     /// Not connected; the next attempt is at this time.
     Waiting(Instant),
     Connecting,
-    /// Waiting for these handshake replies.
+    /// Waiting for the replies to the handshake commands that were sent, in the order listed.
     Handshake(VecDeque<Reply>),
-    /// PSYNC is withheld until the driver calls [`Replica::confirm_primary`].
+    /// The server's identity is unverified, so PSYNC is not sent until the caller has called
+    /// [`Replica::confirm_primary`].
     AwaitingConfirmation,
     AwaitingPsync,
-    /// Waiting for the payload header.
+    /// Waiting for the `$<length>` or `$EOF:` line that precedes the RDB snapshot.
     AwaitingPayload {
         /// Whether plain SYNC was sent, which leaves the replication ID and offset unknown.
         plain: bool,
@@ -62,28 +66,33 @@ enum Phase {
     Receiving(Payload),
     /// The driver is loading the snapshot.
     Loading {
-        /// Whether the payload had an EOF marker, after which the primary waits for an ACK.
+        /// Whether the snapshot ended with an EOF marker. If so, the primary sends no commands
+        /// until it receives an ACK.
         marked: bool,
         connected: bool,
     },
     Streaming,
 }
 
-/// The received commands, temporarily moved out of a [`Replica`] by [`Replica::lend_received`].
+/// The buffer of replicated commands, temporarily moved out of a [`Replica`] by
+/// [`Replica::lend_received`]. The caller can then borrow a command and the `Replica` at the same
+/// time.
 #[derive(Debug)]
 pub struct Received(Box<Stream>);
 
 impl Received {
-    /// Like [`Replica::next_command`]. `link` must be the replica that lent this buffer.
+    /// Returns the next replicated command to apply, like [`Replica::next_command`]. `link` must be
+    /// the [`Replica`] that this buffer was taken from.
     pub fn next_command(&mut self, link: &mut Replica, now: Now) -> Option<StreamCommand<'_>> {
         let found = link.find_command(now, &mut self.0);
         found.then(|| self.0.current())?
     }
 
-    /// Like [`Replica::applied`]. `link` must be the replica that lent this buffer.
+    /// Marks the current command as applied, like [`Replica::applied`]. `link` must be the
+    /// [`Replica`] that this buffer was taken from.
     pub fn applied(&mut self, link: &mut Replica) {
         self.0.applied();
-        link.note_offset(self.0.offset());
+        link.update_offset(self.0.offset());
     }
 }
 
@@ -92,22 +101,23 @@ impl Received {
 pub struct Replica {
     config: ReplicaConfig,
     phase: Phase,
-    /// The position from which a partial resync can resume.
+    /// The replication ID and offset from which a partial resync can resume.
     history: Option<History>,
-    /// The position of the snapshot being received.
+    /// The replication ID and offset of the snapshot being received.
     incoming: Option<History>,
-    /// Whether to send `PSYNC … FAILOVER`. Cleared by the first reply.
+    /// Whether to add the `FAILOVER` argument to PSYNC. Cleared by the first reply to PSYNC.
     hand_over: bool,
-    /// AUTH and REPLCONF have been sent on this connection.
+    /// Whether AUTH and REPLCONF have been sent on this connection.
     introduced: bool,
-    /// The cluster node that has to be at the other end, if any.
+    /// The cluster node ID that the primary must have, or `None` to accept any server.
     expected: Option<NodeId>,
-    /// The server on this connection has reported the expected node ID.
+    /// Whether the server on this connection has reported the expected node ID.
     identified: bool,
     /// An incomplete line left over from the previous read.
     partial: BytesMut,
     stream: Box<Stream>,
-    /// A reusable placeholder that replaces `stream` during [`Replica::lend_received`].
+    /// An empty `Stream` that takes the place of `stream` while [`Replica::lend_received`] has
+    /// moved that out. Kept here for reuse, to avoid an allocation per call.
     spare: Option<Box<Stream>>,
     fsynced: Option<ReplOffset>,
     last_io: Instant,
@@ -120,8 +130,11 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Creates a replica and emits [`ReplicaEvent::Connect`]. `history` is the position to resume
-    /// from: a former primary's own, or that of the previous link. `None` forces a full resync.
+    /// Creates a replica and emits [`ReplicaEvent::Connect`].
+    ///
+    /// `history` is the replication ID and offset from which to attempt a partial resync. A demoted
+    /// primary passes its own, and a replica that changes primaries passes those of its previous
+    /// link. `None` forces a full resync.
     #[must_use]
     pub fn new(config: ReplicaConfig, history: Option<History>, now: Now) -> Self {
         let mut replica = Self {
@@ -148,9 +161,9 @@ impl Replica {
         replica
     }
 
-    /// Adds `FAILOVER` to each PSYNC until one gets a reply, to hand over the primary role in
-    /// standalone mode. An error reply causes [`DisconnectReason::HandOverRefused`], with no
-    /// fallback to plain `SYNC`.
+    /// Asks the new primary to promote itself, for the standalone `FAILOVER` command. The replica
+    /// sends `PSYNC … FAILOVER` until it gets a reply. An error reply causes
+    /// [`DisconnectReason::HandOverRefused`], with no fallback to plain `SYNC`.
     pub fn hand_over(&mut self) {
         self.hand_over = true;
     }
@@ -202,8 +215,8 @@ impl Replica {
         self.last_io
     }
 
-    /// Returns when the link went down, or `None` if it is up or has never been up. In the last
-    /// case, the age and origin of this node's data are unknown.
+    /// Returns when the link to the primary went down, or `None` if it is up or has never been up.
+    /// If it has never been up, the age and origin of this node's data are unknown.
     #[must_use]
     pub const fn down_since(&self) -> Option<Instant> {
         self.down_since
@@ -232,14 +245,16 @@ impl Replica {
         ReplOffset(self.offset().0 + waiting)
     }
 
-    /// Discards the history. Call this just before a snapshot replaces the dataset; until then, an
-    /// interrupted transfer leaves the data and the history intact.
+    /// Discards the replication ID and offset, so that no partial resync is possible. Call this
+    /// just before a snapshot replaces the dataset. Until then, an interrupted transfer leaves the
+    /// old data usable and a partial resync possible.
     pub const fn discard_history(&mut self) {
         self.history = None;
         self.down_since = None;
     }
 
-    /// Carries over the time at which the link to the previous primary went down.
+    /// Sets [`Replica::down_since`]. When a node switches to a new primary, use this to carry over
+    /// the time at which its previous replication link went down.
     pub const fn set_down_since(&mut self, since: Instant) {
         self.down_since = Some(since);
     }
@@ -261,7 +276,8 @@ impl Replica {
     pub fn handle_closed(&mut self, now: Now) {
         match &mut self.phase {
             Phase::Stopped | Phase::Waiting(_) => {}
-            // The snapshot is complete, so finish loading it and then try a partial resync.
+            // The whole snapshot has already arrived. Let the caller finish loading it, and then
+            // reconnect and try a partial resync.
             Phase::Loading { connected, .. } => *connected = false,
             _ => self.disconnect(now, None),
         }
@@ -281,8 +297,9 @@ impl Replica {
             input.clear();
             bytes
         };
-        while !bytes.is_empty() && self.take_some(now, &mut bytes) {}
-        // An empty `BytesMut` would still keep the shared allocation alive.
+        while !bytes.is_empty() && self.process_input(now, &mut bytes) {}
+        // Keep any unprocessed bytes. If there are none, drop `bytes`, because even an empty
+        // `BytesMut` keeps the allocation that it was split from alive.
         self.partial = if bytes.is_empty() {
             BytesMut::new()
         } else {
@@ -304,7 +321,7 @@ impl Replica {
     }
 
     /// Processes a prefix of `input`. Returns `false` if no further progress is possible.
-    fn take_some(&mut self, now: Now, input: &mut BytesMut) -> bool {
+    fn process_input(&mut self, now: Now, input: &mut BytesMut) -> bool {
         match self.phase {
             Phase::Handshake(_) | Phase::AwaitingPsync | Phase::AwaitingPayload { .. } => {
                 match self.take_line(input) {
@@ -320,7 +337,8 @@ impl Replica {
                 }
             }
             Phase::AwaitingConfirmation => {
-                // Every request has been answered, so these bytes violate the protocol.
+                // The server has already replied to every handshake command, so any further bytes
+                // violate the protocol.
                 self.disconnect(now, Some(DisconnectReason::Line(LineError::Unexpected)));
                 false
             }
@@ -416,9 +434,11 @@ impl Replica {
         self.events.push_back(ReplicaEvent::SnapshotDone);
     }
 
-    /// Adopts the loaded snapshot's history and starts streaming from its offset. Next, call
-    /// [`crate::Primary::adopt`] with [`Replica::history`], or [`crate::Primary::adopt_unnamed`]
-    /// after a plain `SYNC`, which provides no history.
+    /// Reports that the snapshot was loaded. The replica adopts the snapshot's replication ID and
+    /// offset, and starts processing the command stream.
+    ///
+    /// Next, call [`crate::Primary::adopt`] with [`Replica::history`]. After a plain `SYNC`, which
+    /// provides no ID or offset, call [`crate::Primary::adopt_unnamed`] instead.
     pub fn snapshot_loaded(&mut self, now: Now, stream_db: Option<u32>) {
         let Phase::Loading { marked, connected } = self.phase else {
             return;
@@ -430,22 +450,22 @@ impl Replica {
             self.reconnect(now);
             return;
         }
-        self.go_streaming(now);
+        self.start_streaming(now);
         if marked {
             self.acknowledge();
         }
     }
 
-    /// Disconnects after a snapshot failed to load, and retries with a backoff of up to
-    /// [`ReplicaConfig::retry_delay_max`]. The retry offers the old history unless that was
-    /// [discarded](Replica::discard_history).
+    /// Reports that the snapshot failed to load. The replica disconnects, and retries with a
+    /// backoff of up to [`ReplicaConfig::retry_delay_max`]. The retry attempts a partial resync
+    /// from the old replication ID and offset, unless [`Replica::discard_history`] was called.
     pub fn snapshot_failed(&mut self, now: Now) {
         if matches!(self.phase, Phase::Loading { .. } | Phase::Receiving(_)) {
             self.disconnect(now, Some(DisconnectReason::LoadFailed));
         }
     }
 
-    fn go_streaming(&mut self, now: Now) {
+    fn start_streaming(&mut self, now: Now) {
         self.phase = Phase::Streaming;
         self.down_since = None;
         self.backoff.link_up(now.instant);
@@ -468,12 +488,12 @@ impl Replica {
     /// Marks the command from [`Replica::next_command`] as applied.
     pub fn applied(&mut self) {
         self.stream.applied();
-        self.note_offset(self.stream.offset());
+        self.update_offset(self.stream.offset());
     }
 
-    /// Moves the received commands out, so that the driver can access this replica while applying
-    /// one. Returns `None` unless the link is up. Iterate with [`Received::next_command`], and call
-    /// [`Replica::take_back`] before passing in more bytes.
+    /// Moves the buffer of replicated commands out of this replica, so that the caller can use the
+    /// replica while it borrows a command. Returns `None` unless the link is up. Iterate with
+    /// [`Received::next_command`], and call [`Replica::take_back`] before passing in more bytes.
     #[must_use]
     pub fn lend_received(&mut self) -> Option<Received> {
         if !matches!(self.phase, Phase::Streaming) {
@@ -487,7 +507,8 @@ impl Replica {
     /// Restores the buffer that [`Replica::lend_received`] moved out.
     pub fn take_back(&mut self, received: Received) {
         self.spare = Some(core::mem::replace(&mut self.stream, received.0));
-        // The link may have closed while the buffer was lent.
+        // The link may have closed while the caller held the buffer. If so, drop the commands that
+        // were not applied.
         if !matches!(self.phase, Phase::Streaming) {
             self.stream.interrupt();
         }
@@ -498,29 +519,31 @@ impl Replica {
         while matches!(self.phase, Phase::Streaming) {
             match stream.advance() {
                 Ok(Advance::Command) => {
-                    // The driver may postpone the command, so count the bytes before it now.
-                    self.note_offset(stream.offset());
+                    // Advance the offset over the input before this command, such as a PING or
+                    // SELECT. Do it now, because the caller may not apply the command right away.
+                    self.update_offset(stream.offset());
                     return true;
                 }
                 Ok(Advance::Nothing) => {
-                    self.note_offset(stream.offset());
+                    self.update_offset(stream.offset());
                     return false;
                 }
                 Ok(Advance::GetAck) => {
-                    // The ACK excludes the GETACK command itself.
-                    self.note_offset(stream.offset());
+                    // Reply to `REPLCONF GETACK` with the offset that precedes it, so the GETACK's
+                    // own bytes are not counted.
+                    self.update_offset(stream.offset());
                     self.acknowledge();
                     stream.applied();
                 }
-                Err(error) => self.lose_stream(now, error),
+                Err(error) => self.handle_stream_error(now, error),
             }
         }
         false
     }
 
     /// Reports that the command from [`Replica::next_command`] cannot be applied because the data
-    /// has diverged. Disconnects, discards the history, and starts a full resync after a backoff of
-    /// up to [`ReplicaConfig::retry_delay_max`].
+    /// has diverged. The replica disconnects, discards its replication ID and offset, and starts a
+    /// full resync after a backoff of up to [`ReplicaConfig::retry_delay_max`].
     pub fn refuse(&mut self, now: Now) {
         if matches!(self.phase, Phase::Streaming) {
             self.history = None;
@@ -528,7 +551,7 @@ impl Replica {
         }
     }
 
-    fn note_offset(&mut self, offset: ReplOffset) {
+    fn update_offset(&mut self, offset: ReplOffset) {
         if let Some(history) = &mut self.history {
             history.offset = offset;
         }
@@ -632,7 +655,8 @@ impl Replica {
         self.out.push_back(Bytes::from(bytes));
     }
 
-    /// Closes the link permanently, as on promotion. [`Replica::history`] remains available.
+    /// Closes the link permanently, for example when this node is promoted. [`Replica::history`]
+    /// remains available.
     pub fn stop(&mut self) {
         if self.is_connected() {
             self.events
@@ -655,8 +679,9 @@ impl Replica {
         )
     }
 
-    /// Disconnects and discards the history, because a partial resync would hit the same error.
-    fn lose_stream(&mut self, now: Now, error: StreamError) {
+    /// Disconnects after a malformed replication stream and forces a full resync. A partial resync
+    /// would deliver the same bytes and hit the same error.
+    fn handle_stream_error(&mut self, now: Now, error: StreamError) {
         self.history = None;
         self.disconnect(now, Some(DisconnectReason::Stream(error)));
     }

@@ -10,26 +10,34 @@ use shoal_slots::Rules;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Timing {
-    /// `cluster-node-timeout`.
+    /// `cluster-node-timeout`: how long a node may be unreachable before it is suspected of having
+    /// failed.
     pub node_timeout: Duration,
-    /// Fixed part of the delay between FAIL and the vote request. Allows the FAIL message to reach
-    /// the voters, and the replicas to exchange offsets.
+    /// Fixed part of the delay between the primary being flagged FAIL and a replica's vote request.
+    /// The delay lets the FAIL message reach the voters, and lets the replicas exchange their
+    /// offsets.
     pub election_delay: Duration,
-    /// Exclusive upper bound of the random part of the delay, which separates tied replicas.
+    /// Exclusive upper bound of the random part of the election delay. The jitter keeps equally
+    /// ranked replicas from requesting votes at the same time.
     pub election_jitter: Duration,
-    /// Additional delay per rank, so that the replica with the most data goes first.
+    /// Additional election delay for each sibling replica that is a better candidate, so that the
+    /// replica with the most data requests votes first.
     pub rank_step: Duration,
-    /// Additional delay per failed primary with a smaller ID, so that shards that failed together
-    /// do not compete for the same epoch. Zero disables it, as in Redis.
+    /// Additional election delay for each other failed primary whose ID is smaller than that of
+    /// this replica's primary. Shards that fail together then hold their elections one after
+    /// another, and do not compete for votes in the same epoch. Zero disables this, as in Redis.
     pub shard_step: Duration,
-    /// Initial delay before a candidate requests votes again, in case another shard's election took
-    /// them. Doubles after each request. Zero disables such retries, as in Redis.
+    /// Initial delay before a candidate repeats its vote request, in case the votes went to a
+    /// candidate of another shard. The delay doubles after each request. Zero disables these
+    /// retries, as in Redis.
     pub contest_pause: Duration,
     /// Lower bound of [`Timing::election_timeout`].
     pub election_timeout_min: Duration,
-    /// `cluster-replica-validity-factor`. Zero allows data of any age.
+    /// `cluster-replica-validity-factor`: the maximum age of a replica's data for an automatic
+    /// failover, in multiples of the node timeout. Zero allows data of any age.
     pub validity_factor: u32,
-    /// `repl-ping-replica-period`, which is added to the maximum data age.
+    /// `repl-ping-replica-period`. It is added to the maximum age that a replica's data may have
+    /// for an automatic failover.
     pub ping_period: Duration,
     /// How long a manual failover may take.
     pub manual_timeout: Duration,
@@ -41,7 +49,7 @@ pub struct Timing {
     pub migration_delay: Duration,
     /// If set, allows a candidate to skip the election delay when that is safe.
     pub early_start: Option<EarlyStart>,
-    /// Has no effect, because safety rules cannot be disabled.
+    /// Obsolete and ignored. This field remains only so that existing programs compile.
     pub rules: Rules,
 }
 
@@ -61,7 +69,7 @@ pub struct Timing {
 /// safety of an election depends on epochs, votes and the quorum, never on the delay.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct EarlyStart {
-    /// The delay that still applies to an early start.
+    /// The short delay before the vote request that replaces the usual election delay.
     pub delay: Duration,
 }
 
@@ -112,13 +120,15 @@ impl Timing {
         (self.node_timeout * 2).max(self.election_timeout_min)
     }
 
-    /// Returns the time from one attempt's due time until the next attempt is scheduled.
+    /// Returns how long after the start of a failed election a replica schedules its next attempt.
+    /// This is twice the election timeout.
     #[must_use]
     pub fn retry_after(&self) -> Duration {
         self.election_timeout() * 2
     }
 
-    /// Returns how long, after a vote, a voter refuses other replicas of the same primary.
+    /// Returns how long a primary that has voted for a replica denies its vote to the other
+    /// replicas of the same shard.
     #[must_use]
     pub fn vote_pause(&self) -> Duration {
         self.node_timeout * 2

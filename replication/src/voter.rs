@@ -21,7 +21,8 @@ pub struct VoteRequest {
     pub current_epoch: Epoch,
     /// The config epoch in the packet header, which is that of the candidate's primary.
     pub config_epoch: Epoch,
-    /// Whether FORCEACK is set, which indicates a manual failover.
+    /// Whether the request has the FORCEACK flag, which asks for a vote even if the primary has not
+    /// failed. Manual failovers set it.
     pub force: bool,
 }
 
@@ -32,7 +33,7 @@ pub struct Candidate {
     pub is_replica: bool,
     /// The candidate's primary, if known.
     pub primary: Option<NodeId>,
-    /// Whether that primary is flagged FAIL.
+    /// Whether the candidate's primary is flagged FAIL.
     pub primary_failed: bool,
 }
 
@@ -45,8 +46,9 @@ pub struct VoterFacts {
     pub current_epoch: Epoch,
     /// The sender of the request, or `None` if it is unknown.
     pub candidate: Option<Candidate>,
-    /// The first slot claimed by the request whose known owner still claims it with a higher config
-    /// epoch, with that owner and epoch.
+    /// A slot that the candidate claims but that another node owns with a higher config epoch,
+    /// together with that node and its epoch. This is the first such slot, or `None` if there is
+    /// none. `Some` means that the candidate's configuration is outdated, so the vote is denied.
     pub newer_owner: Option<(Slot, NodeId, Epoch)>,
 }
 
@@ -68,10 +70,10 @@ pub enum VoteRefusal {
     /// This node has already voted in this epoch.
     #[error("already voted in epoch {0}")]
     AlreadyVoted(Epoch),
-    /// The sender is not in the node table.
+    /// The sender of the vote request is not a known cluster node.
     #[error("unknown candidate")]
     UnknownCandidate,
-    /// Only replicas can be elected.
+    /// The candidate is not a replica, and only replicas can be elected.
     #[error("the candidate is not a replica")]
     NotAReplica,
     /// The candidate's primary is unknown.
@@ -86,10 +88,11 @@ pub enum VoteRefusal {
         /// The time since that vote.
         ago: Duration,
     },
-    /// A claimed slot has a newer owner. The candidate cannot win without an UPDATE about `owner`.
+    /// The candidate claims a slot that another node owns with a higher config epoch. It cannot win
+    /// until an UPDATE message has informed it about `owner`.
     #[error("slot {slot} belongs to {owner} with the newer epoch {epoch}")]
     NewerOwner {
-        /// The first such slot.
+        /// The first claimed slot that has an owner with a higher config epoch.
         slot: Slot,
         /// The slot's owner.
         owner: NodeId,
@@ -106,7 +109,7 @@ pub enum VoterAction {
         /// The epoch of the vote.
         epoch: Epoch,
     },
-    /// The vote is on disk: send AUTH_ACK to `to`.
+    /// The vote is on disk, so send it (AUTH_ACK) to the candidate `to`.
     SendVote {
         /// The candidate.
         to: NodeId,
@@ -170,14 +173,15 @@ impl Voter {
         }
         self.check_epochs(request, facts)?;
         let primary = check_candidate(request, facts)?;
-        self.check_pause(now, primary, request)?;
+        self.check_recent_vote(now, primary, request)?;
         if let Some((slot, owner, epoch)) = facts.newer_owner {
             return Err(VoteRefusal::NewerOwner { slot, owner, epoch });
         }
         let pause = self.timing.vote_pause();
         self.voted.retain(|_, (at, ..)| now.instant - *at < pause);
-        // Voting for the same candidate again does not extend the pause for its siblings. Otherwise
-        // two candidates could split the votes indefinitely.
+        // After a vote, the shard's other replicas are denied votes for `vote_pause`. Voting for
+        // the same candidate again must not restart that period, or two candidates could split the
+        // votes indefinitely.
         let before = self.voted.get(&primary);
         let before = before.filter(|(_, epoch, candidate)| {
             *candidate == request.from && request.config_epoch <= *epoch
@@ -193,7 +197,8 @@ impl Voter {
         Ok(())
     }
 
-    /// Releases the votes up to and including `epoch`, which is now on disk.
+    /// Reports that the last vote epoch `epoch` is now on disk. Emits [`VoterAction::SendVote`] for
+    /// each pending vote up to and including that epoch.
     pub fn persisted(&mut self, epoch: Epoch) {
         for (to, voted) in core::mem::take(&mut self.unsaved) {
             if voted <= epoch {
@@ -204,7 +209,8 @@ impl Voter {
         }
     }
 
-    /// Drops the votes that could not be persisted. No other replica gets a vote in those epochs.
+    /// Reports that the pending votes could not be written to disk, so they are never sent. Their
+    /// epochs still count as used, and no other replica gets a vote in them.
     pub fn persist_failed(&mut self) {
         self.unsaved.clear();
     }
@@ -247,11 +253,14 @@ impl Voter {
         Ok(())
     }
 
-    /// Refuses a second vote in a shard until the first candidate has had time to win and announce
-    /// it. There are two exceptions. If the primary's config epoch is newer than the vote, that
-    /// primary has itself been elected since. If the same candidate asks again, it lost the earlier
-    /// election because other voters had voted in another shard.
-    fn check_pause(
+    /// Denies a second vote in the same shard until the first candidate has had time to win and
+    /// announce its promotion. There are two exceptions:
+    ///
+    /// - The primary's config epoch is newer than the first vote. That primary was elected after
+    ///   the vote, so this request is for a new failover.
+    /// - The same candidate asks again, and `contest_pause` enables retries. It lost the earlier
+    ///   election because other voters had voted for a candidate of another shard.
+    fn check_recent_vote(
         &self,
         now: Now,
         primary: NodeId,

@@ -33,7 +33,7 @@ pub struct Sibling {
     pub id: NodeId,
     /// The replication offset in the replica's last cluster bus packet.
     pub offset: ReplOffset,
-    /// The time at which that packet arrived.
+    /// The time at which the last cluster bus packet from the replica arrived, if any has.
     pub heard: Option<Instant>,
     /// Whether the replica has failed.
     pub failed: bool,
@@ -54,9 +54,11 @@ pub struct ElectionFacts {
     pub primary_failed: bool,
     /// Whether the primary owns slots.
     pub primary_has_slots: bool,
-    /// `cluster-replica-no-failover`.
+    /// Whether `cluster-replica-no-failover` is set, which prevents automatic failover by this
+    /// replica.
     pub no_failover: bool,
-    /// Whether a manual failover may start. See [`crate::ManualFailover::may_start`].
+    /// Whether a `CLUSTER FAILOVER` on this replica is ready to start its election. Set this from
+    /// [`crate::ManualFailover::may_start`].
     pub manual: bool,
     /// The current epoch of the cluster.
     pub current_epoch: Epoch,
@@ -82,7 +84,7 @@ pub enum ElectionRefusal {
     /// The primary is not flagged FAIL.
     #[error("the primary has not failed")]
     PrimaryAlive,
-    /// `cluster-replica-no-failover`.
+    /// `cluster-replica-no-failover` is set, and this is not a manual failover.
     #[error("cluster-replica-no-failover is set")]
     NoFailover,
     /// The primary owns no slots to take over.
@@ -99,7 +101,7 @@ pub enum ElectionRefusal {
     DataTooOld {
         /// The age of the data.
         age: Duration,
-        /// The maximum age that the validity factor allows.
+        /// The maximum age that `cluster-replica-validity-factor` allows.
         max: Duration,
     },
     /// The election timed out without a quorum.
@@ -144,7 +146,9 @@ impl ElectionFacts {
         }
     }
 
-    /// Returns the age of this node's data, if known, less the node timeout for failure detection.
+    /// Returns the age of this replica's data, or `None` if it is unknown. The age is the time
+    /// since the last contact with the primary. As in Redis, an age above the node timeout is
+    /// reduced by the node timeout, which is the time needed to detect the failure.
     #[must_use]
     pub fn data_age(&self, now: Now, timing: &Timing) -> Option<Duration> {
         let age = match self.link {
@@ -152,7 +156,7 @@ impl ElectionFacts {
             PrimaryLink::Up { last_io } => now.instant - last_io,
             PrimaryLink::Down { since } => now.instant - since,
         };
-        // Redis counts whole seconds.
+        // Truncate the age to whole seconds, as Redis does.
         let age = Duration::from_secs(age.as_secs());
         Some(if age > timing.node_timeout {
             age - timing.node_timeout
@@ -165,11 +169,12 @@ impl ElectionFacts {
     /// smaller ID. Failed and NOFAILOVER replicas do not count.
     #[must_use]
     pub fn rank(&self) -> u32 {
-        let better = |rival: &&Sibling| (rival.offset, self.myself) > (self.offset, rival.id);
-        u32::try_from(self.rivals().filter(better).count()).unwrap_or(u32::MAX)
+        let better = |sibling: &&Sibling| (sibling.offset, self.myself) > (self.offset, sibling.id);
+        u32::try_from(self.eligible_siblings().filter(better).count()).unwrap_or(u32::MAX)
     }
 
-    /// Returns the number of failed primaries with a smaller ID, whose shards hold elections first.
+    /// Returns the number of failed primaries whose ID is smaller than `primary`. When several
+    /// shards fail together, they hold their elections in this order.
     #[must_use]
     pub fn shard_rank(&self, primary: NodeId) -> u32 {
         let before = self
@@ -180,17 +185,19 @@ impl ElectionFacts {
         u32::try_from(before).unwrap_or(u32::MAX)
     }
 
-    /// Returns `true` if every eligible sibling has reported its offset since the primary failed.
+    /// Returns `true` if every other replica that could run for election has reported its
+    /// replication offset since the primary failed. [`ElectionFacts::rank`] is then based on final
+    /// offsets.
     #[must_use]
     pub fn rivals_have_spoken(&self) -> bool {
         let Some(failed_since) = self.failed_since else {
             return false;
         };
-        self.rivals()
-            .all(|rival| rival.heard.is_some_and(|heard| heard >= failed_since))
+        self.eligible_siblings()
+            .all(|sibling| sibling.heard.is_some_and(|heard| heard >= failed_since))
     }
 
-    fn rivals(&self) -> impl Iterator<Item = &Sibling> {
+    fn eligible_siblings(&self) -> impl Iterator<Item = &Sibling> {
         self.siblings
             .iter()
             .filter(|sibling| !sibling.failed && !sibling.no_failover)

@@ -21,8 +21,9 @@ pub enum ReplicaStage {
     WaitingForSnapshot,
     /// The snapshot is being sent (`send_bulk`).
     Receiving,
-    /// The EOF marker was sent (`send_bulk`). The stream is withheld until the first ACK, because
-    /// the replica detects the marker only at the end of its input.
+    /// A diskless snapshot and its EOF marker have been sent (`send_bulk` in INFO). The command
+    /// stream is withheld until the replica's first ACK, because the replica recognizes the marker
+    /// only if no bytes follow it.
     WaitingForAck,
     /// The replica is receiving the stream (`online`).
     Online,
@@ -51,8 +52,9 @@ pub struct ReplicaInfo<'a> {
     pub port: u16,
     /// The sync stage.
     pub stage: ReplicaStage,
-    /// The state shown in INFO. A transfer shows as `send_bulk` only if it is sent from a file. It
-    /// shows as `wait_bgsave` while the file is written, and during a diskless transfer.
+    /// The replica's `state` in `INFO replication`. During a full resync, it is `send_bulk` only
+    /// while a finished RDB file is being sent. It is `wait_bgsave` while that file is being
+    /// written, and during a diskless transfer.
     pub state: &'static str,
     /// The offset that the replica has acknowledged as processed.
     pub acked: ReplOffset,
@@ -96,18 +98,18 @@ pub(super) struct Peer {
     pub(super) plain: bool,
     /// Whether the whole snapshot has been queued.
     pub(super) payload_done: bool,
-    /// Whether the payload length has been queued.
+    /// Whether the `$<length>` header of the snapshot has been queued for this replica.
     pub(super) payload_announced: bool,
     pub(super) payload_marked: bool,
     /// Reply lines and snapshot bytes to send before the stream.
     pub(super) queue: VecDeque<Bytes>,
-    /// Bytes in `queue`.
+    /// Total length in bytes of the buffers in `queue`.
     pub(super) queued: usize,
     /// Offset up to which the stream has been written to the socket.
     pub(super) cursor: ReplOffset,
     pub(super) acked: ReplOffset,
     pub(super) fsynced: Option<ReplOffset>,
-    /// Time of the last input from the replica or progress of the snapshot transfer.
+    /// The last time that the replica sent any input or its snapshot transfer made progress.
     pub(super) heard: Instant,
     pub(super) waiting_since: Instant,
     pub(super) soft_since: Option<Instant>,
@@ -126,7 +128,9 @@ impl Peer {
         self.stage == Some(ReplicaStage::WaitingForSnapshot)
     }
 
-    /// Returns `true` if the backlog must retain the bytes after this replica's cursor.
+    /// Returns `true` if this replica is reading the command stream, or will read it after its
+    /// current snapshot. The backlog must then keep every byte that has not been sent to the
+    /// replica.
     pub(super) fn reads_stream(&self) -> bool {
         let started =
             matches!(self.stage, Some(stage) if stage != ReplicaStage::WaitingForSnapshot);
@@ -150,9 +154,11 @@ impl Peer {
     }
 
     fn state(&self) -> Option<&'static str> {
-        let waits = self.payload_marked || !self.payload_announced;
+        let shows_as_waiting = self.payload_marked || !self.payload_announced;
         Some(match self.stage? {
-            ReplicaStage::Receiving if waits => ReplicaStage::WaitingForSnapshot.as_str(),
+            ReplicaStage::Receiving if shows_as_waiting => {
+                ReplicaStage::WaitingForSnapshot.as_str()
+            }
             stage => stage.as_str(),
         })
     }

@@ -14,30 +14,34 @@ use crate::replconf::SnapshotFilter;
 /// The framing of a snapshot on the replication link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SnapshotForm {
-    /// `$<length>`, required for replicas without `capa eof`. The driver must call
-    /// [`Primary::snapshot_length`] before sending any data.
+    /// The snapshot is preceded by `$<length>`, as replicas without `capa eof` require. The caller
+    /// must call [`Primary::snapshot_length`] before passing in any data.
     Counted,
-    /// `$EOF:<mark>`, which allows sending the snapshot while it is being produced.
+    /// The snapshot is preceded by `$EOF:<mark>` and followed by the same 40-byte mark. Its length
+    /// need not be known, so it can be sent while it is being produced.
     Marked,
 }
 
-/// The server whose RDB format a snapshot uses where Redis and Valkey differ.
+/// The RDB variant that a snapshot must use for hash fields with a TTL, which Redis and Valkey
+/// encode differently.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SnapshotReader {
-    /// Redis 7.4 or newer, which does not announce its version.
+    /// The encoding of Redis 7.4 and newer. It is used for replicas that announce no version,
+    /// because Redis never announces one.
     Redis,
-    /// Valkey 9 or newer.
+    /// The encoding of Valkey 9 and newer.
     Valkey,
 }
 
 /// The parameters of a snapshot that replicas are waiting for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SnapshotRequest {
-    /// The framing.
+    /// How the end of the snapshot is indicated: by a length prefix or by an EOF marker.
     pub form: SnapshotForm,
     /// The data to include.
     pub filter: SnapshotFilter,
-    /// The required RDB format, if it matters. See [`Primary::set_timed_fields`].
+    /// The RDB variant (Redis or Valkey) that the replicas need, or `None` if either will do. The
+    /// variants differ only for hash fields with a TTL; see [`Primary::set_timed_fields`].
     pub reader: Option<SnapshotReader>,
 }
 
@@ -57,7 +61,8 @@ pub(super) struct Snapshot {
     request: SnapshotRequest,
     offset: ReplOffset,
     mark: EofMark,
-    /// The header has been sent, so no replica can join any more.
+    /// Whether the snapshot's `$<length>` or `$EOF:` header has been queued. After that, no further
+    /// replica can share this snapshot.
     announced: bool,
     members: BTreeSet<ReplicaKey>,
 }
@@ -80,21 +85,22 @@ impl Primary {
 
     /// Returns `true` if the replica's version cannot load the current dataset.
     pub(super) fn needs_upgrade(&self, peer: &Peer) -> bool {
-        self.depends_on_reader(peer) && peer.reader().is_none()
+        self.needs_specific_flavor(peer) && peer.reader().is_none()
     }
 
-    fn depends_on_reader(&self, peer: &Peer) -> bool {
+    fn needs_specific_flavor(&self, peer: &Peer) -> bool {
         self.timed_fields && peer.filter == SnapshotFilter::Everything
     }
 
     /// Returns `true` if `peer` can use a snapshot made for `request`.
-    fn suits(&self, request: SnapshotRequest, peer: &Peer) -> bool {
+    fn is_compatible(&self, request: SnapshotRequest, peer: &Peer) -> bool {
         request.filter == peer.filter
             && (request.reader.is_none() || request.reader == peer.reader())
     }
 
-    /// Returns the snapshot to start now, if one is due and none is running. Call this after
-    /// [`PrimaryEvent::SnapshotWanted`], then call [`Primary::full_sync_started`] on starting it.
+    /// Returns the parameters of the snapshot that should start now, or `None` if none is due or
+    /// one is already running. Call this after [`PrimaryEvent::SnapshotWanted`], and call
+    /// [`Primary::full_sync_started`] when starting the snapshot.
     #[must_use]
     pub fn snapshot_wanted(&self, now: Now) -> Option<SnapshotRequest> {
         let (due, request) = self.next_snapshot()?;
@@ -109,17 +115,19 @@ impl Primary {
             return None;
         }
         self.stream.open(self.config.backlog_size);
-        // Replicas that need a different snapshot may be due as well.
+        // Allow another `SnapshotWanted` event, because replicas that cannot use this snapshot may
+        // be waiting for a different one.
         self.snapshot_asked = None;
         let members: BTreeSet<ReplicaKey> = self
             .peers
             .iter()
-            .filter(|(_, peer)| peer.is_waiting() && self.suits(request, peer))
+            .filter(|(_, peer)| peer.is_waiting() && self.is_compatible(request, peer))
             .map(|(key, _)| *key)
             .collect();
         let marked = request.form == SnapshotForm::Marked;
         let (history, mark) = (self.history(), EofMark::random(&mut self.rng));
-        // Force a SELECT, because the receivers do not know the stream's selected database.
+        // Emit a SELECT before the next command, because the replicas that load this snapshot do
+        // not know which database the stream has selected.
         self.stream_db = None;
         for key in &members {
             self.begin_payload(now, *key, history, marked.then_some(mark));
@@ -139,8 +147,8 @@ impl Primary {
         })
     }
 
-    /// Announces the length in bytes of a finished [`SnapshotForm::Counted`] snapshot. Pass its
-    /// data to [`Primary::snapshot_chunk`] next.
+    /// Sends the `$<length>` header of a length-prefixed ([`SnapshotForm::Counted`]) snapshot that
+    /// has been fully produced. Pass the snapshot's data to [`Primary::snapshot_chunk`] next.
     pub fn snapshot_length(&mut self, len: u64) {
         let Some(snapshot) = self
             .snapshot
@@ -173,7 +181,8 @@ impl Primary {
         }
     }
 
-    /// Returns the free bytes in the slowest receiver's queue, or zero if no snapshot is running.
+    /// Returns how many more bytes should be passed to [`Primary::snapshot_chunk`] now, which is
+    /// the free space in the slowest replica's send queue. Returns zero if no snapshot is running.
     #[must_use]
     pub fn snapshot_room(&self) -> usize {
         if self.snapshot.is_none() {
@@ -183,7 +192,8 @@ impl Primary {
         self.config.snapshot_queue_len.saturating_sub(queued)
     }
 
-    /// Returns the receiver of the running snapshot with the most unwritten bytes, and their count.
+    /// Returns the replica that has the most unsent bytes of the running snapshot, and the number
+    /// of those bytes.
     #[must_use]
     pub fn slowest_receiver(&self) -> Option<(ReplicaKey, usize)> {
         let members = self.snapshot.as_ref()?.members.iter();
@@ -243,7 +253,7 @@ impl Primary {
         };
         let joined = self.snapshot.as_ref().filter(|snapshot| {
             !snapshot.announced
-                && self.suits(snapshot.request, peer)
+                && self.is_compatible(snapshot.request, peer)
                 && self.stream.covers(snapshot.offset)
         });
         match joined.map(|snapshot| snapshot.offset) {
@@ -261,7 +271,8 @@ impl Primary {
         }
     }
 
-    /// Removes a receiver, and abandons the snapshot if none remain.
+    /// Removes a replica from the running snapshot's recipients, and abandons the snapshot if it
+    /// was the last one.
     pub(super) fn leave_snapshot(&mut self, key: ReplicaKey) {
         let Some(snapshot) = &mut self.snapshot else {
             return;
@@ -279,15 +290,16 @@ impl Primary {
         let mut request = SnapshotRequest {
             form: SnapshotForm::Counted,
             filter: first.filter,
-            reader: first.reader().filter(|_| self.depends_on_reader(first)),
+            reader: first.reader().filter(|_| self.needs_specific_flavor(first)),
         };
-        let group = || waiting().filter(|peer| self.suits(request, peer));
+        let group = || waiting().filter(|peer| self.is_compatible(request, peer));
         let since = || group().map(|peer| peer.waiting_since);
         let marked = group().all(|peer| peer.capa_eof)
             && (self.config.diskless_sync || first.filter != SnapshotFilter::Everything);
-        let enough = self.config.diskless_sync_max_replicas;
-        let immediate = !marked || (enough > 0 && group().count() >= enough);
-        // The delay counts from the first replica, so that later ones do not extend it.
+        let max_replicas = self.config.diskless_sync_max_replicas;
+        let immediate = !marked || (max_replicas > 0 && group().count() >= max_replicas);
+        // `repl-diskless-sync-delay` counts from the arrival of the first waiting replica, so that
+        // later replicas do not extend it.
         let due = if immediate {
             since().max()?
         } else {
@@ -299,7 +311,8 @@ impl Primary {
         Some((due, request))
     }
 
-    /// Emits `SnapshotWanted` if a snapshot is due, once per due time.
+    /// Emits `SnapshotWanted` if a snapshot should start now, unless the event was already emitted
+    /// for that snapshot.
     pub(super) fn request_if_due(&mut self, now: Now) {
         let due = self.next_snapshot().map(|(due, _)| due);
         if self.snapshot_wanted(now).is_some() && due != self.snapshot_asked {
@@ -314,7 +327,8 @@ impl Primary {
         due.filter(|due| self.snapshot.is_none() && self.snapshot_asked != Some(*due))
     }
 
-    /// Returns `true` if the replica has no payload header yet, so that keepalives are allowed.
+    /// Returns `true` if the replica is still waiting for the `$<length>` or `$EOF:` header of its
+    /// snapshot. Keepalive newlines may be sent only before that header.
     pub(super) fn expects_header(&self, key: ReplicaKey) -> bool {
         let unannounced = self
             .snapshot
@@ -350,7 +364,9 @@ impl Primary {
         self.events.push_back(PrimaryEvent::Output(key));
     }
 
-    /// Advances a receiver to its next stage once its whole payload is written.
+    /// Checks whether the whole snapshot has been written to the replica's socket. If so, puts the
+    /// replica online, waits for its first ACK (after an EOF marker), or disconnects it (for
+    /// `rdb-only`).
     pub(super) fn payload_progress(&mut self, now: Now, key: ReplicaKey) {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;

@@ -22,11 +22,13 @@ pub(super) struct Stream {
     replid: ReplId,
     /// The previous replication ID, and the first offset for which it is not valid.
     previous: Option<(ReplId, u64)>,
-    /// The offset while there is no backlog, during which it does not advance.
+    /// The replication offset to report while there is no backlog. Without a backlog, the offset
+    /// does not advance.
     frozen_offset: ReplOffset,
     backlog: Option<Backlog>,
     longest: Longest,
-    /// Bytes appended since the last lag check.
+    /// Number of bytes appended since the replicas' lag was last checked against the output buffer
+    /// limit.
     unchecked: u64,
 }
 
@@ -112,11 +114,11 @@ impl Stream {
     /// Returns the offset for a partial resync, if the ID matches and the backlog covers it.
     pub(super) fn continuation(&self, request: PsyncRequest) -> Option<ReplOffset> {
         let (replid, offset) = (request.replid?, request.offset()?);
-        let ours = replid == self.replid
+        let replid_matches = replid == self.replid
             || self
                 .previous
                 .is_some_and(|(previous, first)| replid == previous && offset.0 < first);
-        (ours && self.covers(offset)).then_some(offset)
+        (replid_matches && self.covers(offset)).then_some(offset)
     }
 
     pub(super) fn covers(&self, offset: ReplOffset) -> bool {
@@ -130,7 +132,8 @@ impl Stream {
         found.unwrap_or(&[])
     }
 
-    /// Appends bytes to the backlog. Returns `true` if a lag check is due.
+    /// Appends bytes to the backlog. Returns `true` if it is time to check the replicas' lag
+    /// against the output buffer limit.
     pub(super) fn append(&mut self, bytes: &[u8]) -> bool {
         let Some(backlog) = &mut self.backlog else {
             return false;
@@ -141,11 +144,11 @@ impl Stream {
             self.longest = Longest { len, end };
         }
         self.unchecked += len;
-        let is_time = self.unchecked >= LAG_CHECK_EVERY;
-        if is_time {
+        let check_due = self.unchecked >= LAG_CHECK_EVERY;
+        if check_due {
             self.unchecked = 0;
         }
-        is_time
+        check_due
     }
 
     /// Trims the backlog, keeping all bytes after `slowest`, the slowest replica's offset.

@@ -32,13 +32,14 @@ pub enum PsyncAnswer {
 /// The reply to send to a `REPLCONF` command.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum ReplconfReply {
-    /// `+OK`
+    /// Reply with `+OK`.
     Ok,
-    /// No reply, as for `getack` or for `ack` from a client that is not a replica.
+    /// Send no reply. This applies to `REPLCONF GETACK`, and to `REPLCONF ACK` from a client that
+    /// is not a replica.
     Silent,
     /// No reply. The replica acknowledged an offset, so recheck the clients blocked in `WAIT`.
     Acked,
-    /// This error reply.
+    /// Reply with this error.
     Refused(PsyncRefusal),
 }
 
@@ -191,8 +192,8 @@ impl Primary {
 
     fn start_timers(&mut self, now: Now) {
         self.no_replicas_since = None;
-        // Offset PINGs by half a tick. Other once-per-second activity, such as ACKs, may also start
-        // now and would otherwise always coincide with a PING.
+        // Shift the PING schedule by half a second. Other once-per-second activity, such as the
+        // replica's ACKs, may also start now and would otherwise always coincide with a PING.
         let (ping, tick) = (now.instant + TICK / 2, now.instant + TICK);
         self.ping_base.get_or_insert(ping);
         self.next_tick.get_or_insert(tick);
@@ -204,7 +205,8 @@ impl Primary {
             return ReplconfReply::Silent;
         };
         peer.heard = now.instant;
-        // Clamp the ACK, because a replica cannot be ahead of the stream.
+        // Cap the acknowledged offset at this primary's own, because a replica cannot have
+        // processed bytes that were never sent.
         peer.acked = peer.acked.max(offset.min(end));
         if peer.stage == Some(ReplicaStage::WaitingForAck) && peer.queue.is_empty() {
             peer.stage = Some(ReplicaStage::Online);

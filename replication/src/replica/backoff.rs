@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delay_doubles_and_resets_after_stable_link() {
+    fn retry_delay_doubles_and_resets_once_link_has_stayed_up() {
         let (first, longest) = (Duration::from_secs(1), Duration::from_secs(5));
         let at = |secs: u64| Instant::from_micros(secs * 1_000_000);
         let mut backoff = Backoff::default();

@@ -24,11 +24,11 @@ use crate::psync::{PsyncReply, PsyncRequest};
 pub(super) enum Reply {
     Ping,
     Auth,
-    /// An error reply to REPLCONF is ignored.
+    /// The reply to a REPLCONF command. An error is ignored, and the handshake continues.
     Replconf,
     /// The first line of the reply to `CLUSTER MYID`: a bulk header or an error.
     NodeIdHeader,
-    /// The second line of that reply.
+    /// The second line of the reply to `CLUSTER MYID`, which holds the node ID.
     NodeId,
 }
 
@@ -36,13 +36,14 @@ pub(super) enum Reply {
 const CLUSTER_DISABLED: &[u8] = b"-ERR This instance has cluster support disabled";
 
 impl Replica {
-    /// Sets the cluster node that the following handshakes have to reach. `None`, the default,
-    /// accepts any server.
+    /// Sets the cluster node ID that the primary must have in subsequent handshakes. `None`, the
+    /// default, accepts any server.
     ///
-    /// The handshake checks the node ID with `CLUSTER MYID`. If the server refuses that command,
-    /// the handshake stops before PSYNC until [`Replica::confirm_primary`] is called. With a
-    /// `masteruser` it always does: such users usually lack the permission, and each attempt would
-    /// be recorded in the primary's `ACL LOG`.
+    /// The handshake checks the ID with `CLUSTER MYID`. If the server rejects that command, the
+    /// handshake waits for [`Replica::confirm_primary`] before it sends PSYNC. If `masteruser` is
+    /// set, the handshake skips `CLUSTER MYID` and always waits. A replication user usually lacks
+    /// the permission for that command, and each denial would be recorded in the primary's
+    /// `ACL LOG`.
     pub const fn expect_primary(&mut self, node: Option<NodeId>) {
         self.expected = node;
     }
@@ -56,10 +57,12 @@ impl Replica {
         }
     }
 
-    /// Sends PSYNC if the handshake waits for confirmation, and does nothing otherwise.
+    /// Confirms that the connected server is the expected primary, so that the handshake proceeds
+    /// to PSYNC. Does nothing unless the handshake is waiting for this confirmation.
     ///
-    /// Call this only with evidence that is newer than the connection, such as the expected
-    /// node's reply to a cluster bus PING sent after [`Replica::unconfirmed_primary`] returned it.
+    /// Call this only with evidence that is newer than the connection. For example, send the
+    /// expected node a cluster bus PING once [`Replica::unconfirmed_primary`] returns its ID, and
+    /// confirm when that node replies.
     pub fn confirm_primary(&mut self) {
         if matches!(self.phase, Phase::AwaitingConfirmation) {
             self.request_sync();
@@ -80,7 +83,7 @@ impl Replica {
         let Phase::Handshake(awaited) = &mut self.phase else {
             return;
         };
-        let refused = match awaited.pop_front() {
+        let failure = match awaited.pop_front() {
             Some(Reply::Ping) if !is_acceptable_ping_reply(&line) => {
                 Some(DisconnectReason::Refused(line))
             }
@@ -105,8 +108,8 @@ impl Replica {
             _ => None,
         };
         let all_answered = awaited.is_empty();
-        if refused.is_some() {
-            self.disconnect(now, refused);
+        if failure.is_some() {
+            self.disconnect(now, failure);
         } else if all_answered && self.introduced {
             if self.identified || self.expected.is_none() {
                 self.request_sync();
@@ -114,12 +117,12 @@ impl Replica {
                 self.phase = Phase::AwaitingConfirmation;
             }
         } else if all_answered {
-            self.introduce();
+            self.send_auth_and_replconf();
         }
     }
 
     /// Pipelines AUTH, the REPLCONF options and, if needed, `CLUSTER MYID`.
-    fn introduce(&mut self) {
+    fn send_auth_and_replconf(&mut self) {
         let mut out = Vec::new();
         let mut awaited = VecDeque::new();
         if let Some(credentials) = &self.config.credentials {
@@ -211,7 +214,7 @@ impl Replica {
         let offset = history.offset;
         self.stream.restart(offset);
         self.events.push_back(ReplicaEvent::Continue { renamed });
-        self.go_streaming(now);
+        self.start_streaming(now);
     }
 }
 

@@ -10,7 +10,7 @@ use crate::psync::{EofMark, MARK_LEN};
 
 #[derive(Debug)]
 pub(super) enum Payload {
-    /// The number of payload bytes remaining.
+    /// A snapshot with a length prefix. Holds the number of bytes still to be received.
     Counted(u64),
     /// A payload that ends with an EOF marker.
     Marked {
@@ -42,7 +42,7 @@ impl Payload {
                 *left == 0
             }
             Self::Marked { mark, tail } => {
-                let (before, between) = take_but_tail(tail, input);
+                let (before, between) = take_all_except_tail(tail, input);
                 for bytes in [before, between] {
                     if !bytes.is_empty() {
                         emit(bytes);
@@ -54,8 +54,9 @@ impl Payload {
     }
 }
 
-/// Consumes `input`, keeps the last `MARK_LEN` bytes in `tail`, and returns the bytes before them.
-fn take_but_tail(tail: &mut BytesMut, input: &mut BytesMut) -> (Bytes, Bytes) {
+/// Consumes `input` and leaves the last 40 bytes received in `tail`, because they may be the EOF
+/// marker. Returns all earlier bytes, which are snapshot data, as two consecutive buffers.
+fn take_all_except_tail(tail: &mut BytesMut, input: &mut BytesMut) -> (Bytes, Bytes) {
     if input.len() >= MARK_LEN {
         let before = tail.split().freeze();
         let between = input.split_to(input.len() - MARK_LEN).freeze();

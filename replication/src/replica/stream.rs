@@ -35,18 +35,21 @@ pub(super) enum Advance {
 #[derive(Clone, Copy, Debug)]
 enum Transaction {
     None,
-    /// EXEC has not arrived. The first command is at `body`, and parsing has reached `scanned`.
+    /// MULTI has arrived, but EXEC has not. `body` is the buffer position of the transaction's
+    /// first command, and `scanned` is the position that the search for EXEC has reached.
     Open {
         body: usize,
         scanned: usize,
     },
-    /// The transaction is buffered up to `end`, and its commands are being returned.
-    Whole {
+    /// The whole transaction has arrived and ends at buffer position `end`. Its commands are now
+    /// being returned to the caller one by one.
+    Complete {
         end: usize,
     },
 }
 
-/// The role of a command in the replication protocol.
+/// How the replica treats a command in the replication stream. `Command` is applied to the dataset,
+/// and all other kinds are handled by the replica itself.
 enum CommandKind {
     Multi,
     Exec,
@@ -91,7 +94,8 @@ impl Default for Stream {
 }
 
 impl Stream {
-    /// Copies the offset and database of `other`, so that this stream can act as its placeholder.
+    /// Copies the replication offset and selected database of `other`. This empty stream can then
+    /// report them while `other` is moved out by `Replica::lend_received`.
     pub(super) const fn copy_position(&mut self, other: &Self) {
         self.offset = other.offset;
         self.db = other.db;
@@ -118,7 +122,7 @@ impl Stream {
         self.db = db;
     }
 
-    /// Takes all of `bytes`, without copying when nothing is pending.
+    /// Moves all of `bytes` into the input buffer. No data is copied if that buffer is empty.
     pub(super) fn push(&mut self, bytes: &mut BytesMut) {
         self.starved = false;
         if self.input.is_empty() {
@@ -129,12 +133,14 @@ impl Stream {
         }
     }
 
-    /// Sets the offset at which the stream starts. Buffered bytes are kept and follow that offset.
+    /// Sets the replication offset after a resync. Bytes that are already buffered are kept, and
+    /// count as the first bytes after that offset.
     pub(super) fn restart(&mut self, offset: ReplOffset) {
         self.offset = offset;
     }
 
-    /// Drops unprocessed bytes after a disconnection. Processed bytes can still be collected.
+    /// Drops the unprocessed input after a disconnection. Bytes that were already processed stay
+    /// available to `take_processed`, for forwarding to sub-replicas.
     pub(super) fn interrupt(&mut self) {
         self.input.truncate(self.processed);
         self.next = self.processed;
@@ -149,7 +155,8 @@ impl Stream {
         self.interrupt();
     }
 
-    /// Parses up to the next command for the caller, and stays there until [`Stream::applied`].
+    /// Parses input until it reaches a command that the caller must handle, or runs out of bytes.
+    /// Repeated calls stop at the same command until [`Stream::applied`] is called.
     pub(super) fn advance(&mut self) -> Result<Advance, StreamError> {
         loop {
             if self.current.is_some() {
@@ -192,7 +199,7 @@ impl Stream {
     pub(super) fn current(&self) -> Option<StreamCommand<'_>> {
         let len = self.current?;
         let rest = self.input.get(self.next..)?;
-        let in_transaction = matches!(self.transaction, Transaction::Whole { .. });
+        let in_transaction = matches!(self.transaction, Transaction::Complete { .. });
         Some(StreamCommand {
             args: self.parser.args(rest),
             raw: rest.get(..len)?,
@@ -203,7 +210,7 @@ impl Stream {
 
     pub(super) fn applied(&mut self) {
         if let Some(len) = self.current.take() {
-            self.pass(self.next + len);
+            self.consume_to(self.next + len);
         }
     }
 
@@ -219,11 +226,12 @@ impl Stream {
                 *body -= taken;
                 *scanned -= taken;
             }
-            Transaction::Whole { end } => *end -= taken,
+            Transaction::Complete { end } => *end -= taken,
         }
         let processed = self.input.split_to(taken).freeze();
         if self.input.len() < taken / 2 {
-            // Copy a small remainder, which would otherwise keep the whole allocation alive.
+            // The remaining input is small but shares its allocation with the processed bytes. Copy
+            // it, so that the large allocation can be freed.
             self.input = BytesMut::from(&self.input[..]);
         }
         Some(processed)
@@ -236,18 +244,19 @@ impl Stream {
         }
     }
 
-    /// Handles the `len`-byte command at position `at`. Returns `Some` if the caller must act.
+    /// Handles the `len`-byte command at buffer position `at`. Returns `Some` if the caller must
+    /// apply the command or reply to it, and `None` if parsing can continue.
     fn step(&mut self, at: usize, len: usize, kind: CommandKind) -> Option<Advance> {
         let end = at + len;
         if let Transaction::Open { body, .. } = self.transaction {
             match kind {
                 CommandKind::Exec => {
                     self.next = body;
-                    self.transaction = Transaction::Whole { end };
+                    self.transaction = Transaction::Complete { end };
                 }
                 CommandKind::Discard => {
                     self.transaction = Transaction::None;
-                    self.pass(end);
+                    self.consume_to(end);
                 }
                 _ => self.transaction = Transaction::Open { body, scanned: end },
             }
@@ -277,15 +286,16 @@ impl Stream {
             | CommandKind::Discard
             | CommandKind::Nothing => {}
         }
-        self.pass(end);
+        self.consume_to(end);
         None
     }
 
-    /// Moves to position `end`, and advances the offset unless a transaction is still in progress.
-    fn pass(&mut self, end: usize) {
+    /// Marks the input up to buffer position `end` as consumed, and advances the replication
+    /// offset. Inside a transaction, the offset advances only once the EXEC is consumed.
+    fn consume_to(&mut self, end: usize) {
         self.next = end;
         match self.transaction {
-            Transaction::Whole { end: last } if end < last => return,
+            Transaction::Complete { end: last } if end < last => return,
             _ => self.transaction = Transaction::None,
         }
         self.offset = self.offset.advance((end - self.processed) as u64);
@@ -297,7 +307,7 @@ fn kind(args: Args<'_>) -> Result<CommandKind, StreamError> {
     let Some(name) = args.first() else {
         return Ok(CommandKind::Nothing);
     };
-    // Fast path: all the names below have 4 to 8 bytes.
+    // Most commands can skip the comparisons below, which all match names of 4 to 8 bytes.
     if !matches!(name.len(), 4..=8) {
         return Ok(CommandKind::Command);
     }

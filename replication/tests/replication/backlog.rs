@@ -7,10 +7,11 @@ use shoal_slots::ReplOffset;
 #[derive(Clone, Debug)]
 enum Step {
     Append(usize),
-    /// Trim with the slowest replica this many bytes before the end.
+    /// Trim the backlog. `Some(n)` simulates a replica that lags `n` bytes behind the end of the
+    /// backlog.
     Trim(Option<u64>),
     Resize(u64),
-    /// Read at this many bytes before the end.
+    /// Read from the backlog, starting this many bytes before its end.
     Read(u64),
 }
 
@@ -27,7 +28,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn backlog_matches_vec_model(start in prop_oneof![Just(0u64), 0..u64::from(u32::MAX)], steps in prop::collection::vec(step(), 1..60)) {
+    fn backlog_reads_match_plain_vec_after_random_appends_and_trims(start in prop_oneof![Just(0u64), 0..u64::from(u32::MAX)], steps in prop::collection::vec(step(), 1..60)) {
         let mut backlog = Backlog::new(64 * 1024, ReplOffset(start));
         let mut all: Vec<u8> = Vec::new();
         for step in steps {
@@ -44,9 +45,9 @@ proptest! {
                     prop_assert!(reader.is_none_or(|reader| backlog.start().0 <= reader));
                     prop_assert!(backlog.start() >= before);
                     let wanted = backlog.size().min(backlog.end().0 - before.0);
-                    prop_assert!(backlog.len() >= wanted, "never less than asked for");
+                    prop_assert!(backlog.len() >= wanted, "trimmed below the configured size");
                     if reader.is_none() {
-                        prop_assert!(backlog.len() < backlog.size() + 2 * BACKLOG_SIZE_MIN, "and hardly more");
+                        prop_assert!(backlog.len() < backlog.size() + 2 * BACKLOG_SIZE_MIN, "kept far more than the configured size");
                     }
                 }
                 Step::Resize(size) => {
@@ -66,7 +67,8 @@ proptest! {
                 }
             }
             prop_assert_eq!(backlog.end().0, start + all.len() as u64);
-            // The chunk queue may keep up to 256 unused entries.
+            // Allow for the backlog's `VecDeque` of chunks, which may have up to 256 unused
+            // entries.
             let queue = 64 * (backlog.len() / BACKLOG_SIZE_MIN + 256);
             prop_assert!(backlog.memory() as u64 <= backlog.len() + 2 * BACKLOG_SIZE_MIN + queue);
         }

@@ -31,7 +31,10 @@ fn commands(bytes: &[u8]) -> Vec<Command> {
     let mut parser = RequestParser::new(Limits::default());
     let (mut rest, mut all) = (bytes, Vec::new());
     loop {
-        match parser.parse(rest).expect("a recorded command") {
+        match parser
+            .parse(rest)
+            .expect("the capture holds valid commands")
+        {
             Progress::Request { consumed } => {
                 all.push(parser.args(rest).iter().map(<[u8]>::to_vec).collect());
                 rest = &rest[consumed..];
@@ -154,7 +157,9 @@ fn parts(bytes: &[u8]) -> Vec<&[u8]> {
     parts
 }
 
-/// Replays each capture of `case` into a `Replica` and checks the timing-independent output.
+/// Feeds the primary's side of each capture named `case` into a `Replica`, in reads of several
+/// sizes. The replica must send the same commands as the real one did. ACKs are compared only by
+/// offset, because their number depends on timing.
 fn check(case: &str, verify: impl Fn(&Outcome, &Replica)) {
     let mut seen = 0;
     for server in SERVERS {
@@ -183,15 +188,16 @@ fn check(case: &str, verify: impl Fn(&Outcome, &Replica)) {
             for ours in sent.iter().filter(|c| is_ack(c)) {
                 assert!(
                     acks.any(|theirs| theirs[2] == ours[2]),
-                    "{server} {case}: {ours:?} was never sent"
+                    "{server} {case}: the real replica never sent {ours:?}"
                 );
             }
-            // This replica must pass through every offset that the real one acknowledged.
+            // Every offset that the real replica acknowledged must also occur as an offset of the
+            // `Replica` under test.
             for theirs in recorded.iter().filter(|c| is_ack(c) && chunk == 1) {
                 let offset: u64 = text(&theirs[2]).parse().unwrap();
                 assert!(
                     outcome.offsets.contains(&offset),
-                    "{server} {case}: never at {offset}"
+                    "{server} {case}: the replica never had offset {offset}"
                 );
             }
             whole.push(outcome.sent.clone());
@@ -199,13 +205,13 @@ fn check(case: &str, verify: impl Fn(&Outcome, &Replica)) {
         }
         assert!(
             whole.windows(2).all(|pair| pair[0] == pair[1]),
-            "{server} {case}: chunks must not matter"
+            "{server} {case}: the output depends on the read size"
         );
     }
     assert!(seen >= 1, "no recording of {case}");
 }
 
-fn is_rdb(outcome: &Outcome) {
+fn assert_rdb_received(outcome: &Outcome) {
     assert!(
         outcome.payload.starts_with(b"REDIS00"),
         "{}",
@@ -214,7 +220,7 @@ fn is_rdb(outcome: &Outcome) {
 }
 
 #[test]
-fn captured_full_resyncs_replay() {
+fn replica_completes_full_resyncs_captured_from_redis_and_valkey() {
     for case in [
         "full-diskless",
         "full-diskless-delayed",
@@ -224,7 +230,7 @@ fn captured_full_resyncs_replay() {
         "auth-user",
     ] {
         check(case, |outcome, replica| {
-            is_rdb(outcome);
+            assert_rdb_received(outcome);
             assert_eq!(replica.link(), LinkState::Up);
             let full = outcome
                 .events
@@ -236,7 +242,7 @@ fn captured_full_resyncs_replay() {
 }
 
 #[test]
-fn getack_reply_excludes_getack_bytes() {
+fn ack_offset_in_reply_to_getack_excludes_the_getack_command() {
     check("full-diskless", |outcome, replica| {
         let acks: Vec<Command> = commands(&outcome.sent).into_iter().filter(is_ack).collect();
         assert_eq!(
@@ -249,7 +255,7 @@ fn getack_reply_excludes_getack_bytes() {
 }
 
 #[test]
-fn captured_partial_resyncs_replay() {
+fn replica_completes_partial_resyncs_captured_from_redis_and_valkey() {
     check("partial", |outcome, replica| {
         assert!(
             outcome
@@ -280,7 +286,7 @@ fn captured_partial_resyncs_replay() {
 }
 
 #[test]
-fn captured_error_replies_disconnect_replica() {
+fn replica_disconnects_on_auth_loading_and_nomasterlink_errors() {
     let assert_disconnected = |outcome: &Outcome, with: &[u8]| {
         let last = outcome.events.last();
         let Some(ReplicaEvent::Disconnect(
@@ -306,10 +312,10 @@ fn captured_error_replies_disconnect_replica() {
         assert_disconnected(outcome, b"-NOMASTERLINK");
         assert!(
             replica.history().is_some(),
-            "what we have is still worth offering"
+            "the replica must keep its replication ID and offset"
         );
         let retry = replica.poll_timeout().unwrap();
-        assert!(retry > Instant::ORIGIN, "not at once");
+        assert!(retry > Instant::ORIGIN, "the retry must be delayed");
     });
 }
 
@@ -381,6 +387,7 @@ fn redis_cli_sync_requests_receive_snapshot() {
             "{replica}"
         );
     }
-    // `--cluster backup` sends only SYNC.
+    // `redis-cli --cluster backup` sends SYNC without any REPLCONF, so it gets a length-prefixed
+    // snapshot.
     assert_eq!(primary_output(b"SYNC\r\n"), "$3\r\nRDB");
 }

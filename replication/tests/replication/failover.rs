@@ -13,7 +13,7 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset};
 const NODE_TIMEOUT: Duration = Duration::from_millis(2000);
 
 #[derive(Clone, Copy)]
-struct Setting {
+struct Settings {
     timing: Timing,
     shards: usize,
     replicas: usize,
@@ -63,7 +63,7 @@ struct Node {
     alive: bool,
     epoch: Epoch,
     offset: ReplOffset,
-    heard: BTreeMap<usize, (ReplOffset, Instant)>,
+    reported_offsets: BTreeMap<usize, (ReplOffset, Instant)>,
     failed: BTreeMap<usize, Instant>,
     /// The primary and config epoch of each shard, in this node's view.
     view: Vec<(usize, Epoch)>,
@@ -74,7 +74,7 @@ struct Node {
 }
 
 struct Run {
-    setting: Setting,
+    settings: Settings,
     rng: Pcg64Mcg,
     now: u64,
     sequence: u64,
@@ -82,7 +82,7 @@ struct Run {
     nodes: Vec<Node>,
     /// The actual primary and config epoch of each shard.
     primaries: Vec<(usize, Epoch)>,
-    victims: Vec<usize>,
+    failed_shards: Vec<usize>,
     links: BTreeMap<(usize, usize), u64>,
     winners: BTreeMap<Epoch, usize>,
     /// When each shard got a new primary, in microseconds after the failure.
@@ -90,39 +90,39 @@ struct Run {
 }
 
 impl Run {
-    fn new(seed: u64, setting: Setting) -> Self {
+    fn new(seed: u64, settings: Settings) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
-        let count = setting.shards * (1 + setting.replicas);
+        let count = settings.shards * (1 + settings.replicas);
         let nodes: Vec<Node> = (0..count)
             .map(|index| Node {
                 id: NodeId::random(&mut rng),
-                shard: index % setting.shards,
+                shard: index % settings.shards,
                 alive: true,
-                epoch: Epoch(setting.shards as u64),
+                epoch: Epoch(settings.shards as u64),
                 offset: ReplOffset(1000 + rng.next_u64() % 4),
-                heard: BTreeMap::new(),
+                reported_offsets: BTreeMap::new(),
                 failed: BTreeMap::new(),
-                view: (0..setting.shards)
+                view: (0..settings.shards)
                     .map(|shard| (shard, Epoch(shard as u64)))
                     .collect(),
-                election: Election::new(setting.timing, seed ^ (index as u64) << 20),
-                voter: Voter::new(setting.timing, Epoch(0)),
+                election: Election::new(settings.timing, seed ^ (index as u64) << 20),
+                voter: Voter::new(settings.timing, Epoch(0)),
                 on_disk: Epoch(0),
                 incarnation: 0,
             })
             .collect();
-        let primaries = (0..setting.shards)
+        let primaries = (0..settings.shards)
             .map(|shard| (shard, Epoch(shard as u64)))
             .collect();
         let mut run = Self {
-            setting,
+            settings,
             rng,
             now: 1_000_000,
             sequence: 0,
             queue: BTreeMap::new(),
             nodes,
             primaries,
-            victims: (0..setting.killed).collect(),
+            failed_shards: (0..settings.killed).collect(),
             links: BTreeMap::new(),
             winners: BTreeMap::new(),
             recovered: BTreeMap::new(),
@@ -133,15 +133,15 @@ impl Run {
 
     /// Kills the first `killed` primaries. Each node learns of it after a random delay.
     fn begin(&mut self) {
-        for shard in 0..self.setting.killed {
+        for shard in 0..self.settings.killed {
             self.nodes[shard].alive = false;
             for node in 0..self.nodes.len() {
-                let when = self.now + self.below(self.setting.delay_ms_max * 1000);
+                let when = self.now + self.below(self.settings.delay_ms_max * 1000);
                 self.push(when, Event::LearnsFail { node, shard });
             }
         }
-        for node in self.setting.killed..self.setting.shards {
-            if self.setting.restarts {
+        for node in self.settings.killed..self.settings.shards {
+            if self.settings.restarts {
                 let when = self.now + self.below(3_000_000);
                 self.push(when, Event::Restarts(node));
             }
@@ -165,13 +165,14 @@ impl Run {
         self.queue.insert((when, self.sequence), event);
     }
 
-    /// Sends over an ordered link.
+    /// Sends a message with a random delay, preserving the order of messages between the two nodes.
+    /// Vote requests and votes are dropped with probability `loss_percent`.
     fn send(&mut self, from: usize, to: usize, body: Body) {
         let lossy = matches!(body, Body::Request { .. } | Body::Vote);
-        if from == to || (lossy && self.below(100) < self.setting.loss_percent) {
+        if from == to || (lossy && self.below(100) < self.settings.loss_percent) {
             return;
         }
-        let arrives = self.now + self.below(self.setting.delay_ms_max * 1000);
+        let arrives = self.now + self.below(self.settings.delay_ms_max * 1000);
         let last = self.links.entry((from, to)).or_default();
         *last = arrives.max(*last);
         let (when, epoch) = (*last, self.nodes[from].epoch);
@@ -194,7 +195,7 @@ impl Run {
 
     fn run(mut self) -> Self {
         let end = self.now + 120_000_000;
-        while self.recovered.len() < self.victims.len() {
+        while self.recovered.len() < self.failed_shards.len() {
             let Some(((when, _), event)) = self.queue.pop_first() else {
                 break;
             };
@@ -206,7 +207,7 @@ impl Run {
     }
 
     fn missing(&self) -> BTreeSet<usize> {
-        self.victims
+        self.failed_shards
             .iter()
             .copied()
             .filter(|shard| !self.recovered.contains_key(shard))
@@ -229,7 +230,7 @@ impl Run {
             }
             Event::Persisted { .. } => {}
             Event::Restarts(node) => {
-                let timing = self.setting.timing;
+                let timing = self.settings.timing;
                 let it = &mut self.nodes[node];
                 it.voter = Voter::new(timing, it.on_disk);
                 it.incarnation += 1;
@@ -263,11 +264,13 @@ impl Run {
         self.nodes[to].epoch = self.nodes[to].epoch.max(epoch);
         match body {
             Body::Pong { offset } => {
-                self.nodes[to].heard.insert(from, (offset, now.instant));
+                self.nodes[to]
+                    .reported_offsets
+                    .insert(from, (offset, now.instant));
                 self.poll_election(to);
             }
             Body::Fail(id) => {
-                let shard = (0..self.setting.shards)
+                let shard = (0..self.settings.shards)
                     .find(|shard| self.nodes[*shard].id == id)
                     .unwrap();
                 self.learn_fail(to, shard);
@@ -376,14 +379,14 @@ impl Run {
             .filter(|other| {
                 *other != node && *other != primary && self.nodes[*other].shard == it.shard
             })
-            .filter(|other| *other >= self.setting.shards)
+            .filter(|other| *other >= self.settings.shards)
             .map(|other| Sibling {
                 id: self.nodes[other].id,
                 offset: it
-                    .heard
+                    .reported_offsets
                     .get(&other)
                     .map_or(ReplOffset(0), |(offset, _)| *offset),
-                heard: it.heard.get(&other).map(|(_, heard)| *heard),
+                heard: it.reported_offsets.get(&other).map(|(_, at)| *at),
                 failed: false,
                 no_failover: false,
             })
@@ -397,7 +400,7 @@ impl Run {
             no_failover: false,
             manual: false,
             current_epoch: it.epoch,
-            quorum: self.setting.shards / 2 + 1,
+            quorum: self.settings.shards / 2 + 1,
             offset: it.offset,
             link: PrimaryLink::Down {
                 since: Instant::from_micros(900_000),
@@ -412,7 +415,7 @@ impl Run {
     }
 
     fn poll_election(&mut self, node: usize) {
-        if node >= self.setting.shards
+        if node >= self.settings.shards
             && self.nodes[node]
                 .failed
                 .contains_key(&self.nodes[node].shard)
@@ -429,7 +432,7 @@ impl Run {
             match action {
                 ElectionAction::AnnounceOffset => {
                     let offset = self.nodes[node].offset;
-                    for to in self.setting.shards..self.nodes.len() {
+                    for to in self.settings.shards..self.nodes.len() {
                         if self.nodes[to].shard == shard {
                             self.send(node, to, Body::Pong { offset });
                         }
@@ -441,11 +444,11 @@ impl Run {
                 ElectionAction::RequestVotes { epoch, force } => {
                     assert!(epoch > self.nodes[node].epoch);
                     self.nodes[node].epoch = epoch;
-                    self.ask(node, force);
+                    self.request_votes(node, force);
                 }
                 ElectionAction::RepeatRequest { epoch, force } => {
                     assert_eq!(epoch, self.nodes[node].epoch);
-                    self.ask(node, force);
+                    self.request_votes(node, force);
                 }
                 ElectionAction::Won { epoch } => self.win(node, epoch),
                 other => panic!("{other:?}"),
@@ -453,7 +456,7 @@ impl Run {
         }
     }
 
-    fn ask(&mut self, node: usize, force: bool) {
+    fn request_votes(&mut self, node: usize, force: bool) {
         let config_epoch = self.nodes[node].view[self.nodes[node].shard].1;
         let request = Body::Request {
             config_epoch,
@@ -466,7 +469,10 @@ impl Run {
         let before = self.winners.insert(epoch, node);
         assert_eq!(before, None, "two winners in epoch {epoch}");
         let shard = self.nodes[node].shard;
-        assert!(epoch > self.primaries[shard].1, "an old epoch won");
+        assert!(
+            epoch > self.primaries[shard].1,
+            "the winner's epoch is not newer than the shard's config epoch"
+        );
         self.primaries[shard] = (node, epoch);
         self.nodes[node].view[shard] = (node, epoch);
         self.recovered.entry(shard).or_insert(self.now - 1_000_000);
@@ -481,8 +487,8 @@ impl Run {
     }
 }
 
-fn setting(timing: Timing) -> Setting {
-    Setting {
+fn settings(timing: Timing) -> Settings {
+    Settings {
         timing,
         shards: 3,
         replicas: 2,
@@ -493,39 +499,42 @@ fn setting(timing: Timing) -> Setting {
     }
 }
 
-/// Returns the sorted times, one per seed, until all shards had recovered.
-fn times(seeds: u64, setting: Setting) -> Vec<Duration> {
+/// Runs one simulation per seed, and returns the time that each took to replace all failed
+/// primaries, in ascending order.
+fn recovery_times(seeds: u64, settings: Settings) -> Vec<Duration> {
     let last = |run: Run| Duration::from_micros(run.recovered.values().copied().max().unwrap());
-    let mut times: Vec<Duration> = (0..seeds)
-        .map(|seed| last(Run::new(seed, setting).run()))
+    let mut recovery_times: Vec<Duration> = (0..seeds)
+        .map(|seed| last(Run::new(seed, settings).run()))
         .collect();
-    times.sort();
-    times
+    recovery_times.sort();
+    recovery_times
 }
 
 #[test]
-fn epoch_has_one_winner_despite_loss_and_restarts() {
+fn each_election_epoch_has_at_most_one_winner_despite_packet_loss_and_restarts() {
     for timing in [Timing::redis(NODE_TIMEOUT), Timing::shoal(NODE_TIMEOUT)] {
         for seed in 0..150 {
-            let mut setting = setting(timing);
-            setting.shards = 3 + (seed as usize % 4);
-            setting.replicas = 1 + (seed as usize % 3);
-            setting.killed = 1 + (seed as usize % 2).min(setting.shards.div_ceil(2) - 2);
-            setting.loss_percent = seed % 20;
-            setting.delay_ms_max = 1 + seed % 100;
-            setting.restarts = seed % 2 == 0;
-            // Heavy loss prolongs elections, so disable the unrelated data age check.
-            setting.timing.validity_factor = 0;
-            Run::new(seed, setting).run();
+            let mut settings = settings(timing);
+            settings.shards = 3 + (seed as usize % 4);
+            settings.replicas = 1 + (seed as usize % 3);
+            settings.killed = 1 + (seed as usize % 2).min(settings.shards.div_ceil(2) - 2);
+            settings.loss_percent = seed % 20;
+            settings.delay_ms_max = 1 + seed % 100;
+            settings.restarts = seed % 2 == 0;
+            // With heavy packet loss, an election can take so long that the replicas' data counts
+            // as too old. Disable that check (`cluster-replica-validity-factor`), which is not
+            // under test here.
+            settings.timing.validity_factor = 0;
+            Run::new(seed, settings).run();
         }
     }
 }
 
 #[test]
-fn early_start_skips_fixed_election_delay() {
-    let redis = times(200, setting(Timing::redis(NODE_TIMEOUT)));
-    let shoal = times(200, setting(Timing::shoal(NODE_TIMEOUT)));
-    let median = |times: &[Duration]| times[times.len() / 2];
+fn shoal_timing_elects_replica_without_the_500_ms_delay_of_redis_timing() {
+    let redis = recovery_times(200, settings(Timing::redis(NODE_TIMEOUT)));
+    let shoal = recovery_times(200, settings(Timing::shoal(NODE_TIMEOUT)));
+    let median = |recovery_times: &[Duration]| recovery_times[recovery_times.len() / 2];
     assert!(
         (500..1000).contains(&median(&redis).as_millis()),
         "{:?}",
@@ -547,14 +556,14 @@ fn early_start_skips_fixed_election_delay() {
 fn replica_with_highest_offset_wins() {
     for timing in [Timing::redis(NODE_TIMEOUT), Timing::shoal(NODE_TIMEOUT)] {
         for seed in 0..300 {
-            let mut setting = setting(timing);
-            setting.replicas = 4;
-            let run = Run::new(seed, setting).run();
+            let mut settings = settings(timing);
+            settings.replicas = 4;
+            let run = Run::new(seed, settings).run();
             let winner = run.primaries[0].0;
             let best = run
                 .nodes
                 .iter()
-                .skip(setting.shards)
+                .skip(settings.shards)
                 .filter(|node| node.shard == 0)
                 .map(|node| node.offset)
                 .max();
@@ -564,41 +573,44 @@ fn replica_with_highest_offset_wins() {
 }
 
 #[test]
-fn sixty_three_of_128_shards_recover() {
-    let mut setting = setting(Timing::shoal(Duration::from_secs(5)));
-    (setting.shards, setting.replicas, setting.killed) = (128, 1, 63);
+fn simultaneous_failure_of_63_of_128_primaries_is_failed_over_within_4_seconds() {
+    let mut settings = settings(Timing::shoal(Duration::from_secs(5)));
+    (settings.shards, settings.replicas, settings.killed) = (128, 1, 63);
     for seed in 0..5 {
-        let run = Run::new(seed, setting).run();
+        let run = Run::new(seed, settings).run();
         let last = run.recovered.values().max().unwrap();
-        // Allow 25 ms per shard plus some retries. A second attempt would take 20 seconds.
+        // The elections are staggered by 25 ms per failed shard, and a few vote requests are
+        // repeated. The bound of 4 s shows that no election timed out, because its retry would come
+        // after 20 s.
         assert!(*last < 4_000_000, "took {last} µs");
         assert_eq!(run.winners.len(), 63);
     }
 }
 
 #[test]
-fn lost_vote_is_recovered_within_same_attempt() {
+fn election_with_dropped_vote_packets_succeeds_on_first_attempt() {
     // With one of three primaries down, both remaining votes are needed.
-    let mut setting = setting(Timing::shoal(NODE_TIMEOUT));
-    (setting.replicas, setting.loss_percent) = (1, 10);
-    let times = times(300, setting);
-    let in_one_attempt = times.partition_point(|time| *time < setting.timing.retry_after());
+    let mut settings = settings(Timing::shoal(NODE_TIMEOUT));
+    (settings.replicas, settings.loss_percent) = (1, 10);
+    let recovery_times = recovery_times(300, settings);
+    let in_one_attempt =
+        recovery_times.partition_point(|time| *time < settings.timing.retry_after());
     assert!(
         in_one_attempt >= 298,
         "{in_one_attempt} of 300: {:?}",
-        &times[in_one_attempt..]
+        &recovery_times[in_one_attempt..]
     );
 }
 
 #[test]
-fn same_seed_reproduces_run() {
+fn election_simulation_with_same_seed_is_deterministic() {
     let run = || {
         let run = Run::new(
             9,
-            Setting {
+            Settings {
                 loss_percent: 10,
                 restarts: true,
-                ..setting(Timing::shoal(NODE_TIMEOUT))
+                ..settings(Timing::shoal(NODE_TIMEOUT))
             },
         )
         .run();

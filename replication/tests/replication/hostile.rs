@@ -1,5 +1,6 @@
-//! Row 30 of the list of bad inputs: a hostile primary. The replica never panics or preallocates.
-//! It disconnects with a reason and does not request the same bytes again.
+//! Tests of a replica whose primary sends malformed or malicious data (row 30 of
+//! `fuzz/bad-input.md`). The replica must not panic or allocate memory for an announced length. It
+//! must disconnect with a reason, and not request the same bytes again.
 
 use std::time::Duration;
 
@@ -105,7 +106,8 @@ fn row_30_out_of_range_offset_is_rejected() {
             "{offset}"
         );
     }
-    // The maximum offset is accepted, but the first command overflows it.
+    // `+FULLRESYNC` with offset `i64::MAX` is accepted, but the first command after the snapshot
+    // would overflow the offset.
     let mut replica = awaiting_psync();
     feed(
         &mut replica,
@@ -121,7 +123,7 @@ fn row_30_out_of_range_offset_is_rejected() {
 }
 
 #[test]
-fn row_30_unterminated_line_disconnects() {
+fn row_30_overlong_psync_reply_line_disconnects_replica() {
     let mut replica = awaiting_psync();
     for _ in 0..1000 {
         feed(&mut replica, &[b'+'; 100]);
@@ -134,18 +136,18 @@ fn row_30_unterminated_line_disconnects() {
     assert_eq!(
         replica.history(),
         Some(history()),
-        "nothing is lost by a bad line"
+        "an invalid line must not discard the replication ID and offset"
     );
 }
 
 #[test]
-fn row_30_malformed_payload_header_disconnects() {
+fn row_30_malformed_snapshot_length_header_disconnects_replica() {
     let mut replica = awaiting_psync();
     feed(&mut replica, format!("+FULLRESYNC {ID} 7\r\n").as_bytes());
     assert_eq!(
         replica.history(),
         Some(history()),
-        "what we have can be continued until it is replaced"
+        "a partial resync must stay possible until the dataset is replaced"
     );
     for header in [
         "$",
@@ -184,7 +186,7 @@ fn row_30_malformed_payload_header_disconnects() {
 }
 
 #[test]
-fn row_30_announced_length_is_not_preallocated() {
+fn row_30_huge_announced_snapshot_or_bulk_length_is_not_preallocated() {
     let mut replica = awaiting_psync();
     feed(
         &mut replica,
@@ -200,10 +202,11 @@ fn row_30_announced_length_is_not_preallocated() {
 }
 
 #[test]
-fn row_30_eof_marker_matches_only_at_end_for_any_split() {
+fn row_30_eof_marker_bytes_inside_snapshot_do_not_end_transfer() {
     let mark = [b'M'; 40];
     let mut body = b"REDIS0011 ".to_vec();
-    // The body contains half a marker, a whole marker and a marker with one extra byte.
+    // The snapshot data itself contains half an EOF marker, a whole marker, and a marker with one
+    // extra byte.
     for len in [20, 40, 41] {
         body.extend_from_slice(&vec![b'M'; len]);
         body.push(b'.');
@@ -214,7 +217,8 @@ fn row_30_eof_marker_matches_only_at_end_for_any_split() {
     let header = stream.len();
     stream.extend_from_slice(&body);
     stream.extend_from_slice(&mark);
-    // Skip splits right after a copy of the marker, which Redis also mistakes for the end.
+    // Skip the splits where the first read ends right after a copy of the EOF marker inside the
+    // snapshot. That looks exactly like the real end, and Redis also mistakes it for one.
     let fake_end = header + 10 + 21 + 40;
     for cut in (1..stream.len()).filter(|cut| !(fake_end..fake_end + 43).contains(cut)) {
         let mut replica = awaiting_psync();
@@ -234,7 +238,7 @@ fn row_30_eof_marker_matches_only_at_end_for_any_split() {
 }
 
 #[test]
-fn row_30_malformed_stream_discards_history() {
+fn row_30_malformed_command_stream_makes_replica_discard_replid_and_offset() {
     for bytes in [
         &b"*1\r\n+PING\r\n"[..],
         b"*1\r\n$-1\r\n",
@@ -249,17 +253,21 @@ fn row_30_malformed_stream_discards_history() {
             matches!(reason, Some(DisconnectReason::Stream(_))),
             "{reason:?}"
         );
-        assert_eq!(replica.history(), None, "the same bytes would come again");
+        assert_eq!(
+            replica.history(),
+            None,
+            "a partial resync would deliver the same malformed bytes"
+        );
         let retry = replica.poll_timeout().unwrap();
         assert!(
             retry - at(1).instant >= Duration::from_millis(900),
-            "and not at once"
+            "the retry must be delayed"
         );
     }
 }
 
 #[test]
-fn row_30_continue_without_history_is_rejected() {
+fn row_30_continue_reply_to_full_resync_request_disconnects_replica() {
     let mut replica = Replica::new(ReplicaConfig::new(7000), None, at(0));
     replica.handle_connected(at(0));
     feed(&mut replica, b"+PONG\r\n+OK\r\n+OK\r\n");
@@ -312,7 +320,7 @@ fn row_30_psync_replies_and_payload_headers_round_trip() {
 }
 
 #[test]
-fn row_30_input_buffer_is_bounded_while_loading() {
+fn row_30_replica_stops_reading_when_buffer_fills_during_snapshot_load() {
     let mut replica = awaiting_psync();
     feed(
         &mut replica,
@@ -340,7 +348,7 @@ fn large_command_buffer_is_freed_after_apply() {
         b"\r\n",
     ]
     .concat();
-    // Test the command alone, and followed by the start of another.
+    // Test the large command both alone and followed by the first bytes of another command.
     for next in [&b""[..], b"*1\r\n$4\r\nPI"] {
         let mut replica = streaming();
         let mut input = BytesMut::from(&[&command, next].concat()[..]);
@@ -349,13 +357,14 @@ fn large_command_buffer_is_freed_after_apply() {
         replica.applied();
         assert!(replica.next_command(at(1)).is_none());
         assert_eq!(replica.poll_stream().unwrap().len(), command.len());
-        // Reclaiming succeeds only if nothing else references the allocation.
+        // `try_reclaim` succeeds only if `input` is the last reference to its allocation, which
+        // proves that the replica has released the buffer.
         assert!(input.try_reclaim(LEN));
     }
 }
 
 #[test]
-fn failed_command_forces_full_resync_with_backoff() {
+fn command_that_replica_cannot_apply_forces_full_resync_with_backoff() {
     let mut replica = streaming();
     let mut pause = Duration::from_secs(1);
     for attempt in 0..4 {

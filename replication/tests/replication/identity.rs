@@ -54,14 +54,14 @@ fn awaiting_id() -> Replica {
 }
 
 #[test]
-fn handshake_with_expected_id_sends_psync() {
+fn replica_sends_psync_once_cluster_myid_matches_expected_primary() {
     let mut replica = awaiting_id();
     feed(&mut replica, &format!("$40\r\n{PRIMARY}\r\n"));
     assert!(sent(&mut replica).contains("PSYNC"));
 }
 
 #[test]
-fn handshake_with_other_server_keeps_history() {
+fn replica_connected_to_wrong_server_disconnects_and_keeps_replid_and_offset() {
     let standalone = "-ERR This instance has cluster support disabled\r\n".to_owned();
     let member = format!("$40\r\n{OTHER}\r\n");
     for (reply, found) in [(standalone, None), (member, Some(id(OTHER)))] {
@@ -75,7 +75,7 @@ fn handshake_with_other_server_keeps_history() {
 }
 
 #[test]
-fn handshake_after_reconnect_checks_id_again() {
+fn replica_verifies_node_id_of_primary_again_after_reconnect() {
     let mut replica = awaiting_id();
     feed(&mut replica, &format!("$40\r\n{PRIMARY}\r\n+CONTINUE\r\n"));
     replica.handle_closed(Now::default());
@@ -85,7 +85,7 @@ fn handshake_after_reconnect_checks_id_again() {
 }
 
 #[test]
-fn handshake_with_denied_myid_waits_for_confirmation() {
+fn replica_denied_cluster_myid_delays_psync_until_confirm_primary_is_called() {
     let mut replica = awaiting_id();
     feed(&mut replica, NOPERM);
     assert_eq!(sent(&mut replica), "");
@@ -94,7 +94,7 @@ fn handshake_with_denied_myid_waits_for_confirmation() {
 }
 
 #[test]
-fn handshake_with_masteruser_skips_myid_and_times_out_unconfirmed() {
+fn replica_with_masteruser_skips_cluster_myid_and_times_out_without_confirm_primary() {
     let mut config = ReplicaConfig::new(7000);
     config.credentials = Some(Credentials {
         user: Some(b"repl".to_vec()),
@@ -114,7 +114,7 @@ fn handshake_with_masteruser_skips_myid_and_times_out_unconfirmed() {
 }
 
 #[test]
-fn unsolicited_resync_before_confirmation_disconnects() {
+fn fullresync_reply_before_psync_was_sent_disconnects_replica() {
     let mut replica = awaiting_id();
     feed(&mut replica, &format!("{NOPERM}+FULLRESYNC {OTHER} 0\r\n"));
     let reason = disconnect_reason(&mut replica);

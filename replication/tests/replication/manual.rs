@@ -52,7 +52,7 @@ fn election_facts() -> ElectionFacts {
 }
 
 #[test]
-fn manual_failover_starts_election_at_final_offset() {
+fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary() {
     let timing = Timing::redis(T);
     let (mut replica, mut primary) = (ManualFailover::new(timing), ManualFailover::new(timing));
     replica
@@ -73,7 +73,7 @@ fn manual_failover_starts_election_at_final_offset() {
     assert_eq!(
         primary.paused_offset(),
         None,
-        "the data plane has not paused yet: nothing may be announced"
+        "no offset may be announced before the write pause is confirmed"
     );
     primary.paused_at(at(2), ReplOffset(100));
     assert_eq!(
@@ -85,13 +85,16 @@ fn manual_failover_starts_election_at_final_offset() {
     assert_eq!(
         actions(&mut primary),
         [ManualAction::PingReplica { to: id('r') }],
-        "every 100 ms"
+        "the paused primary must ping the replica every 100 ms"
     );
 
     replica.processed(ReplOffset(90));
     replica.primary_paused(id('x'), ReplOffset(90));
     replica.processed(ReplOffset(90));
-    assert!(!replica.may_start(), "not our primary");
+    assert!(
+        !replica.may_start(),
+        "a PAUSED packet from another node must be ignored"
+    );
     replica.primary_paused(id('p'), ReplOffset(100));
     replica.processed(ReplOffset(90));
     assert!(!replica.may_start());
@@ -99,7 +102,8 @@ fn manual_failover_starts_election_at_final_offset() {
     assert!(replica.may_start());
     assert_eq!(actions(&mut replica), [ManualAction::StartElection]);
 
-    // The election starts without delay and sets FORCEACK, because the primary has not failed.
+    // In a manual failover, the replica requests votes immediately. It sets FORCEACK, because the
+    // voters would otherwise refuse to replace a primary that has not failed.
     let mut election = Election::new(timing, 1);
     let facts = ElectionFacts {
         primary_failed: false,
@@ -120,7 +124,11 @@ fn manual_failover_starts_election_at_final_offset() {
         ]
     );
     for (voter, from) in ['a', 'a', 'b'].iter().enumerate() {
-        assert_eq!(election.poll_action(), None, "one voter counts once");
+        assert_eq!(
+            election.poll_action(),
+            None,
+            "duplicate votes must count once"
+        );
         election.vote_received(at(11 + voter as u64), id(*from), true, Epoch(8), &facts);
     }
     assert_eq!(
@@ -166,16 +174,17 @@ fn force_and_takeover_do_not_contact_primary() {
 }
 
 #[test]
-fn plain_request_does_not_restart_forced_failover() {
+fn plain_cluster_failover_does_not_restart_forced_failover() {
     let mut manual = ManualFailover::new(Timing::redis(T));
     let facts = replica_facts();
-    // A primary that shuts down requests a forced failover.
+    // Start with a forced failover, as a primary requests when it shuts down. A later plain
+    // `CLUSTER FAILOVER` must not restart it.
     manual.request(at(0), ManualKind::Force, &facts).unwrap();
     actions(&mut manual);
     manual.request(at(1), ManualKind::Plain, &facts).unwrap();
     assert_eq!(actions(&mut manual), []);
     assert!(manual.may_start());
-    // In the opposite order, FORCE replaces the plain failover.
+    // If the plain `CLUSTER FAILOVER` comes first, a later `FORCE` does replace it.
     manual.end(ManualEnd::Done);
     manual.request(at(2), ManualKind::Plain, &facts).unwrap();
     assert!(!manual.may_start());
@@ -258,7 +267,7 @@ fn manual_failover_times_out_on_both_sides() {
 }
 
 #[test]
-fn manual_failover_retry_skips_election_retry_delay() {
+fn second_manual_failover_after_timeout_requests_votes_immediately() {
     let mut election = Election::new(Timing::redis(Duration::from_secs(15)), 1);
     let alive = |manual| ElectionFacts {
         primary_failed: false,
@@ -278,7 +287,7 @@ fn manual_failover_retry_skips_election_retry_delay() {
     assert_eq!(
         requests(&mut election),
         1,
-        "though the votes of the first try could still come"
+        "the second failover must not wait for the first election to time out"
     );
 }
 
@@ -315,14 +324,14 @@ fn ineligible_replica_reports_refusal_reason() {
     };
     let reason = refusal(33_000, &|facts| facts.link = old.link);
     assert_eq!(reason, ElectionRefusal::DataTooOld { age, max });
-    // One second earlier, the data is recent enough.
+    // At 32 s the replica's data is 30 s old, exactly the maximum, so the election is scheduled.
     let mut election = Election::new(timing, 1);
     election.primary_failed(at(32_000), &old);
     assert_eq!(election.poll_action(), Some(ElectionAction::AnnounceOffset));
 }
 
 #[test]
-fn election_is_delayed_by_better_or_silent_sibling() {
+fn election_is_delayed_if_other_replica_is_ahead_or_has_not_reported_offset() {
     let mut election = Election::new(Timing::shoal(T), 1);
     let sibling = |offset, heard| Sibling {
         id: id('s'),
@@ -340,19 +349,19 @@ fn election_is_delayed_by_better_or_silent_sibling() {
     let full = election.poll_timeout().unwrap();
     assert!(
         full >= at(1500).instant,
-        "its offset is from before the failure"
+        "the sibling's offset predates the failure, so the full delay applies"
     );
     election.handle_timeout(at(1001), &with(sibling(90, Some(at(1001).instant))));
     assert_eq!(
         election.poll_timeout(),
         Some(at(1010).instant),
-        "it has spoken, and is behind"
+        "the sibling reported a lower offset, so the election starts early"
     );
     election.handle_timeout(at(1002), &with(sibling(200, Some(at(1002).instant))));
     assert_eq!(
         election.poll_timeout(),
         Some(full + Duration::from_secs(1)),
-        "it has spoken, and is ahead"
+        "the sibling reported a higher offset, so the rank delay applies"
     );
     let failed = Sibling {
         failed: true,
@@ -362,10 +371,14 @@ fn election_is_delayed_by_better_or_silent_sibling() {
     assert_eq!(
         election.poll_timeout(),
         Some(at(1010).instant),
-        "it has failed, too"
+        "a failed sibling must not delay the election"
     );
     let equal = sibling(100, Some(at(1004).instant));
-    assert_eq!(with(equal).rank(), 0, "r goes before s");
+    assert_eq!(
+        with(equal).rank(),
+        0,
+        "with equal offsets, ID r ranks before ID s"
+    );
     assert_eq!(
         ElectionFacts {
             myself: id('t'),
@@ -373,7 +386,7 @@ fn election_is_delayed_by_better_or_silent_sibling() {
         }
         .rank(),
         1,
-        "and s before t"
+        "with equal offsets, ID s ranks before ID t"
     );
 }
 
@@ -427,9 +440,9 @@ fn failed_election_is_retried_after_twice_its_timeout() {
     );
 }
 
-/// Returns a vote request in `epoch` from a replica of `p`, and the state of a voter that has
-/// marked `p` FAIL.
-fn candidacy(from: char, epoch: u64) -> (VoteRequest, VoterFacts) {
+/// Returns a vote request in `epoch` from a replica of the primary `p`, together with the cluster
+/// state of a voter that has flagged `p` as FAIL.
+fn vote_request(from: char, epoch: u64) -> (VoteRequest, VoterFacts) {
     let request = VoteRequest {
         from: id(from),
         current_epoch: Epoch(epoch),
@@ -452,11 +465,12 @@ fn candidacy(from: char, epoch: u64) -> (VoteRequest, VoterFacts) {
 #[test]
 fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
-    let (request, good) = candidacy('r', 5);
+    let (request, good) = vote_request('r', 5);
     let candidate = good.candidate.unwrap();
     let (slot, owner, epoch) = (Slot::new(9).unwrap(), id('o'), Epoch(4));
     let newer = Some((slot, owner, epoch));
-    // Start with every check failing, then fix one at a time to reveal the next refusal.
+    // Start with a state in which every check of the voter fails. Then fix one condition at a time,
+    // so that each call returns the error of the next check.
     let alive = Candidate {
         is_replica: false,
         primary: None,
@@ -501,7 +515,7 @@ fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
     );
     assert_eq!(ask(&good), Ok(()));
     assert_eq!(ask(&good), Err(VoteRefusal::AlreadyVoted(Epoch(5))));
-    let (next, again) = candidacy('r', 6);
+    let (next, again) = vote_request('r', 6);
     let ago = Duration::from_millis(3999);
     assert_eq!(
         voter.consider(at(3999), &next, &again),
@@ -514,16 +528,24 @@ fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
     assert_eq!(
         voter.consider(at(3999), &same, &again),
         Err(VoteRefusal::VotedRecently { ago }),
-        "the epoch of our own vote: its winner is not the one who asks against it"
+        "a config epoch equal to the last vote's epoch does not allow an early second vote"
     );
 
     assert_eq!(
         voter.poll_action(),
         Some(VoterAction::Persist { epoch: Epoch(5) })
     );
-    assert_eq!(voter.poll_action(), None, "not before it is on disk");
+    assert_eq!(
+        voter.poll_action(),
+        None,
+        "the vote must not be sent before it is on disk"
+    );
     voter.persisted(Epoch(4));
-    assert_eq!(voter.poll_action(), None, "that was an older state");
+    assert_eq!(
+        voter.poll_action(),
+        None,
+        "persisting an older epoch must not release the vote"
+    );
     voter.persisted(Epoch(5));
     assert_eq!(
         voter.poll_action(),
@@ -547,9 +569,9 @@ fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
 }
 
 #[test]
-fn vote_is_resent_only_to_same_candidate() {
+fn repeated_vote_request_in_same_epoch_is_granted_only_to_original_candidate() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
-    let (request, facts) = candidacy('r', 5);
+    let (request, facts) = vote_request('r', 5);
     let vote = Some(VoterAction::SendVote {
         to: id('r'),
         epoch: Epoch(5),
@@ -570,21 +592,22 @@ fn vote_is_resent_only_to_same_candidate() {
     assert_eq!(voter.consider(at(2), &request, &facts), Ok(()));
     assert_eq!(voter.poll_action(), vote);
     assert_eq!(voter.poll_action(), None);
-    let (sibling, _) = candidacy('s', 5);
+    let (sibling, _) = vote_request('s', 5);
     assert_eq!(voter.consider(at(3), &sibling, &facts), refused);
 }
 
 #[test]
-fn vote_pause_is_skipped_if_primary_was_reelected() {
+fn voter_votes_again_in_same_shard_without_waiting_if_primary_was_reelected() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let mut ask = |millis, epoch, config_epoch| {
-        let (mut request, mut facts) = candidacy('r', epoch);
+        let (mut request, mut facts) = vote_request('r', epoch);
         (request.config_epoch, request.force) = (Epoch(config_epoch), true);
         facts.candidate.as_mut().unwrap().primary_failed = false;
         voter.consider(at(millis), &request, &facts)
     };
     assert_eq!(ask(0, 5, 1), Ok(()));
-    // `p` was replaced in epoch 5 and re-elected in epoch 6.
+    // The primary `p` was replaced in epoch 5 and elected again in epoch 6. The recent vote from
+    // epoch 5 therefore does not block a new failover in its shard.
     assert_eq!(ask(100, 7, 6), Ok(()));
     let ago = Duration::from_millis(100);
     let refused = Err(VoteRefusal::VotedRecently { ago });
@@ -592,10 +615,10 @@ fn vote_pause_is_skipped_if_primary_was_reelected() {
 }
 
 #[test]
-fn vote_pause_exempts_same_candidate_but_not_siblings() {
+fn voter_soon_after_vote_accepts_same_candidate_but_denies_other_replica_of_shard() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
     let mut ask = |millis, epoch, from| {
-        let (request, facts) = candidacy(from, epoch);
+        let (request, facts) = vote_request(from, epoch);
         voter.consider(at(millis), &request, &facts)
     };
     let refused = |millis| {
@@ -605,7 +628,8 @@ fn vote_pause_exempts_same_candidate_but_not_siblings() {
     assert_eq!(ask(0, 5, 'r'), Ok(()));
     assert_eq!(ask(100, 6, 's'), refused(100));
     assert_eq!(ask(200, 7, 'r'), Ok(()));
-    // Repeated votes for `r` do not extend the pause for `s`.
+    // Replica `s` is denied a vote for a fixed period after the first vote for its sibling `r`. The
+    // second vote for `r` must not restart that period.
     assert_eq!(ask(300, 8, 's'), refused(300));
     let pause = u64::try_from(2 * T.as_millis()).unwrap();
     assert_eq!(ask(pause, 9, 's'), Ok(()));
@@ -663,7 +687,8 @@ fn spare_replica_migrates_to_orphaned_primary_after_delay() {
         None
     );
     assert_eq!(check(&|_| ()), Some(id('o')));
-    // A primary that never had replicas is not an orphan, so the migration delay restarts.
+    // A primary that never had replicas does not count as orphaned. Clearing and setting
+    // `migrate_to` therefore restarts the delay before a replica migrates to it.
     facts.primaries[0].migrate_to = false;
     assert_eq!(migration.target(at(7000), &facts), None);
     facts.primaries[0].migrate_to = true;

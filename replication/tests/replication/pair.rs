@@ -26,7 +26,7 @@ fn replica_follows_stream_after_full_resync() {
         assert_eq!(
             world.nodes[0].primary.offset(),
             offset(0),
-            "no backlog, no offset"
+            "the offset must not advance without a backlog"
         );
         world.follow(1, 0);
         for i in 0..20 {
@@ -43,7 +43,7 @@ fn replica_follows_stream_after_full_resync() {
         assert_eq!(
             replica.acked,
             world.nodes[0].primary.offset(),
-            "pings and ACKs count too"
+            "the acknowledged offset must include the PINGs in the stream"
         );
     }
 }
@@ -86,13 +86,13 @@ fn broken_link_resumes_with_partial_resync() {
         assert_eq!(world.full_syncs(1), 1);
         assert!(
             world.nodes[0].primary.stats().partial >= 1,
-            "some cuts hit a handshake"
+            "expected at least one partial resync; other cuts may interrupt a handshake"
         );
     }
 }
 
 #[test]
-fn interrupted_transaction_is_applied_atomically() {
+fn transaction_interrupted_by_disconnect_is_applied_once_after_exec_arrives() {
     for mut world in worlds(2) {
         world.follow(1, 0);
         world.catch_up(1);
@@ -103,10 +103,13 @@ fn interrupted_transaction_is_applied_atomically() {
         write_command(&mut transaction, &[b"INCR", b"b"]);
         world.nodes[0].primary.feed(0, &transaction);
         world.run(2_000);
-        assert!(world.nodes[1].data.is_empty(), "EXEC has not come");
+        assert!(
+            world.nodes[1].data.is_empty(),
+            "nothing may be applied before EXEC arrives"
+        );
         assert!(
             world.nodes[1].replica.as_ref().unwrap().offset() <= before.advance(23),
-            "only SELECT counts"
+            "the offset may cover the SELECT but not the open transaction"
         );
         world.cut(1);
         world.run(2_000);
@@ -117,7 +120,7 @@ fn interrupted_transaction_is_applied_atomically() {
         assert_eq!(
             world.nodes[1].data.len(),
             2,
-            "each INCR once, though it was sent twice"
+            "each INCR must be applied once, although it was sent twice"
         );
         assert_eq!(world.full_syncs(1), 1);
     }
@@ -136,7 +139,8 @@ fn sub_replica_receives_identical_stream() {
         world.catch_up(1);
         world.catch_up(2);
         world.assert_same(0, 2);
-        // The middle node loses its link, but no node needs another full resync.
+        // In the chain 0 -> 1 -> 2, cut the link of node 1. Neither replica may need another full
+        // resync.
         let full = (world.full_syncs(1), world.full_syncs(2));
         world.cut(1);
         world.write(0, 0, "late", "1");
@@ -163,10 +167,12 @@ fn promotion_allows_partial_resync_for_all_nodes() {
         world.write(1, 0, "b", "2");
         world.follow(2, 1);
         world.catch_up(2);
-        // The old primary rejoins, and its history is a prefix of the new one.
+        // The old primary rejoins as a replica. It accepted no writes after the promotion, so a
+        // partial resync is enough.
         world.follow(0, 1);
         world.catch_up(0);
-        // Its own replica, which still has the old replication ID, also resumes partially.
+        // Node 3 still replicates the old primary and has the old replication ID. It also needs
+        // only a partial resync.
         world.catch_up(3);
         for node in [0, 2, 3] {
             world.assert_same(1, node);
@@ -174,19 +180,19 @@ fn promotion_allows_partial_resync_for_all_nodes() {
         assert_eq!(
             world.full_syncs(0),
             0,
-            "cached history, PSYNC with the own id"
+            "the old primary must resume from its own replication ID"
         );
         assert_eq!(
             world.full_syncs(2) + world.full_syncs(3),
             2,
-            "only the first ones"
+            "each replica needs only its initial full resync"
         );
         assert_ne!(world.nodes[3].primary.replid(), old);
     }
 }
 
 #[test]
-fn diverged_primary_needs_full_resync() {
+fn old_primary_with_unreplicated_writes_needs_full_resync_to_rejoin() {
     for mut world in worlds(2) {
         world.follow(1, 0);
         world.write(0, 0, "a", "1");
@@ -226,11 +232,12 @@ fn waiting_replicas_share_one_snapshot() {
 }
 
 #[test]
-fn disconnected_replica_refuses_sub_replicas() {
+fn replica_without_link_to_primary_rejects_psync_with_nomasterlink() {
     let mut world = World::new(1, 3, quick_config());
     world.follow(1, 0);
     world.catch_up(1);
-    // Create a replication cycle, in which neither link can come up.
+    // Make nodes 0 and 2 replicas of each other. Neither has a working link to a primary, so each
+    // rejects the other's PSYNC.
     world.follow(0, 2);
     world.follow(2, 0);
     world.run(20_000);
@@ -245,7 +252,7 @@ fn disconnected_replica_refuses_sub_replicas() {
 }
 
 #[test]
-fn row_33_oversized_value_causes_no_resync_loop() {
+fn row_33_value_larger_than_backlog_and_output_buffer_limit_causes_no_resync_loop() {
     let mut config = quick_config();
     config.backlog_size = 16 * 1024;
     config.lag_limit = LagLimit {
@@ -270,7 +277,7 @@ fn row_33_oversized_value_causes_no_resync_loop() {
     assert_eq!(
         world.full_syncs(1),
         1,
-        "the first synchronisation is the only one"
+        "only the initial full resync is expected"
     );
     assert_eq!(world.nodes[0].primary.stats().lag_cuts, 0);
     // Further writes push the large value out of the backlog.
@@ -318,7 +325,7 @@ fn replica_over_lag_limit_is_disconnected_and_resyncs() {
 }
 
 #[test]
-fn getack_triggers_ack_and_pause_freezes_offset() {
+fn getack_triggers_immediate_ack_and_paused_primary_offset_stays_constant() {
     let mut world = World::new(5, 2, quick_config());
     world.follow(1, 0);
     world.catch_up(1);
@@ -331,7 +338,7 @@ fn getack_triggers_ack_and_pause_freezes_offset() {
     assert_eq!(
         world.nodes[0].primary.count_acked(target),
         1,
-        "long before the next second"
+        "GETACK must trigger an ACK before the periodic one"
     );
     world.nodes[0].primary.set_paused(true);
     let before = world.nodes[0].primary.offset();
@@ -340,7 +347,7 @@ fn getack_triggers_ack_and_pause_freezes_offset() {
     assert_eq!(
         world.nodes[0].primary.offset(),
         before,
-        "no PING, no GETACK"
+        "a paused primary must send neither PING nor GETACK"
     );
     assert_eq!(world.nodes[1].replica.as_ref().unwrap().offset(), before);
 }
@@ -365,7 +372,7 @@ fn backlog_is_freed_after_ttl_without_replicas() {
     assert_eq!(
         world.nodes[0].primary.offset(),
         history.offset,
-        "it stands still again"
+        "the offset must not advance once the backlog is freed"
     );
 }
 
@@ -400,7 +407,7 @@ fn stalled_link_times_out_on_both_sides() {
 }
 
 #[test]
-fn same_seed_reproduces_run() {
+fn replication_simulation_with_same_seed_is_deterministic() {
     let run = || {
         let mut world = World::new(11, 3, quick_config());
         world.follow(1, 0);

@@ -22,9 +22,9 @@ fn primary(diskless: bool) -> Primary {
     Primary::new(config, 7)
 }
 
-fn replconf(primary: &mut Primary, key: ReplicaKey, words: &[&str]) -> ReplconfReply {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    primary.replconf(at(0), key, Args::from_slices(&words))
+fn replconf(primary: &mut Primary, key: ReplicaKey, args: &[&str]) -> ReplconfReply {
+    let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
+    primary.replconf(at(0), key, Args::from_slices(&args))
 }
 
 fn attach(
@@ -57,7 +57,8 @@ fn events(primary: &mut Primary) -> Vec<PrimaryEvent> {
     std::iter::from_fn(|| primary.poll_event()).collect()
 }
 
-/// Returns a primary whose replica `A` completed a full resync at five seconds.
+/// Returns a primary whose replica `A` is online, having completed a full resync five seconds into
+/// the test.
 fn with_online_replica() -> Primary {
     let mut primary = primary(true);
     attach(&mut primary, at(0), A, None);
@@ -75,7 +76,7 @@ fn run(primary: &mut Primary, seconds: std::ops::RangeInclusive<u64>) {
 }
 
 #[test]
-fn stream_is_withheld_after_eof_marker_until_ack() {
+fn primary_sends_no_commands_after_diskless_snapshot_until_first_ack() {
     let mut primary = primary(true);
     let own = primary.history();
     assert_eq!(
@@ -85,7 +86,7 @@ fn stream_is_withheld_after_eof_marker_until_ack() {
     assert_ne!(
         primary.replid(),
         own.replid,
-        "the first replica begins a history"
+        "the first replica must cause a new replication ID"
     );
     run(&mut primary, 1..=4);
     assert_eq!(output(&mut primary, at(4000), A), "\n\n\n\n");
@@ -109,7 +110,7 @@ fn stream_is_withheld_after_eof_marker_until_ack() {
     assert_eq!(
         output(&mut primary, at(8000), A),
         "",
-        "no newline behind the header"
+        "no keepalive newline may follow the snapshot header"
     );
 
     primary.feed(0, SET);
@@ -130,18 +131,18 @@ fn stream_is_withheld_after_eof_marker_until_ack() {
     assert_eq!(
         acked,
         ReplOffset(stream.len() as u64),
-        "nobody has processed what was never sent"
+        "an ACK must be capped at the primary's offset"
     );
 }
 
 #[test]
-fn replica_joins_disk_snapshot_before_length_is_sent() {
+fn second_replica_shares_disk_snapshot_that_is_still_being_written() {
     let mut primary = primary(false);
     attach(&mut primary, at(0), A, None);
     assert_eq!(
         events(&mut primary),
         [PrimaryEvent::SnapshotWanted],
-        "at once"
+        "a disk-based snapshot must be requested without delay"
     );
     let sync = primary.full_sync_started(at(0)).unwrap();
     assert_eq!(sync.request.form, SnapshotForm::Counted);
@@ -163,10 +164,10 @@ fn replica_joins_disk_snapshot_before_length_is_sent() {
     assert_eq!(
         output(&mut primary, at(2000), B),
         expected,
-        "the earlier offset and the stream since"
+        "the second replica must get the snapshot's offset and all commands since"
     );
     assert_eq!(stage(&primary, B), Some(ReplicaStage::Online));
-    // SELECT is repeated after every snapshot.
+    // After a new snapshot starts, the next command in the stream must be preceded by SELECT again.
     attach(&mut primary, at(3000), ReplicaKey(3), None);
     primary.full_sync_started(at(3000)).unwrap();
     primary.feed(0, SET);
@@ -174,7 +175,7 @@ fn replica_joins_disk_snapshot_before_length_is_sent() {
 }
 
 #[test]
-fn failed_abandoned_and_unstarted_snapshots_emit_events() {
+fn primary_emits_events_when_snapshot_fails_loses_all_replicas_or_is_not_started() {
     let mut primary = primary(false);
     attach(&mut primary, at(0), A, None);
     primary.full_sync_started(at(0)).unwrap();
@@ -203,7 +204,7 @@ fn failed_abandoned_and_unstarted_snapshots_emit_events() {
 }
 
 #[test]
-fn hash_field_ttls_split_snapshots_by_replica_version() {
+fn redis_and_valkey_replicas_get_separate_snapshots_if_hash_fields_have_ttls() {
     let mut config = PrimaryConfig::new();
     config.accept_version = true;
     let mut primary = Primary::new(config, 7);
@@ -218,8 +219,12 @@ fn hash_field_ttls_split_snapshots_by_replica_version() {
         );
     }
     let wanted = primary.snapshot_wanted(at(5000)).unwrap();
-    assert_eq!(wanted.reader, None, "all read the same");
-    // The first hash field with a TTL is written while the replicas wait.
+    assert_eq!(
+        wanted.reader, None,
+        "without hash field TTLs, any RDB variant will do"
+    );
+    // Simulate that a hash field gets a TTL while the replicas wait for their snapshot. The Valkey
+    // 8 replica cannot load such a field, so it is disconnected.
     primary.set_timed_fields(true);
     let reason = CloseReason::NeedsUpgrade;
     let closed = PrimaryEvent::Close {
@@ -240,7 +245,7 @@ fn hash_field_ttls_split_snapshots_by_replica_version() {
 }
 
 #[test]
-fn sync_validates_filter_and_failover_requests() {
+fn primary_rejects_rdb_filter_without_capa_eof_and_invalid_psync_failover() {
     let mut primary = primary(true);
     assert_eq!(
         replconf(&mut primary, A, &["rdb-filter-only", ""]),
@@ -317,7 +322,7 @@ fn previous_replid_is_valid_only_up_to_promotion_offset() {
     assert_eq!(
         ask(12, 101),
         PsyncAnswer::FullSync,
-        "those bytes were never ours"
+        "the old replication ID is not valid beyond the promotion offset"
     );
     let line = format!("+CONTINUE {}\r\n*2\r\n$6\r\nSELECT", primary.replid());
     assert!(output(&mut primary, at(0), ReplicaKey(10)).starts_with(&line));
@@ -359,10 +364,11 @@ fn later_replica_does_not_extend_diskless_sync_delay() {
 }
 
 #[test]
-fn count_good_truncates_lag_to_whole_seconds() {
+fn min_replicas_max_lag_check_truncates_lag_to_whole_seconds() {
     let primary = with_online_replica();
     assert_eq!(stage(&primary, A), Some(ReplicaStage::Online));
-    // ACKs arrive slightly more than a second apart.
+    // The last ACK was at time 0. An ACK that is 1.999 s old must still satisfy a maximum lag of 1
+    // s, because ACKs arrive slightly more than a second apart.
     let second = std::time::Duration::from_secs(1);
     assert_eq!(primary.count_good(at(1999), second), 1);
     assert_eq!(primary.count_good(at(2000), second), 0);

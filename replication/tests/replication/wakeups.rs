@@ -51,17 +51,18 @@ fn sleep_until(end: Now, mut now: Now, election: &mut Election, facts: &Election
 }
 
 #[test]
-fn election_without_votes_wakes_rarely() {
+fn election_that_receives_no_votes_does_not_busy_loop() {
     let facts = facts(Epoch(7));
     let mut election = Election::new(Timing::shoal(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &facts);
-    // About ten attempts, each with a few resends.
+    // In 100 s, the replica makes about ten election attempts and repeats each vote request a few
+    // times. Far more wakeups would indicate a busy loop.
     let woken = sleep_until(at(100_000), at(1000), &mut election, &facts);
     assert!((20..200).contains(&woken), "{woken}");
 }
 
 #[test]
-fn deadline_is_in_future_after_process_pause() {
+fn election_timer_deadline_is_in_future_after_process_pause() {
     let facts = facts(Epoch(7));
     let mut election = Election::new(Timing::redis(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &facts);
@@ -69,14 +70,15 @@ fn deadline_is_in_future_after_process_pause() {
         election.status(at(1000)),
         ElectionStatus::Scheduled { .. }
     ));
-    // Resume after this attempt has expired but before the next is due.
+    // Simulate a paused process that resumes after the election attempt has timed out, but before
+    // the next attempt is due.
     let late = at(7000);
     election.handle_timeout(late, &facts);
     assert!(sleep_until(at(30_000), late, &mut election, &facts) > 0);
 }
 
 #[test]
-fn deadline_is_in_future_when_epochs_are_exhausted() {
+fn election_timer_deadline_is_in_future_when_epoch_is_at_maximum() {
     let facts = facts(Epoch(u64::MAX));
     let mut election = Election::new(Timing::shoal(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &facts);

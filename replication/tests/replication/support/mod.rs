@@ -1,7 +1,8 @@
 //! A test harness of nodes, each with a `Primary` and an optional `Replica`. In-memory pipes
 //! connect them and split the bytes at seeded random positions.
 //!
-//! A node's dataset is the list of commands that it has applied, so equal data means equal history.
+//! A node's dataset is simply the list of commands that it has applied. Two nodes therefore have
+//! equal data only if they applied the same commands in the same order.
 #![allow(dead_code, unreachable_pub)]
 
 use std::collections::BTreeMap;
@@ -35,11 +36,11 @@ struct Link {
     to: usize,
     key: ReplicaKey,
     parser: RequestParser,
-    /// Bytes from the replica that are in flight. `received` holds those delivered but not parsed.
-    upward: Vec<u8>,
+    /// Bytes that the replica has sent and that have not reached the primary yet.
+    to_primary: Vec<u8>,
     received: Vec<u8>,
     replies: Vec<u8>,
-    downward: Vec<u8>,
+    to_replica: Vec<u8>,
 }
 
 pub struct World {
@@ -106,9 +107,9 @@ impl World {
         node.data.push((db, command));
     }
 
-    /// `REPLICAOF`.
+    /// Makes `node` a replica of `primary`, like `REPLICAOF`.
     pub fn follow(&mut self, node: usize, primary: usize) {
-        self.hang_up(node);
+        self.remove_link(node);
         let now = self.now();
         let it = &mut self.nodes[node];
         let history = match it.replica.take() {
@@ -125,9 +126,9 @@ impl World {
         ));
     }
 
-    /// `REPLICAOF NO ONE`.
+    /// Promotes `node` to a primary, like `REPLICAOF NO ONE`.
     pub fn promote(&mut self, node: usize) {
-        self.hang_up(node);
+        self.remove_link(node);
         let now = self.now();
         let it = &mut self.nodes[node];
         if let Some(mut replica) = it.replica.take() {
@@ -140,15 +141,16 @@ impl World {
 
     /// Cuts the connection of a replica to its primary.
     pub fn cut(&mut self, node: usize) {
-        self.hang_up(node);
+        self.remove_link(node);
         let now = self.now();
         if let Some(replica) = &mut self.nodes[node].replica {
             replica.handle_closed(now);
         }
     }
 
-    /// Removes a replica's connections without notifying the replica.
-    fn hang_up(&mut self, node: usize) {
+    /// Removes the connection from `node` to its primary. The primary is notified, but the node's
+    /// `Replica` is not.
+    fn remove_link(&mut self, node: usize) {
         let gone: Vec<u64> = self
             .links
             .iter()
@@ -175,7 +177,7 @@ impl World {
         for _ in 0..20_000 {
             self.step();
             self.now += 1 + self.below(20_000) as u64;
-            let primary = self.nodes[node].follows.expect("a replica");
+            let primary = self.nodes[node].follows.expect("the node is a replica");
             let (it, its) = (&self.nodes[node], &self.nodes[primary]);
             let up = it
                 .replica
@@ -264,8 +266,11 @@ impl World {
                 node.loading = None;
                 node.data = decode(&node.arriving);
                 replica.snapshot_loaded(now, None);
-                node.primary
-                    .adopt(replica.history().expect("not after plain SYNC"));
+                node.primary.adopt(
+                    replica
+                        .history()
+                        .expect("PSYNC provides a replication ID and offset"),
+                );
             }
         }
         while let Some(event) = replica.poll_event() {
@@ -287,22 +292,22 @@ impl World {
         let now = self.now();
         match event {
             ReplicaEvent::Connect => {
-                let to = self.nodes[index].follows.expect("a replica");
+                let to = self.nodes[index].follows.expect("the node is a replica");
                 self.next_link += 1;
                 let link = Link {
                     from: index,
                     to,
                     key: ReplicaKey(self.next_link),
                     parser: RequestParser::new(Limits::default()),
-                    upward: Vec::new(),
+                    to_primary: Vec::new(),
                     received: Vec::new(),
                     replies: Vec::new(),
-                    downward: Vec::new(),
+                    to_replica: Vec::new(),
                 };
                 self.links.insert(self.next_link, link);
                 replica.handle_connected(now);
             }
-            ReplicaEvent::Disconnect(_) => self.hang_up(index),
+            ReplicaEvent::Disconnect(_) => self.remove_link(index),
             ReplicaEvent::FullSync { .. } => self.nodes[index].primary.abandon_history(),
             ReplicaEvent::SnapshotStart { .. } => self.nodes[index].arriving.clear(),
             ReplicaEvent::SnapshotBytes(bytes) => {
@@ -318,7 +323,7 @@ impl World {
         }
     }
 
-    /// Delivers up to `chunk` bytes in each direction.
+    /// Delivers a random number of bytes, at most `chunk`, in each direction of connection `id`.
     fn move_bytes(&mut self, id: u64) {
         let now = self.now();
         let (up_len, down_len) = (1 + self.below(self.chunk), 1 + self.below(self.chunk));
@@ -328,26 +333,26 @@ impl World {
         let (client, server) = (link.from, link.to);
         if let Some(replica) = &mut self.nodes[client].replica {
             while let Some(bytes) = replica.poll_transmit() {
-                link.upward.extend_from_slice(&bytes);
+                link.to_primary.extend_from_slice(&bytes);
             }
         }
-        let up_len = up_len.min(link.upward.len());
-        link.received.extend(link.upward.drain(..up_len));
+        let up_len = up_len.min(link.to_primary.len());
+        link.received.extend(link.to_primary.drain(..up_len));
         self.nodes[server].serve_connection(now, link);
-        link.downward.append(&mut link.replies);
+        link.to_replica.append(&mut link.replies);
         let primary = &mut self.nodes[server].primary;
-        while link.downward.len() < self.window {
+        while link.to_replica.len() < self.window {
             let output = primary.output(link.key);
-            let len = output.len().min(self.window - link.downward.len());
+            let len = output.len().min(self.window - link.to_replica.len());
             if len == 0 {
                 break;
             }
-            link.downward.extend_from_slice(&output[..len]);
+            link.to_replica.extend_from_slice(&output[..len]);
             primary.output_written(now, link.key, len);
         }
-        let down_len = down_len.min(link.downward.len());
-        let mut arrived = BytesMut::from(&link.downward[..down_len]);
-        link.downward.drain(..down_len);
+        let down_len = down_len.min(link.to_replica.len());
+        let mut arrived = BytesMut::from(&link.to_replica[..down_len]);
+        link.to_replica.drain(..down_len);
         if let Some(replica) = &mut self.nodes[client].replica {
             replica.handle_bytes(now, &mut arrived);
         }
@@ -380,7 +385,10 @@ impl Node {
         let Some(request) = self.primary.snapshot_wanted(now) else {
             return;
         };
-        let sync = self.primary.full_sync_started(now).expect("somebody waits");
+        let sync = self
+            .primary
+            .full_sync_started(now)
+            .expect("a replica is waiting for a snapshot");
         assert_eq!(sync.request, request);
         let bytes = encode(&self.data);
         if request.form == SnapshotForm::Counted {
@@ -414,7 +422,7 @@ impl Node {
             match link
                 .parser
                 .parse(&link.received)
-                .expect("replicas speak RESP")
+                .expect("the replica sends valid RESP")
             {
                 Progress::Incomplete => return,
                 Progress::Skipped { consumed } => {
@@ -444,7 +452,8 @@ impl Node {
     }
 }
 
-/// Executes a replica's command and returns the reply.
+/// Executes on `primary` a handshake command that a replica sent, such as REPLCONF or PSYNC, and
+/// returns the direct reply.
 pub fn execute(
     primary: &mut Primary,
     now: Now,
@@ -491,7 +500,9 @@ fn encode(data: &[(u32, Vec<u8>)]) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Vec<(u32, Vec<u8>)> {
-    let mut rest = bytes.strip_prefix(b"SNAPSHOT").expect("a snapshot");
+    let mut rest = bytes
+        .strip_prefix(b"SNAPSHOT")
+        .expect("the snapshot starts with its magic bytes");
     let mut data = Vec::new();
     while !rest.is_empty() {
         let db = u32::from_le_bytes(rest[..4].try_into().unwrap());
