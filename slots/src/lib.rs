@@ -13,7 +13,6 @@ mod ids;
 #[cfg(feature = "client")]
 mod map;
 mod node;
-mod place;
 #[cfg(feature = "client")]
 pub mod redirect;
 mod route;
@@ -25,6 +24,7 @@ mod table;
 mod time;
 #[cfg(feature = "client")]
 pub mod topology;
+mod unresolved;
 mod view;
 
 #[cfg(feature = "client")]
@@ -34,7 +34,6 @@ pub use ids::{Epoch, NodeId, ParseIdError, ReplId, ReplOffset, ShardId};
 #[cfg(feature = "client")]
 pub use map::{Patch, SlotMap};
 pub use node::{ClusterAuth, EndpointType, Role, ViewNode};
-pub use place::NamedPlace;
 #[cfg(feature = "client")]
 pub use redirect::{Redirect, RedirectKind};
 pub use route::{CommandKind, DownReason, Route, RouteRequest, plain_slot, route, route_blocked};
@@ -44,4 +43,5 @@ pub use set_text::{ParseSlotsError, parse_range};
 pub use slot::{SLOT_COUNT, Slot, hash_tag};
 pub use table::{NodeIndex, SlotTable};
 pub use time::{Instant, Now, UnixMillis};
+pub use unresolved::NamedPlace;
 pub use view::{ClusterState, ClusterView, RouteOptions};
