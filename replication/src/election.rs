@@ -4,7 +4,7 @@
 //! order. Safety (one winner per epoch) follows from each voter voting once per epoch. The delays
 //! only make it likely that the most up-to-date replica wins on the first attempt.
 
-mod facts;
+mod context;
 
 use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
@@ -14,7 +14,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_slots::{Epoch, Instant, NodeId, Now};
 
 use crate::timing::Timing;
-pub use facts::{ElectionFacts, ElectionRefusal, PrimaryLink, Sibling};
+pub use context::{ElectionFacts, ElectionRefusal, PrimaryLink, Sibling};
 
 /// An action that the driver must execute for an [`Election`], in the order returned.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
