@@ -8,6 +8,7 @@ extern crate std;
 mod args;
 mod build;
 mod command;
+mod compat;
 mod decode;
 mod double;
 mod encode;
@@ -26,6 +27,8 @@ mod strtod;
 
 pub use args::{ArgRange, Args, ArgsIter};
 pub use command::{write_args, write_command};
+#[doc(hidden)]
+pub use compat::*;
 pub use decode::Decoder;
 pub use double::{push_double, push_shortest_double, seventeen_digits};
 pub use encode::encode;
@@ -36,7 +39,7 @@ pub use limits::{Limits, Version};
 pub use number::canonical_integer;
 pub use reply::{ReplyMark, ReplyWriter};
 pub use request::{
-    Progress, RequestBatch, RequestParser, WholeRequest, is_cross_protocol, split_words,
+    Progress, RequestBatch, RequestParser, WholeRequest, is_cross_protocol, split_args,
 };
 pub use simple::{BigNumber, LineBreak, NotANumber, SimpleStr};
 pub use strtod::{DoublePrefix, parse_double_prefix};

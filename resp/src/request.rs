@@ -17,7 +17,7 @@ mod inline;
 use alloc::vec::Vec;
 
 pub use ahead::{RequestBatch, WholeRequest};
-pub use inline::split_words;
+pub use inline::split_args;
 
 use crate::number::{canonical_integer, short_header};
 use crate::{ArgRange, Args, Limits, RequestError};

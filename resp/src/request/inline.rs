@@ -8,11 +8,11 @@ use crate::{ArgRange, RequestError};
 /// `None` if the quotes are unbalanced.
 ///
 /// ```
-/// assert_eq!(shoal_resp::split_words(b"#!lua name='my lib'"), Some(vec![b"#!lua".to_vec(), b"name=my lib".to_vec()]));
-/// assert_eq!(shoal_resp::split_words(b"'open"), None);
+/// assert_eq!(shoal_resp::split_args(b"#!lua name='my lib'"), Some(vec![b"#!lua".to_vec(), b"name=my lib".to_vec()]));
+/// assert_eq!(shoal_resp::split_args(b"'open"), None);
 /// ```
 #[must_use]
-pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+pub fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let (mut text, mut ranges) = (Vec::new(), Vec::new());
     split_quoted(line, &mut text, &mut ranges).ok()?;
     let token = |range: &ArgRange| text.get(range.start..range.end).map(<[u8]>::to_vec);
