@@ -7,7 +7,7 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use shoal_slots::{Address, SlotMap};
 use shoal_slots::{
     ClusterState, ClusterView, CommandKind, NodeId, RouteRequest, Slot, SlotSet, ViewNode,
-    plain_slot, route,
+    fast_path_slot, route,
 };
 
 fn key(len: usize) -> Vec<u8> {
@@ -67,8 +67,8 @@ fn routing(c: &mut Criterion) {
     let mut group = c.benchmark_group("route");
     let mine = [b"user:2".as_slice()];
     let keys = |keys: &'static [&'static [u8]]| black_box(keys).iter().copied();
-    group.bench_function("serves_plainly", |b| {
-        b.iter(|| view.serves_plainly(Slot::of_key(black_box(mine[0]))));
+    group.bench_function("serves_unconditionally", |b| {
+        b.iter(|| view.serves_unconditionally(Slot::of_key(black_box(mine[0]))));
     });
     for (name, list) in [
         ("mine", [b"user:2".as_slice()].as_slice()),
@@ -77,8 +77,8 @@ fn routing(c: &mut Criterion) {
         ("migrating", &[b"{06S}0".as_slice()]),
     ] {
         let list: &'static [&'static [u8]] = Vec::leak(list.to_vec());
-        group.bench_function(BenchmarkId::new("plain_slot", name), |b| {
-            b.iter(|| plain_slot(&view, keys(list)))
+        group.bench_function(BenchmarkId::new("fast_path_slot", name), |b| {
+            b.iter(|| fast_path_slot(&view, keys(list)))
         });
         group.bench_function(BenchmarkId::new("route", name), |b| {
             b.iter(|| route(&view, &request, keys(list), |_| true));

@@ -82,7 +82,7 @@ impl ViewBuilder {
         // The builder is created with the local node and never removes nodes, so the fallback below
         // is unreachable.
         let me = me.unwrap_or_else(|| ViewNode::new(NodeId::ZERO, "", 0));
-        let (plain, plain_reads) = self.fast_path_slots(&me);
+        let (fast_path, fast_path_reads) = self.fast_path_slots(&me);
         let Self {
             nodes,
             table,
@@ -96,8 +96,8 @@ impl ViewBuilder {
             table,
             state,
             options,
-            plain,
-            plain_reads,
+            fast_path,
+            fast_path_reads,
         }
     }
 
@@ -128,11 +128,11 @@ impl ViewBuilder {
             .chain(self.table.imports())
             .map(|(slot, _)| slot)
             .collect();
-        let plain = self.table.slots_of(MYSELF).difference(&open);
-        let mut plain_reads = plain.clone();
+        let fast_path = self.table.slots_of(MYSELF).difference(&open);
+        let mut fast_path_reads = fast_path.clone();
         if let (Role::Replica, Some(primary)) = (me.role, me.primary) {
-            plain_reads.union_with(&self.table.slots_of(primary).difference(&open));
+            fast_path_reads.union_with(&self.table.slots_of(primary).difference(&open));
         }
-        (plain, plain_reads)
+        (fast_path, fast_path_reads)
     }
 }

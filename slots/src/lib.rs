@@ -16,7 +16,6 @@ mod node;
 #[cfg(feature = "client")]
 pub mod redirect;
 mod route;
-mod rules;
 mod set;
 mod set_text;
 mod slot;
@@ -30,18 +29,21 @@ mod view;
 #[cfg(feature = "client")]
 pub use address::{Address, Host};
 pub use builder::ViewBuilder;
+#[doc(hidden)]
+pub use compat::*;
 pub use ids::{Epoch, NodeId, ParseIdError, ReplId, ReplOffset, ShardId};
 #[cfg(feature = "client")]
 pub use map::{Patch, SlotMap};
 pub use node::{ClusterAuth, EndpointType, Role, ViewNode};
 #[cfg(feature = "client")]
 pub use redirect::{Redirect, RedirectKind};
-pub use route::{CommandKind, DownReason, Route, RouteRequest, plain_slot, route, route_blocked};
-pub use rules::{Rule, Rules};
+pub use route::{
+    CommandKind, DownReason, Route, RouteRequest, fast_path_slot, route, route_blocked,
+};
 pub use set::{SLOT_BYTES, SlotIter, SlotRanges, SlotSet};
 pub use set_text::{ParseSlotsError, parse_range};
 pub use slot::{SLOT_COUNT, Slot, hash_tag};
 pub use table::{NodeIndex, SlotTable};
 pub use time::{Instant, Now, UnixMillis};
-pub use unresolved::NamedPlace;
+pub use unresolved::UnresolvedAddress;
 pub use view::{ClusterState, ClusterView, RouteOptions};

@@ -150,16 +150,16 @@ impl Route<'_> {
 /// The fast path of [`route`], which neither allocates nor looks up keys.
 ///
 /// Returns the slot if all keys hash to it and this node can serve it without further checks (see
-/// [`ClusterView::serves_plainly`]). On `None`, the caller must use [`route`].
+/// [`ClusterView::serves_unconditionally`]). On `None`, the caller must use [`route`].
 #[inline]
 #[must_use]
-pub fn plain_slot<'k>(
+pub fn fast_path_slot<'k>(
     view: &ClusterView,
     mut keys: impl Iterator<Item = &'k [u8]>,
 ) -> Option<Slot> {
     let slot = Slot::of_key(keys.next()?);
-    let plain = view.serves_plainly(slot) && keys.all(|key| Slot::of_key(key) == slot);
-    if plain { Some(slot) } else { None }
+    let is_local = view.serves_unconditionally(slot) && keys.all(|key| Slot::of_key(key) == slot);
+    if is_local { Some(slot) } else { None }
 }
 
 /// Decides where a command with the given keys runs. A command without keys runs locally.
@@ -297,7 +297,7 @@ fn serves_as_replica(view: &ClusterView, request: &RouteRequest, slot: Slot) -> 
         CommandKind::ShardPubSub => true,
         CommandKind::Write => false,
     };
-    allowed && view.is_my_primarys(slot)
+    allowed && view.is_owned_by_my_primary(slot)
 }
 
 /// Returns the error with which to unblock a client that is blocked on a key in `slot`, after a

@@ -50,9 +50,9 @@ impl Slot {
     #[must_use]
     pub fn of_pattern(pattern: &[u8]) -> Option<Self> {
         let special = pattern.iter().position(|byte| b"*?[\\".contains(byte));
-        let plain = pattern.get(..special.unwrap_or(pattern.len()))?;
-        let has_tag = hash_tag(plain).len() < plain.len();
-        (special.is_none() || has_tag).then(|| Self::of_key(plain))
+        let literal = pattern.get(..special.unwrap_or(pattern.len()))?;
+        let has_tag = hash_tag(literal).len() < literal.len();
+        (special.is_none() || has_tag).then(|| Self::of_key(literal))
     }
 
     /// Returns the slot number, from 0 to 16383.

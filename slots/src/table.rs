@@ -78,7 +78,7 @@ impl SlotTable {
     }
 
     /// Replaces all migrating and importing states. Much faster than thousands of single updates.
-    pub fn set_marks(
+    pub fn set_migration_states(
         &mut self,
         migrating: impl IntoIterator<Item = (Slot, NodeIndex)>,
         importing: impl IntoIterator<Item = (Slot, NodeIndex)>,

@@ -5,7 +5,7 @@ use alloc::string::String;
 /// The host and ports of a node: `db`, `db:7000`, `db:7000@17000`, `[::1]:7000`, or `7000` for a
 /// port of the local machine.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub struct NamedPlace {
+pub struct UnresolvedAddress {
     /// A host name or an IP address.
     pub host: String,
     /// The client port, or 0 if the address omits it. A node then assumes that the peer uses the
@@ -17,7 +17,7 @@ pub struct NamedPlace {
 
 const BUS_PORT_OFFSET: u16 = 10_000;
 
-impl NamedPlace {
+impl UnresolvedAddress {
     /// Parses an address such as `db:7000@17000`, as listed in the `cluster-seeds` option. Returns
     /// `None` if it is invalid.
     #[must_use]
@@ -84,15 +84,15 @@ mod tests {
             ("7000", "127.0.0.1:7000"),
             ("7000@7001", "127.0.0.1:7000@7001"),
         ] {
-            let expected = NamedPlace::parse(explicit.as_bytes()).unwrap();
-            assert_eq!(NamedPlace::parse(entry.as_bytes()), Some(expected));
+            let expected = UnresolvedAddress::parse(explicit.as_bytes()).unwrap();
+            assert_eq!(UnresolvedAddress::parse(entry.as_bytes()), Some(expected));
         }
     }
 
     #[test]
     fn address_with_numeric_host_or_out_of_range_port_is_rejected() {
         for entry in ["0", "70000", "7000:7000"] {
-            assert_eq!(NamedPlace::parse(entry.as_bytes()), None, "{entry}");
+            assert_eq!(UnresolvedAddress::parse(entry.as_bytes()), None, "{entry}");
         }
     }
 
@@ -105,7 +105,7 @@ mod tests {
             ("[::1]:7000", "::1", 7000, 17_000),
             ("[::1]", "::1", 0, 0),
         ] {
-            let parsed = NamedPlace::parse(entry.as_bytes()).unwrap();
+            let parsed = UnresolvedAddress::parse(entry.as_bytes()).unwrap();
             assert_eq!(
                 (parsed.host.as_str(), parsed.port, parsed.bus_port),
                 (host, port, bus_port),
@@ -126,7 +126,7 @@ mod tests {
             "[::1",
             "[::1]7000",
         ] {
-            assert_eq!(NamedPlace::parse(entry.as_bytes()), None, "{entry}");
+            assert_eq!(UnresolvedAddress::parse(entry.as_bytes()), None, "{entry}");
         }
     }
 }

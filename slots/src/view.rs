@@ -59,8 +59,8 @@ impl Default for RouteOptions {
 /// builder.table_mut().assign(&"0-8191".parse::<SlotSet>()?, myself);
 /// builder.state(ClusterState::Ok);
 /// let view = builder.build();
-/// assert!(view.serves_plainly(Slot::of_key(b"user:2")));
-/// assert!(!view.serves_plainly(Slot::of_key(b"foo")));
+/// assert!(view.serves_unconditionally(Slot::of_key(b"user:2")));
+/// assert!(!view.serves_unconditionally(Slot::of_key(b"foo")));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -72,9 +72,9 @@ pub struct ClusterView {
     pub(crate) state: ClusterState,
     pub(crate) options: RouteOptions,
     /// Slots whose commands run locally without further routing checks.
-    pub(crate) plain: SlotSet,
+    pub(crate) fast_path: SlotSet,
     /// Slots whose reads run locally without further routing checks, for READONLY clients.
-    pub(crate) plain_reads: SlotSet,
+    pub(crate) fast_path_reads: SlotSet,
 }
 
 impl ClusterView {
@@ -88,16 +88,16 @@ impl ClusterView {
     /// owns the slot, the slot is neither migrating nor importing, and the cluster is up.
     #[inline]
     #[must_use]
-    pub const fn serves_plainly(&self, slot: Slot) -> bool {
-        self.plain.contains(slot)
+    pub const fn serves_unconditionally(&self, slot: Slot) -> bool {
+        self.fast_path.contains(slot)
     }
 
     /// Returns whether a read from a READONLY client can run locally without further checks. This
-    /// is [`Self::serves_plainly`], extended on a replica to the slots that its primary owns.
+    /// is [`Self::serves_unconditionally`], extended on a replica to the slots that its primary owns.
     #[inline]
     #[must_use]
-    pub const fn serves_reads_plainly(&self, slot: Slot) -> bool {
-        self.plain_reads.contains(slot)
+    pub const fn serves_reads_unconditionally(&self, slot: Slot) -> bool {
+        self.fast_path_reads.contains(slot)
     }
 
     /// Returns this node.
@@ -186,7 +186,7 @@ impl ClusterView {
 
     /// Returns whether this node is a replica of the owner of `slot`.
     #[must_use]
-    pub fn is_my_primarys(&self, slot: Slot) -> bool {
+    pub fn is_owned_by_my_primary(&self, slot: Slot) -> bool {
         let primary = self.my_primary_index();
         primary.is_some() && self.table.owner(slot) == primary
     }
@@ -206,13 +206,13 @@ impl ClusterView {
 
     /// Returns whether all `slots` have the same owner and none is migrating or importing.
     #[must_use]
-    pub fn are_together(&self, slots: impl Iterator<Item = Slot>) -> bool {
-        let moves = |slot| {
+    pub fn have_same_stable_owner(&self, slots: impl Iterator<Item = Slot>) -> bool {
+        let is_moving = |slot| {
             self.migrating(slot)
                 .or_else(|| self.importing(slot))
                 .is_some()
         };
-        let mut owners = slots.map(|slot| self.table.owner(slot).filter(|_| !moves(slot)));
+        let mut owners = slots.map(|slot| self.table.owner(slot).filter(|_| !is_moving(slot)));
         let first = owners.next().flatten();
         first.is_some() && owners.all(|owner| owner == first)
     }

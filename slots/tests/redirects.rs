@@ -391,7 +391,7 @@ fn route_to_node_without_address_returns_clusterdown() {
     let table = builder.table_mut();
     table.assign_range(moved..=moved, lost);
     table.assign_range(migrating..=migrating, myself);
-    table.set_marks([(migrating, lost)], []);
+    table.set_migration_states([(migrating, lost)], []);
     builder.state(ClusterState::Ok);
     let (view, request) = (builder.build(), RouteRequest::default());
     let down = Route::Down(shoal_slots::DownReason::SlotUnbound);
