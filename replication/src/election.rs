@@ -1,6 +1,6 @@
 //! The replica's side of a failover election: scheduling, ranking and vote counting.
 //!
-//! The driver supplies [`ElectionFacts`] from the cluster state and executes [`ElectionAction`]s in
+//! The driver supplies [`ElectionContext`] from the cluster state and executes [`ElectionAction`]s in
 //! order. Safety (one winner per epoch) follows from each voter voting once per epoch. The delays
 //! only make it likely that the most up-to-date replica wins on the first attempt.
 
@@ -14,7 +14,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_slots::{Epoch, Instant, NodeId, Now};
 
 use crate::timing::Timing;
-pub use context::{ElectionFacts, ElectionRefusal, PrimaryLink, Sibling};
+pub use context::{ElectionContext, ElectionError, PrimaryLink, Sibling};
 
 /// An action that the driver must execute for an [`Election`], in the order returned.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -150,7 +150,7 @@ pub struct Election {
     timing: Timing,
     rng: Pcg64Mcg,
     attempt: Option<Attempt>,
-    refusal: Option<ElectionRefusal>,
+    refusal: Option<ElectionError>,
     /// Whether this replica was allowed to run for election at the last check. While this is
     /// `false`, no timer is needed, because only a change in the cluster state can make the replica
     /// eligible.
@@ -178,23 +178,23 @@ impl Election {
     }
 
     /// Handles the primary being flagged FAIL. Equivalent to [`Election::handle_timeout`].
-    pub fn primary_failed(&mut self, now: Now, facts: &ElectionFacts) {
-        self.handle_timeout(now, facts);
+    pub fn primary_failed(&mut self, now: Now, context: &ElectionContext) {
+        self.handle_timeout(now, context);
     }
 
-    /// Advances the election. Call this when `facts` change and at [`Election::poll_timeout`].
+    /// Advances the election. Call this when `context` change and at [`Election::poll_timeout`].
     /// Extra calls are harmless.
-    pub fn handle_timeout(&mut self, now: Now, facts: &ElectionFacts) {
+    pub fn handle_timeout(&mut self, now: Now, context: &ElectionContext) {
         // Once a `CLUSTER FAILOVER` has ended, discard the election attempt that it started.
         // Otherwise the operator's next `CLUSTER FAILOVER` would have to wait for the election
         // retry delay.
-        if !facts.manual && self.attempt.as_ref().is_some_and(|attempt| attempt.manual) {
+        if !context.manual && self.attempt.as_ref().is_some_and(|attempt| attempt.manual) {
             self.attempt = None;
         }
-        match facts.eligible(now, &self.timing) {
+        match context.eligible(now, &self.timing) {
             Ok(primary) => {
                 self.eligible = true;
-                self.advance(now, facts, primary);
+                self.advance(now, context, primary);
             }
             Err(refusal) => {
                 self.eligible = false;
@@ -212,7 +212,7 @@ impl Election {
         from: NodeId,
         voting: bool,
         epoch: Epoch,
-        facts: &ElectionFacts,
+        context: &ElectionContext,
     ) {
         let Some(attempt) = &mut self.attempt else {
             return;
@@ -223,14 +223,14 @@ impl Election {
                 .is_some_and(|requested| epoch >= requested)
         {
             attempt.votes.insert(from);
-            self.handle_timeout(now, facts);
+            self.handle_timeout(now, context);
         }
     }
 
     /// Records that another replica requested votes in `epoch`. If that request competes with this
     /// node's own, some voters may have voted for the other replica, so this node's next request
     /// uses a new epoch.
-    pub fn rival_asked(&mut self, epoch: Epoch) {
+    pub fn competing_request_received(&mut self, epoch: Epoch) {
         if let Some(attempt) = &mut self.attempt {
             attempt.contested |= attempt
                 .requested
@@ -291,7 +291,7 @@ impl Election {
     /// Returns the most recent reason why this replica could not start an election or did not win
     /// one. `CLUSTER INFO` reports it as `cluster_failover_last_refusal`.
     #[must_use]
-    pub const fn last_refusal(&self) -> Option<ElectionRefusal> {
+    pub const fn last_refusal(&self) -> Option<ElectionError> {
         self.refusal
     }
 
@@ -308,9 +308,9 @@ impl Election {
         }
     }
 
-    fn advance(&mut self, now: Now, facts: &ElectionFacts, primary: NodeId) {
-        if self.needs_schedule(now, facts, primary) {
-            self.schedule(now, facts, primary);
+    fn advance(&mut self, now: Now, context: &ElectionContext, primary: NodeId) {
+        if self.needs_schedule(now, context, primary) {
+            self.schedule(now, context, primary);
         }
         let timing = self.timing;
         let Some(attempt) = &mut self.attempt else {
@@ -320,8 +320,8 @@ impl Election {
             return;
         }
         if attempt.requested.is_none() {
-            attempt.update_rank(facts, &timing);
-            attempt.effective_due = attempt.early_due(facts, &timing).unwrap_or(attempt.due);
+            attempt.update_rank(context, &timing);
+            attempt.effective_due = attempt.early_due(context, &timing).unwrap_or(attempt.due);
             if now.instant < attempt.effective_due {
                 return;
             }
@@ -330,24 +330,25 @@ impl Election {
         }
         if now.instant - attempt.due > timing.election_timeout() {
             attempt.expired = true;
-            self.refusal = Some(ElectionRefusal::Expired {
+            self.refusal = Some(ElectionError::Expired {
                 votes: attempt.votes.len(),
-                needed: facts.quorum,
+                needed: context.quorum,
             });
             return;
         }
         match attempt.requested {
-            None => self.request(now, facts, primary),
-            Some(epoch) if attempt.votes.len() >= facts.quorum => {
+            None => self.request(now, context, primary),
+            Some(epoch) if attempt.votes.len() >= context.quorum => {
                 attempt.won = true;
                 self.actions.push_back(ElectionAction::Won { epoch });
             }
             Some(epoch) if attempt.resend_at.is_some_and(|at| at <= now.instant) => {
-                if attempt.contested || attempt.resends_exhausted() || facts.current_epoch > epoch {
-                    self.request(now, facts, primary);
+                if attempt.contested || attempt.resends_exhausted() || context.current_epoch > epoch
+                {
+                    self.request(now, context, primary);
                 } else {
                     attempt.repeats += 1;
-                    self.repeat(facts, primary, epoch);
+                    self.repeat(context, primary, epoch);
                     self.schedule_resend(now);
                 }
             }
@@ -355,16 +356,16 @@ impl Election {
         }
     }
 
-    fn needs_schedule(&self, now: Now, facts: &ElectionFacts, primary: NodeId) -> bool {
+    fn needs_schedule(&self, now: Now, context: &ElectionContext, primary: NodeId) -> bool {
         self.attempt.as_ref().is_none_or(|attempt| {
             attempt.primary != primary
-                || (facts.manual && !attempt.manual)
+                || (context.manual && !attempt.manual)
                 || now.instant - attempt.due >= self.timing.retry_after()
         })
     }
 
-    fn schedule(&mut self, now: Now, facts: &ElectionFacts, primary: NodeId) {
-        let delay = if facts.manual {
+    fn schedule(&mut self, now: Now, context: &ElectionContext, primary: NodeId) {
+        let delay = if context.manual {
             Duration::ZERO
         } else {
             self.timing.election_delay + self.jitter()
@@ -372,7 +373,7 @@ impl Election {
         let due = now.instant + delay;
         self.attempt = Some(Attempt {
             primary,
-            manual: facts.manual,
+            manual: context.manual,
             scheduled_at: now.instant,
             due,
             effective_due: due,
@@ -390,36 +391,36 @@ impl Election {
         self.actions.push_back(ElectionAction::AnnounceOffset);
     }
 
-    fn request(&mut self, now: Now, facts: &ElectionFacts, primary: NodeId) {
+    fn request(&mut self, now: Now, context: &ElectionContext, primary: NodeId) {
         let Some(attempt) = &mut self.attempt else {
             return;
         };
-        let Some(epoch) = facts.current_epoch.next() else {
+        let Some(epoch) = context.current_epoch.next() else {
             attempt.expired = true;
-            self.refusal = Some(ElectionRefusal::EpochExhausted);
+            self.refusal = Some(ElectionError::EpochExhausted);
             return;
         };
         attempt.requested = Some(epoch);
         (attempt.contested, attempt.repeats) = (false, 0);
         attempt.votes.clear();
         let force = attempt.manual;
-        self.announce_failure(facts, primary);
+        self.announce_failure(context, primary);
         self.actions
             .push_back(ElectionAction::RequestVotes { epoch, force });
         self.schedule_resend(now);
     }
 
-    fn repeat(&mut self, facts: &ElectionFacts, primary: NodeId, epoch: Epoch) {
+    fn repeat(&mut self, context: &ElectionContext, primary: NodeId, epoch: Epoch) {
         let force = self.attempt.as_ref().is_some_and(|attempt| attempt.manual);
-        self.announce_failure(facts, primary);
+        self.announce_failure(context, primary);
         self.actions
             .push_back(ElectionAction::RepeatRequest { epoch, force });
     }
 
     /// Rebroadcasts FAIL for `primary` ahead of a vote request, if early starts are enabled. A
     /// voter that has not yet learned of the failure would refuse its vote.
-    fn announce_failure(&mut self, facts: &ElectionFacts, primary: NodeId) {
-        if facts.primary_failed && self.timing.early_start.is_some() {
+    fn announce_failure(&mut self, context: &ElectionContext, primary: NodeId) {
+        if context.primary_failed && self.timing.early_start.is_some() {
             self.actions
                 .push_back(ElectionAction::AnnounceFailure { primary });
         }
@@ -462,7 +463,7 @@ impl Attempt {
 
     /// Recomputes this replica's rank among its siblings, and its shard's rank among the failed
     /// shards. Each rank adds to the election delay, so the request time `due` moves accordingly.
-    fn update_rank(&mut self, facts: &ElectionFacts, timing: &Timing) {
+    fn update_rank(&mut self, context: &ElectionContext, timing: &Timing) {
         if self.manual {
             return;
         }
@@ -470,8 +471,8 @@ impl Attempt {
         // lower that rank. Otherwise each shard that recovers would make the elections of all the
         // waiting shards start earlier at once.
         let (rank, shard_rank) = (
-            facts.rank(),
-            facts.shard_rank(self.primary).max(self.shard_rank),
+            context.rank(),
+            context.shard_rank(self.primary).max(self.shard_rank),
         );
         let base = timing.rank_step * self.rank + timing.shard_step * self.shard_rank;
         let moved = timing.rank_step * rank + timing.shard_step * shard_rank;
@@ -486,9 +487,9 @@ impl Attempt {
     /// Returns the time at which to request votes without the usual election delay, or `None` if
     /// that is not allowed. This replica must be the best candidate in its shard, and every other
     /// eligible replica must have reported its offset since the primary failed.
-    fn early_due(&self, facts: &ElectionFacts, timing: &Timing) -> Option<Instant> {
+    fn early_due(&self, context: &ElectionContext, timing: &Timing) -> Option<Instant> {
         let early = timing.early_start?;
-        let is_best = !self.manual && self.rank == 0 && facts.rivals_have_spoken();
+        let is_best = !self.manual && self.rank == 0 && context.siblings_reported_offsets();
         let due = self.scheduled_at + early.delay + timing.shard_step * self.shard_rank;
         is_best.then(|| due.min(self.due))
     }

@@ -47,7 +47,7 @@ pub enum StreamError {
 /// An error reply to `PSYNC`, `SYNC` or `REPLCONF`. Displays as the reply without the leading `-`.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-pub enum PsyncRefusal {
+pub enum PsyncError {
     /// This node is a replica whose own link to its primary is down.
     #[error("NOMASTERLINK Can't SYNC while not connected with my master")]
     NoPrimaryLink,

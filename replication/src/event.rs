@@ -95,7 +95,7 @@ pub enum CloseReason {
     /// The snapshot could not be created.
     SnapshotFailed,
     /// While the replica was waiting for a snapshot, the dataset gained hash fields with a TTL,
-    /// which the replica's server version cannot load. See [`crate::Primary::set_timed_fields`].
+    /// which the replica's server version cannot load. See [`crate::Primary::set_has_field_ttls`].
     NeedsUpgrade,
     /// The replication ID or the dataset was replaced, so replicas must send PSYNC again.
     HistoryChanged,
@@ -130,7 +130,7 @@ pub enum ReplicaEvent {
     /// The link broke during the transfer. Discard the partial snapshot.
     SnapshotAborted,
     /// The primary accepted a partial resync, so the dataset is kept. If the replication ID
-    /// changed, call `Primary::rename_history`, which makes sub-replicas reconnect.
+    /// changed, call `Primary::switch_replid`, which makes sub-replicas reconnect.
     Continue {
         /// The new replication ID, if it changed.
         renamed: Option<ReplId>,

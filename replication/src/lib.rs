@@ -6,6 +6,7 @@ extern crate alloc;
 extern crate std;
 
 mod backlog;
+mod compat;
 mod config;
 mod election;
 mod error;
@@ -20,27 +21,29 @@ mod timing;
 mod voter;
 
 pub use backlog::Backlog;
+#[doc(hidden)]
+pub use compat::*;
 pub use config::{BACKLOG_SIZE_MIN, Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
 pub use election::{
-    Election, ElectionAction, ElectionFacts, ElectionHandler, ElectionRefusal, ElectionStatus,
+    Election, ElectionAction, ElectionContext, ElectionError, ElectionHandler, ElectionStatus,
     PrimaryLink, Sibling,
 };
-pub use error::{LineError, PsyncRefusal, StreamError};
+pub use error::{LineError, PsyncError, StreamError};
 pub use event::{
     CloseReason, DisconnectReason, History, PrimaryEvent, PrimaryEventHandler, ReplicaEvent,
     ReplicaEventHandler, ReplicaKey,
 };
 pub use manual::{
-    ManualAction, ManualEnd, ManualFacts, ManualFailover, ManualHandler, ManualKind, ManualRefusal,
-    PauseFacts, PauseRefusal,
+    ManualAction, ManualEnd, ManualFailover, ManualFailoverContext, ManualFailoverError,
+    ManualHandler, ManualKind, PauseContext, PauseError,
 };
-pub use migration::{Migration, MigrationFacts, PrimaryFacts, ReplicaFacts};
+pub use migration::{Migration, MigrationContext, PrimaryState, ReplicaHealth};
 pub use primary::{
-    FullSync, Primary, PsyncAnswer, ReplconfReply, ReplicaInfo, ReplicaStage, SnapshotForm,
-    SnapshotReader, SnapshotRequest, SyncStats, Upstream,
+    FullSync, Primary, PsyncOutcome, RdbFlavor, ReplconfReply, ReplicaInfo, ReplicaStage,
+    SnapshotFraming, SnapshotRequest, SyncStats, Upstream,
 };
 pub use psync::{EofMark, PayloadHeader, PsyncReply, PsyncRequest};
 pub use replconf::{ReplconfOption, SnapshotFilter};
 pub use replica::{LinkState, Received, Replica, StreamCommand};
 pub use timing::{EarlyStart, Timing};
-pub use voter::{Candidate, VoteRefusal, VoteRequest, Voter, VoterAction, VoterFacts};
+pub use voter::{Candidate, VoteError, VoteRequest, Voter, VoterAction, VoterContext};

@@ -27,7 +27,7 @@ pub enum ManualKind {
 
 /// The cluster state that the replica's side of a manual failover depends on.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct ManualFacts {
+pub struct ManualFailoverContext {
     /// Whether this node is a replica.
     pub is_replica: bool,
     /// This node's primary, if known.
@@ -41,7 +41,7 @@ pub struct ManualFacts {
 /// The cluster state that a primary needs to handle MFSTART, a replica's request to start a manual
 /// failover.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct PauseFacts {
+pub struct PauseContext {
     /// Whether this node is a primary.
     pub is_primary: bool,
     /// Whether the node that sent MFSTART is a replica of this node.
@@ -51,7 +51,7 @@ pub struct PauseFacts {
 /// An error reply to `CLUSTER FAILOVER`. The messages match Redis.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-pub enum ManualRefusal {
+pub enum ManualFailoverError {
     /// This node is a primary.
     #[error("You should send CLUSTER FAILOVER to a replica")]
     NotAReplica,
@@ -67,7 +67,7 @@ pub enum ManualRefusal {
 /// failover.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-pub enum PauseRefusal {
+pub enum PauseError {
     /// This node is not a primary.
     #[error("this node is not a primary")]
     NotAPrimary,
@@ -205,19 +205,19 @@ impl ManualFailover {
     /// the original deadline, because repeated requests could otherwise extend it indefinitely.
     ///
     /// # Errors
-    /// Returns a [`ManualRefusal`] and leaves the state unchanged.
+    /// Returns a [`ManualFailoverError`] and leaves the state unchanged.
     pub fn request(
         &mut self,
         now: Now,
         kind: ManualKind,
-        facts: &ManualFacts,
-    ) -> Result<(), ManualRefusal> {
-        if !facts.is_replica {
-            return Err(ManualRefusal::NotAReplica);
+        context: &ManualFailoverContext,
+    ) -> Result<(), ManualFailoverError> {
+        if !context.is_replica {
+            return Err(ManualFailoverError::NotAReplica);
         }
-        let primary = facts.primary.ok_or(ManualRefusal::PrimaryUnknown)?;
-        if kind == ManualKind::Plain && (facts.primary_failed || !facts.primary_connected) {
-            return Err(ManualRefusal::PrimaryDown);
+        let primary = context.primary.ok_or(ManualFailoverError::PrimaryUnknown)?;
+        if kind == ManualKind::Plain && (context.primary_failed || !context.primary_connected) {
+            return Err(ManualFailoverError::PrimaryDown);
         }
         if kind == ManualKind::Plain && self.is_requested_from(primary) {
             if !self.may_start() {
@@ -275,7 +275,7 @@ impl ManualFailover {
         }
     }
 
-    /// Returns `true` if this replica may start the election ([`crate::ElectionFacts::manual`]).
+    /// Returns `true` if this replica may start the election ([`crate::ElectionContext::manual`]).
     #[must_use]
     pub const fn may_start(&self) -> bool {
         matches!(self.state, State::Requesting { ready: true, .. })
@@ -286,18 +286,18 @@ impl ManualFailover {
     /// request from the same replica continues the pause and announces it again.
     ///
     /// # Errors
-    /// Returns a [`PauseRefusal`] and leaves the state unchanged.
-    pub fn start_received(
+    /// Returns a [`PauseError`] and leaves the state unchanged.
+    pub fn mfstart_received(
         &mut self,
         now: Now,
         from: NodeId,
-        facts: &PauseFacts,
-    ) -> Result<(), PauseRefusal> {
-        if !facts.is_primary {
-            return Err(PauseRefusal::NotAPrimary);
+        context: &PauseContext,
+    ) -> Result<(), PauseError> {
+        if !context.is_primary {
+            return Err(PauseError::NotAPrimary);
         }
-        if !facts.from_my_replica {
-            return Err(PauseRefusal::NotMyReplica);
+        if !context.from_my_replica {
+            return Err(PauseError::NotMyReplica);
         }
         let until = now.instant + self.timing.manual_timeout;
         let paused_at = match self.state {

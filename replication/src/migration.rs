@@ -12,7 +12,7 @@ use crate::timing::Timing;
 
 /// The state of a replica in this node's view of the cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct ReplicaFacts {
+pub struct ReplicaHealth {
     /// The replica's node ID.
     pub id: NodeId,
     /// Whether the replica is flagged FAIL.
@@ -23,7 +23,7 @@ pub struct ReplicaFacts {
 
 /// The state of a primary and its replicas in this node's view of the cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct PrimaryFacts {
+pub struct PrimaryState {
     /// The primary's node ID.
     pub id: NodeId,
     /// Whether the primary is flagged FAIL.
@@ -34,12 +34,12 @@ pub struct PrimaryFacts {
     /// such primaries.
     pub migrate_to: bool,
     /// The primary's replicas.
-    pub replicas: Vec<ReplicaFacts>,
+    pub replicas: Vec<ReplicaHealth>,
 }
 
 /// The cluster state from which a replica decides whether to migrate.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct MigrationFacts {
+pub struct MigrationContext {
     /// This node's ID.
     pub myself: NodeId,
     /// This node's primary, or `None` if this node is a primary.
@@ -55,7 +55,7 @@ pub struct MigrationFacts {
     pub barrier: usize,
     /// All primaries of the cluster. If several are orphaned, the first one is the migration
     /// target.
-    pub primaries: Vec<PrimaryFacts>,
+    pub primaries: Vec<PrimaryState>,
 }
 
 /// The state machine for replica migration. Tracks how long each primary has been orphaned.
@@ -65,7 +65,7 @@ pub struct Migration {
     orphaned: BTreeMap<NodeId, Instant>,
 }
 
-impl PrimaryFacts {
+impl PrimaryState {
     fn good_replicas(&self) -> usize {
         self.replicas
             .iter()
@@ -102,28 +102,28 @@ impl Migration {
 
     /// Returns `true` if the last call to [`Migration::target`] found an orphaned primary.
     #[must_use]
-    pub fn sees_orphans(&self) -> bool {
+    pub fn has_orphans(&self) -> bool {
         !self.orphaned.is_empty()
     }
 
     /// Updates the set of orphaned primaries and returns the one that this node should migrate to,
     /// if any. Call this periodically; Redis checks every 100 ms.
-    pub fn target(&mut self, now: Now, facts: &MigrationFacts) -> Option<NodeId> {
-        self.update_orphans(now, facts);
-        let target = facts
+    pub fn target(&mut self, now: Now, context: &MigrationContext) -> Option<NodeId> {
+        self.update_orphans(now, context);
+        let target = context
             .primaries
             .iter()
             .find(|primary| primary.is_orphaned())?
             .id;
         let since = *self.orphaned.get(&target)?;
         let long_enough = now.instant - since > self.timing.migration_delay;
-        (long_enough && facts.may_leave() && facts.candidate() == Some(facts.myself))
+        (long_enough && context.may_leave() && context.candidate() == Some(context.myself))
             .then_some(target)
     }
 
-    fn update_orphans(&mut self, now: Now, facts: &MigrationFacts) {
+    fn update_orphans(&mut self, now: Now, context: &MigrationContext) {
         let before = core::mem::take(&mut self.orphaned);
-        for primary in facts
+        for primary in context
             .primaries
             .iter()
             .filter(|primary| primary.is_orphaned())
@@ -134,14 +134,14 @@ impl Migration {
     }
 }
 
-impl MigrationFacts {
+impl MigrationContext {
     /// Returns `true` if this node's primary can spare a replica.
     fn may_leave(&self) -> bool {
         let mine = self
             .primaries
             .iter()
             .find(|primary| Some(primary.id) == self.primary);
-        let has_spare = |mine: &PrimaryFacts| {
+        let has_spare = |mine: &PrimaryState| {
             let good = mine.good_replicas();
             good >= 2 && good == self.most_replicas() && mine.healthy_replicas() > self.barrier
         };
@@ -167,7 +167,7 @@ impl MigrationFacts {
     fn most_replicas(&self) -> usize {
         self.primaries
             .iter()
-            .map(PrimaryFacts::good_replicas)
+            .map(PrimaryState::good_replicas)
             .max()
             .unwrap_or(0)
     }

@@ -27,9 +27,9 @@ use crate::event::{CloseReason, History, PrimaryEvent, ReplicaKey};
 use peer::Peer;
 pub use peer::{ReplicaInfo, ReplicaStage};
 use snapshot::Snapshot;
-pub use snapshot::{FullSync, SnapshotForm, SnapshotReader, SnapshotRequest};
+pub use snapshot::{FullSync, RdbFlavor, SnapshotFraming, SnapshotRequest};
 use stream::Stream;
-pub use sync::{PsyncAnswer, ReplconfReply};
+pub use sync::{PsyncOutcome, ReplconfReply};
 
 /// The PING and `REPLCONF GETACK` commands that a primary inserts into the replication stream,
 /// encoded exactly as in Redis.
@@ -77,7 +77,7 @@ pub struct Primary {
     peers: BTreeMap<ReplicaKey, Peer>,
     snapshot: Option<Snapshot>,
     /// Whether the dataset has hash fields with a TTL, which not every replica version can load.
-    timed_fields: bool,
+    has_field_ttls: bool,
     /// The due time of the snapshot for which `SnapshotWanted` was last emitted, to avoid duplicate
     /// events. Cleared once a second, so that the event repeats until the snapshot starts.
     snapshot_asked: Option<Instant>,
@@ -106,7 +106,7 @@ impl Primary {
             stream_db: None,
             peers: BTreeMap::new(),
             snapshot: None,
-            timed_fields: false,
+            has_field_ttls: false,
             snapshot_asked: None,
             paused: false,
             ping_base: None,
@@ -153,7 +153,7 @@ impl Primary {
     /// Returns `true` if a backlog exists. Without one, [`Primary::feed`] does nothing and the
     /// offset does not advance.
     #[must_use]
-    pub const fn is_listening(&self) -> bool {
+    pub const fn has_backlog(&self) -> bool {
         self.stream.backlog().is_some()
     }
 
@@ -209,19 +209,19 @@ impl Primary {
     /// Promotes this node and generates a new replication ID; the old ID stays valid up to the
     /// current offset. Disconnects all replicas, which can then resume with a partial resync.
     pub fn become_primary(&mut self, now: Now) {
-        let renamed = ReplId::random(&mut self.rng);
-        self.rename_history(renamed);
+        let new_replid = ReplId::random(&mut self.rng);
+        self.switch_replid(new_replid);
         self.following = false;
         self.restart_backlog_ttl(now);
     }
 
-    /// Switches to the replication ID `renamed`, as after `+CONTINUE <id>` or a promotion.
+    /// Switches to the replication ID `new_replid`, as after `+CONTINUE <id>` or a promotion.
     /// Disconnects all replicas, so that they learn the new ID when they reconnect and send PSYNC.
-    pub fn rename_history(&mut self, renamed: ReplId) {
-        if renamed == self.replid() {
+    pub fn switch_replid(&mut self, new_replid: ReplId) {
+        if new_replid == self.replid() {
             return;
         }
-        self.stream.rename(renamed);
+        self.stream.switch_replid(new_replid);
         self.stream_db = None;
         self.close_all(CloseReason::HistoryChanged);
     }
@@ -244,7 +244,7 @@ impl Primary {
     /// Starts over with a random replication ID and offset 0. Call this instead of
     /// [`Primary::adopt`] after a full resync by plain `SYNC`, which does not report the primary's
     /// ID or offset.
-    pub fn adopt_unnamed(&mut self) {
+    pub fn adopt_without_replid(&mut self) {
         let replid = ReplId::random(&mut self.rng);
         let offset = ReplOffset(0);
         self.adopt(History { replid, offset });
@@ -257,8 +257,8 @@ impl Primary {
         self.adopt(history);
         self.following = as_replica;
         if !as_replica {
-            let renamed = ReplId::random(&mut self.rng);
-            self.rename_history(renamed);
+            let new_replid = ReplId::random(&mut self.rng);
+            self.switch_replid(new_replid);
             self.restart_backlog_ttl(now);
         }
     }
@@ -282,7 +282,7 @@ impl Primary {
     ///
     /// Does nothing if there is no backlog or this node is a replica.
     pub fn feed(&mut self, db: u32, command: &[u8]) {
-        if self.following || !self.is_listening() {
+        if self.following || !self.has_backlog() {
             return;
         }
         self.select(db);
@@ -291,8 +291,8 @@ impl Primary {
 
     /// Appends a command to the replication stream without first selecting a database. Use this for
     /// commands such as the MULTI and EXEC around a transaction.
-    pub fn feed_frame(&mut self, command: &[u8]) {
-        if !self.following && self.is_listening() {
+    pub fn feed_without_select(&mut self, command: &[u8]) {
+        if !self.following && self.has_backlog() {
             self.append(command);
         }
     }
@@ -323,7 +323,7 @@ impl Primary {
         if self.following || self.offset().0 > 0 {
             return;
         }
-        if self.is_listening() {
+        if self.has_backlog() {
             self.append(PING);
         } else {
             self.stream.set_offset(ReplOffset(1));
@@ -378,7 +378,7 @@ impl Primary {
     /// Returns the listening port (0 if none) and cluster node ID that a connection announced with
     /// REPLCONF. Unlike [`Primary::replica`], this also works before the connection has sent PSYNC.
     #[must_use]
-    pub fn introduction(&self, key: ReplicaKey) -> (u16, Option<NodeId>) {
+    pub fn announced_port_and_id(&self, key: ReplicaKey) -> (u16, Option<NodeId>) {
         let peer = self.peers.get(&key);
         peer.map_or((0, None), |peer| (peer.port, peer.node_id))
     }
@@ -403,7 +403,7 @@ impl Primary {
     #[must_use]
     pub fn count_good(&self, now: Now, max_lag: Duration) -> usize {
         self.online()
-            .filter(|peer| (now.instant - peer.heard).as_secs() <= max_lag.as_secs())
+            .filter(|peer| (now.instant - peer.last_activity).as_secs() <= max_lag.as_secs())
             .count()
     }
 
@@ -450,8 +450,7 @@ impl Primary {
     }
 
     fn restart_backlog_ttl(&mut self, now: Now) {
-        let no_replicas =
-            !self.following && self.is_listening() && self.attached().next().is_none();
+        let no_replicas = !self.following && self.has_backlog() && self.attached().next().is_none();
         self.no_replicas_since = no_replicas.then_some(now.instant);
     }
 
@@ -489,7 +488,7 @@ impl Primary {
         let written = written.min(front.len());
         front.advance(written);
         peer.queued -= written;
-        peer.heard = now.instant;
+        peer.last_activity = now.instant;
         if front.is_empty() {
             peer.queue.pop_front();
             self.payload_progress(now, key);
@@ -525,7 +524,7 @@ impl Primary {
     ///
     /// The pause starts at three quarters of the limit. It ends when the lag falls to half the
     /// limit, or when the replica has been silent for [`crate::PrimaryConfig::writer_patience`].
-    pub fn holds_writers(&mut self, now: Now) -> bool {
+    pub fn should_pause_writers(&mut self, now: Now) -> bool {
         if self.config.writer_patience.is_zero() || self.following {
             self.writers_paused = false;
             return false;
@@ -537,7 +536,7 @@ impl Primary {
 
     /// Returns `true` if client writes were paused for a lagging replica and can now resume.
     #[must_use]
-    pub fn may_release_writers(&self, now: Now) -> bool {
+    pub fn can_resume_writers(&self, now: Now) -> bool {
         self.writers_paused && !self.is_near_limit(now, 2)
     }
 
@@ -551,7 +550,7 @@ impl Primary {
         };
         self.peers
             .values()
-            .filter(|peer| peer.reads_stream() && now.instant - peer.heard < timeout)
+            .filter(|peer| peer.reads_stream() && now.instant - peer.last_activity < timeout)
             .any(|peer| end.saturating_sub(peer.cursor.0) > bound)
     }
 
@@ -674,11 +673,11 @@ impl Primary {
             .peers
             .iter()
             .filter(|(_, peer)| match peer.stage {
-                Some(ReplicaStage::Online | ReplicaStage::WaitingForAck) => !peer.plain,
+                Some(ReplicaStage::Online | ReplicaStage::WaitingForAck) => !peer.legacy_sync,
                 Some(ReplicaStage::Receiving) => !peer.queue.is_empty(),
                 Some(ReplicaStage::WaitingForSnapshot) | None => false,
             })
-            .filter(|(_, peer)| now.instant - peer.heard > self.config.timeout)
+            .filter(|(_, peer)| now.instant - peer.last_activity > self.config.timeout)
             .map(|(key, peer)| match peer.stage {
                 Some(ReplicaStage::Receiving) => (*key, CloseReason::PayloadTimeout),
                 _ => (*key, CloseReason::Timeout),
@@ -741,7 +740,7 @@ impl Primary {
     /// replicas stay silent. Returns `None` if writes are not paused.
     fn writer_pause_deadline(&self) -> Option<Instant> {
         let reading = self.peers.values().filter(|peer| peer.reads_stream());
-        let silent = reading.map(|peer| peer.heard + self.config.writer_patience);
+        let silent = reading.map(|peer| peer.last_activity + self.config.writer_patience);
         silent.max().filter(|_| self.writers_paused)
     }
 

@@ -17,7 +17,7 @@ use rand_core::Rng;
 use shoal_resp::{Args, write_command};
 use shoal_slots::{ReplId, ReplOffset};
 
-use crate::error::{LineError, PsyncRefusal};
+use crate::error::{LineError, PsyncError};
 use crate::event::History;
 
 /// Length in bytes of replication IDs and EOF markers.
@@ -87,12 +87,12 @@ impl PsyncRequest {
     /// case-insensitively.
     ///
     /// # Errors
-    /// [`PsyncRefusal::NotANumber`], or [`PsyncRefusal::Syntax`] with fewer than two arguments.
-    pub fn parse(args: Args<'_>) -> Result<Self, PsyncRefusal> {
+    /// [`PsyncError::NotANumber`], or [`PsyncError::Syntax`] with fewer than two arguments.
+    pub fn parse(args: Args<'_>) -> Result<Self, PsyncError> {
         let (Some(id), Some(next)) = (args.get(0), args.get(1)) else {
-            return Err(PsyncRefusal::Syntax);
+            return Err(PsyncError::Syntax);
         };
-        let next = signed(next).ok_or(PsyncRefusal::NotANumber)?;
+        let next = signed(next).ok_or(PsyncError::NotANumber)?;
         let failover = args
             .get(2)
             .is_some_and(|word| word.eq_ignore_ascii_case(b"failover"));
@@ -168,7 +168,7 @@ impl PsyncReply {
     }
 
     /// Appends the reply line and its terminator to `out`. Writes nothing for `TryLater` and
-    /// `NotSupported`, which carry no message; to send an error, format a [`PsyncRefusal`] instead.
+    /// `NotSupported`, which carry no message; to send an error, format a [`PsyncError`] instead.
     pub fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::KeepWaiting => out.push(b'\n'),

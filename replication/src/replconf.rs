@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use shoal_resp::write_command;
 use shoal_slots::{NodeId, ReplOffset};
 
-use crate::error::PsyncRefusal;
+use crate::error::PsyncError;
 use crate::psync::signed;
 
 /// The data to include in a snapshot (`REPLCONF rdb-filter-only`).
@@ -57,8 +57,8 @@ impl ReplconfOption {
     /// Parses one option name and its value.
     ///
     /// # Errors
-    /// Returns the [`PsyncRefusal`] to reply with.
-    pub fn parse(name: &[u8], value: &[u8]) -> Result<Self, PsyncRefusal> {
+    /// Returns the [`PsyncError`] to reply with.
+    pub fn parse(name: &[u8], value: &[u8]) -> Result<Self, PsyncError> {
         let mut lower = [0u8; 24];
         let name_text = match lower.get_mut(..name.len()) {
             Some(room) => {
@@ -70,10 +70,10 @@ impl ReplconfOption {
         };
         match name_text {
             b"listening-port" => number(value)
-                .and_then(|port| u16::try_from(port).map_err(|_| PsyncRefusal::NotANumber))
+                .and_then(|port| u16::try_from(port).map_err(|_| PsyncError::NotANumber))
                 .map(Self::ListeningPort),
             b"ip-address" if value.len() < 256 => Ok(Self::IpAddress(lossy(value))),
-            b"ip-address" => Err(PsyncRefusal::AddressTooLong(value.len())),
+            b"ip-address" => Err(PsyncError::AddressTooLong(value.len())),
             b"capa" if value.eq_ignore_ascii_case(b"eof") => Ok(Self::CapaEof),
             b"capa" if value.eq_ignore_ascii_case(b"psync2") => Ok(Self::CapaPsync2),
             b"capa" => Ok(Self::CapaOther),
@@ -83,14 +83,14 @@ impl ReplconfOption {
             b"rdb-only" => match number(value)? {
                 0 => Ok(Self::SnapshotOnly(false)),
                 1 => Ok(Self::SnapshotOnly(true)),
-                _ => Err(PsyncRefusal::NotABoolean),
+                _ => Err(PsyncError::NotABoolean),
             },
             b"rdb-filter-only" => filter(value).map(Self::Filter),
             b"version" => Ok(Self::Version(lossy(value))),
             b"set-cluster-node-id" => NodeId::parse(value)
                 .map(Self::ClusterNodeId)
-                .map_err(|_| PsyncRefusal::UnknownNode(lossy(value))),
-            _ => Err(PsyncRefusal::UnknownOption(lossy(name))),
+                .map_err(|_| PsyncError::UnknownNode(lossy(value))),
+            _ => Err(PsyncError::UnknownOption(lossy(name))),
         }
     }
 }
@@ -109,22 +109,22 @@ pub(crate) fn write_ack(out: &mut Vec<u8>, offset: ReplOffset, fsynced: Option<R
 }
 
 /// Parses space-separated filters. Only `functions` is valid; an empty list excludes all data.
-fn filter(value: &[u8]) -> Result<SnapshotFilter, PsyncRefusal> {
+fn filter(value: &[u8]) -> Result<SnapshotFilter, PsyncError> {
     let mut filter = SnapshotFilter::Nothing;
     for token in value
         .split(u8::is_ascii_whitespace)
         .filter(|token| !token.is_empty())
     {
         if !token.eq_ignore_ascii_case(b"functions") {
-            return Err(PsyncRefusal::UnknownFilter(lossy(token)));
+            return Err(PsyncError::UnknownFilter(lossy(token)));
         }
         filter = SnapshotFilter::FunctionsOnly;
     }
     Ok(filter)
 }
 
-fn number(value: &[u8]) -> Result<i64, PsyncRefusal> {
-    signed(value).ok_or(PsyncRefusal::NotANumber)
+fn number(value: &[u8]) -> Result<i64, PsyncError> {
+    signed(value).ok_or(PsyncError::NotANumber)
 }
 
 /// Converts an acknowledged offset. A replica without an offset sends -1, which maps to 0.

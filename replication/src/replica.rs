@@ -438,7 +438,7 @@ impl Replica {
     /// offset, and starts processing the command stream.
     ///
     /// Next, call [`crate::Primary::adopt`] with [`Replica::history`]. After a plain `SYNC`, which
-    /// provides no ID or offset, call [`crate::Primary::adopt_unnamed`] instead.
+    /// provides no ID or offset, call [`crate::Primary::adopt_without_replid`] instead.
     pub fn snapshot_loaded(&mut self, now: Now, stream_db: Option<u32>) {
         let Phase::Loading { marked, connected } = self.phase else {
             return;
@@ -544,7 +544,7 @@ impl Replica {
     /// Reports that the command from [`Replica::next_command`] cannot be applied because the data
     /// has diverged. The replica disconnects, discards its replication ID and offset, and starts a
     /// full resync after a backoff of up to [`ReplicaConfig::retry_delay_max`].
-    pub fn refuse(&mut self, now: Now) {
+    pub fn command_failed(&mut self, now: Now) {
         if matches!(self.phase, Phase::Streaming) {
             self.history = None;
             self.disconnect(now, Some(DisconnectReason::NotApplicable));

@@ -2,8 +2,6 @@
 
 use core::time::Duration;
 
-use shoal_slots::Rules;
-
 /// The durations used by elections, voting, manual failover and replica migration.
 ///
 /// [`Timing::redis`] matches Redis. [`Timing::shoal`] adds [`EarlyStart`] and faster retries.
@@ -50,7 +48,9 @@ pub struct Timing {
     /// If set, allows a candidate to skip the election delay when that is safe.
     pub early_start: Option<EarlyStart>,
     /// Obsolete and ignored. This field remains only so that existing programs compile.
-    pub rules: Rules,
+    #[doc(hidden)]
+    #[allow(deprecated)]
+    pub rules: shoal_slots::Rules,
 }
 
 /// Settings that let a candidate skip the fixed and random parts of the election delay.
@@ -92,7 +92,8 @@ impl Timing {
             manual_ping_period: Duration::from_millis(100),
             migration_delay: Duration::from_millis(5000),
             early_start: None,
-            rules: Rules::ALL,
+            #[allow(deprecated)]
+            rules: shoal_slots::Rules::ALL,
         }
     }
 

@@ -39,7 +39,7 @@ pub struct Candidate {
 
 /// The cluster state that a vote depends on.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct VoterFacts {
+pub struct VoterContext {
     /// Whether this node is a primary with slots.
     pub voting_primary: bool,
     /// This node's current epoch, after processing the request's header.
@@ -55,7 +55,7 @@ pub struct VoterFacts {
 /// The reason why a vote is refused. The candidate gets no reply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-pub enum VoteRefusal {
+pub enum VoteError {
     /// This node is a replica or owns no slots.
     #[error("this node has no vote")]
     NotVoting,
@@ -160,22 +160,22 @@ impl Voter {
     /// the same vote again, in case the first was lost with a connection.
     ///
     /// # Errors
-    /// Returns the first [`VoteRefusal`] that applies, and leaves the state unchanged.
-    pub fn consider(
+    /// Returns the first [`VoteError`] that applies, and leaves the state unchanged.
+    pub fn handle_request(
         &mut self,
         now: Now,
         request: &VoteRequest,
-        facts: &VoterFacts,
-    ) -> Result<(), VoteRefusal> {
-        if self.is_repeated(request, facts) {
+        context: &VoterContext,
+    ) -> Result<(), VoteError> {
+        if self.is_repeated(request, context) {
             self.send(request.from, request.current_epoch);
             return Ok(());
         }
-        self.check_epochs(request, facts)?;
-        let primary = check_candidate(request, facts)?;
+        self.check_epochs(request, context)?;
+        let primary = check_candidate(request, context)?;
         self.check_recent_vote(now, primary, request)?;
-        if let Some((slot, owner, epoch)) = facts.newer_owner {
-            return Err(VoteRefusal::NewerOwner { slot, owner, epoch });
+        if let Some((slot, owner, epoch)) = context.newer_owner {
+            return Err(VoteError::NewerOwner { slot, owner, epoch });
         }
         let pause = self.timing.vote_pause();
         self.voted.retain(|_, (at, ..)| now.instant - *at < pause);
@@ -187,12 +187,12 @@ impl Voter {
             *candidate == request.from && request.config_epoch <= *epoch
         });
         let since = before.map_or(now.instant, |(at, ..)| *at);
-        let vote = (since, facts.current_epoch, request.from);
+        let vote = (since, context.current_epoch, request.from);
         self.voted.insert(primary, vote);
-        self.last_vote_epoch = facts.current_epoch;
-        self.unsaved.push((request.from, facts.current_epoch));
+        self.last_vote_epoch = context.current_epoch;
+        self.unsaved.push((request.from, context.current_epoch));
         self.actions.push_back(VoterAction::Persist {
-            epoch: facts.current_epoch,
+            epoch: context.current_epoch,
         });
         Ok(())
     }
@@ -231,24 +231,24 @@ impl Voter {
         self.actions.push_back(VoterAction::SendVote { to, epoch });
     }
 
-    fn is_repeated(&self, request: &VoteRequest, facts: &VoterFacts) -> bool {
-        facts.voting_primary
-            && request.current_epoch == facts.current_epoch
+    fn is_repeated(&self, request: &VoteRequest, context: &VoterContext) -> bool {
+        context.voting_primary
+            && request.current_epoch == context.current_epoch
             && self.sent == Some((request.from, request.current_epoch))
     }
 
-    fn check_epochs(&self, request: &VoteRequest, facts: &VoterFacts) -> Result<(), VoteRefusal> {
-        if !facts.voting_primary {
-            return Err(VoteRefusal::NotVoting);
+    fn check_epochs(&self, request: &VoteRequest, context: &VoterContext) -> Result<(), VoteError> {
+        if !context.voting_primary {
+            return Err(VoteError::NotVoting);
         }
-        if request.current_epoch < facts.current_epoch {
-            return Err(VoteRefusal::StaleEpoch {
+        if request.current_epoch < context.current_epoch {
+            return Err(VoteError::StaleEpoch {
                 request: request.current_epoch,
-                current: facts.current_epoch,
+                current: context.current_epoch,
             });
         }
-        if self.last_vote_epoch >= facts.current_epoch {
-            return Err(VoteRefusal::AlreadyVoted(self.last_vote_epoch));
+        if self.last_vote_epoch >= context.current_epoch {
+            return Err(VoteError::AlreadyVoted(self.last_vote_epoch));
         }
         Ok(())
     }
@@ -265,7 +265,7 @@ impl Voter {
         now: Now,
         primary: NodeId,
         request: &VoteRequest,
-    ) -> Result<(), VoteRefusal> {
+    ) -> Result<(), VoteError> {
         let Some((at, epoch, candidate)) = self.voted.get(&primary) else {
             return Ok(());
         };
@@ -274,21 +274,21 @@ impl Voter {
         }
         let ago = now.instant - *at;
         if ago < self.timing.vote_pause() && request.config_epoch <= *epoch {
-            return Err(VoteRefusal::VotedRecently { ago });
+            return Err(VoteError::VotedRecently { ago });
         }
         Ok(())
     }
 }
 
-fn check_candidate(request: &VoteRequest, facts: &VoterFacts) -> Result<NodeId, VoteRefusal> {
-    let candidate = facts.candidate.ok_or(VoteRefusal::UnknownCandidate)?;
+fn check_candidate(request: &VoteRequest, context: &VoterContext) -> Result<NodeId, VoteError> {
+    let candidate = context.candidate.ok_or(VoteError::UnknownCandidate)?;
     if !candidate.is_replica {
-        return Err(VoteRefusal::NotAReplica);
+        return Err(VoteError::NotAReplica);
     }
-    let primary = candidate.primary.ok_or(VoteRefusal::UnknownPrimary)?;
+    let primary = candidate.primary.ok_or(VoteError::UnknownPrimary)?;
     if candidate.primary_failed || request.force {
         Ok(primary)
     } else {
-        Err(VoteRefusal::PrimaryAlive)
+        Err(VoteError::PrimaryAlive)
     }
 }

@@ -43,7 +43,7 @@ pub struct Sibling {
 
 /// The cluster state that an election depends on.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct ElectionFacts {
+pub struct ElectionContext {
     /// This node's ID.
     pub myself: NodeId,
     /// This node's primary, or `None` if it is unknown or this node is a primary.
@@ -77,7 +77,7 @@ pub struct ElectionFacts {
 /// The reason why a replica cannot run for election, or did not win.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-pub enum ElectionRefusal {
+pub enum ElectionError {
     /// This node is a primary, or its primary is unknown.
     #[error("not a replica of a known primary")]
     NotAReplica,
@@ -117,31 +117,31 @@ pub enum ElectionRefusal {
     EpochExhausted,
 }
 
-impl ElectionFacts {
+impl ElectionContext {
     /// Checks that this node may run for election, and returns the primary that it would replace.
     ///
     /// # Errors
-    /// Returns the first [`ElectionRefusal`] that applies.
-    pub fn eligible(&self, now: Now, timing: &Timing) -> Result<NodeId, ElectionRefusal> {
-        let primary = self.primary.ok_or(ElectionRefusal::NotAReplica)?;
+    /// Returns the first [`ElectionError`] that applies.
+    pub fn eligible(&self, now: Now, timing: &Timing) -> Result<NodeId, ElectionError> {
+        let primary = self.primary.ok_or(ElectionError::NotAReplica)?;
         if !self.primary_failed && !self.manual {
-            return Err(ElectionRefusal::PrimaryAlive);
+            return Err(ElectionError::PrimaryAlive);
         }
         if self.no_failover && !self.manual {
-            return Err(ElectionRefusal::NoFailover);
+            return Err(ElectionError::NoFailover);
         }
         if !self.primary_has_slots {
-            return Err(ElectionRefusal::PrimaryWithoutSlots);
+            return Err(ElectionError::PrimaryWithoutSlots);
         }
         if self.link == PrimaryLink::Never {
-            return Err(ElectionRefusal::NeverSynced);
+            return Err(ElectionError::NeverSynced);
         }
         let Some(max) = timing.data_age_max().filter(|_| !self.manual) else {
             return Ok(primary);
         };
         match self.data_age(now, timing) {
-            None => Err(ElectionRefusal::DataOfUnknownAge),
-            Some(age) if age > max => Err(ElectionRefusal::DataTooOld { age, max }),
+            None => Err(ElectionError::DataOfUnknownAge),
+            Some(age) if age > max => Err(ElectionError::DataTooOld { age, max }),
             Some(_) => Ok(primary),
         }
     }
@@ -186,10 +186,10 @@ impl ElectionFacts {
     }
 
     /// Returns `true` if every other replica that could run for election has reported its
-    /// replication offset since the primary failed. [`ElectionFacts::rank`] is then based on final
+    /// replication offset since the primary failed. [`ElectionContext::rank`] is then based on final
     /// offsets.
     #[must_use]
-    pub fn rivals_have_spoken(&self) -> bool {
+    pub fn siblings_reported_offsets(&self) -> bool {
         let Some(failed_since) = self.failed_since else {
             return false;
         };

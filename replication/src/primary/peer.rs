@@ -9,7 +9,7 @@ use shoal_slots::{Instant, NodeId, ReplOffset};
 use crate::event::ReplicaKey;
 use crate::replconf::SnapshotFilter;
 
-use super::snapshot::SnapshotReader;
+use super::snapshot::RdbFlavor;
 
 /// The first major version of Valkey that supports hash field expiration.
 const VALKEY_MIN: u32 = 9;
@@ -95,7 +95,7 @@ pub(super) struct Peer {
     /// `None` until the client sends PSYNC or SYNC.
     pub(super) stage: Option<ReplicaStage>,
     /// Whether the client sent plain SYNC. Such a client gets no +FULLRESYNC and sends no ACKs.
-    pub(super) plain: bool,
+    pub(super) legacy_sync: bool,
     /// Whether the whole snapshot has been queued.
     pub(super) payload_done: bool,
     /// Whether the `$<length>` header of the snapshot has been queued for this replica.
@@ -110,7 +110,7 @@ pub(super) struct Peer {
     pub(super) acked: ReplOffset,
     pub(super) fsynced: Option<ReplOffset>,
     /// The last time that the replica sent any input or its snapshot transfer made progress.
-    pub(super) heard: Instant,
+    pub(super) last_activity: Instant,
     pub(super) waiting_since: Instant,
     pub(super) soft_since: Option<Instant>,
 }
@@ -139,11 +139,11 @@ impl Peer {
 
     /// Returns the RDB format for hash field TTLs that this replica can load, if any. A replica
     /// that announces no version is assumed to be Redis.
-    pub(super) fn reader(&self) -> Option<SnapshotReader> {
+    pub(super) fn rdb_flavor(&self) -> Option<RdbFlavor> {
         let Some(version) = &self.version else {
-            return Some(SnapshotReader::Redis);
+            return Some(RdbFlavor::Redis);
         };
-        (major(Some(version)) >= Some(VALKEY_MIN)).then_some(SnapshotReader::Valkey)
+        (major(Some(version)) >= Some(VALKEY_MIN)).then_some(RdbFlavor::Valkey)
     }
 
     pub(super) fn push(&mut self, bytes: Bytes) {
@@ -172,7 +172,7 @@ impl Peer {
             state: self.state()?,
             acked: self.acked,
             fsynced: self.fsynced,
-            heard: self.heard,
+            heard: self.last_activity,
             version: self.version.as_deref(),
             node_id: self.node_id,
             snapshot_only: self.snapshot_only,

@@ -13,7 +13,7 @@ use crate::replconf::SnapshotFilter;
 
 /// The framing of a snapshot on the replication link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum SnapshotForm {
+pub enum SnapshotFraming {
     /// The snapshot is preceded by `$<length>`, as replicas without `capa eof` require. The caller
     /// must call [`Primary::snapshot_length`] before passing in any data.
     Counted,
@@ -25,7 +25,7 @@ pub enum SnapshotForm {
 /// The RDB variant that a snapshot must use for hash fields with a TTL, which Redis and Valkey
 /// encode differently.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum SnapshotReader {
+pub enum RdbFlavor {
     /// The encoding of Redis 7.4 and newer. It is used for replicas that announce no version,
     /// because Redis never announces one.
     Redis,
@@ -37,12 +37,12 @@ pub enum SnapshotReader {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SnapshotRequest {
     /// How the end of the snapshot is indicated: by a length prefix or by an EOF marker.
-    pub form: SnapshotForm,
+    pub form: SnapshotFraming,
     /// The data to include.
     pub filter: SnapshotFilter,
     /// The RDB variant (Redis or Valkey) that the replicas need, or `None` if either will do. The
-    /// variants differ only for hash fields with a TTL; see [`Primary::set_timed_fields`].
-    pub reader: Option<SnapshotReader>,
+    /// variants differ only for hash fields with a TTL; see [`Primary::set_has_field_ttls`].
+    pub reader: Option<RdbFlavor>,
 }
 
 /// A full resync that has started.
@@ -71,8 +71,8 @@ impl Primary {
     /// Sets whether the dataset has hash fields with a TTL. Call this before handling a sync
     /// request and before starting a snapshot. Redis and Valkey encode such fields incompatibly,
     /// and Valkey before version 9 cannot load them at all.
-    pub fn set_timed_fields(&mut self, timed: bool) {
-        self.timed_fields = timed;
+    pub fn set_has_field_ttls(&mut self, has_field_ttls: bool) {
+        self.has_field_ttls = has_field_ttls;
         let unsupported = |(key, peer): (&ReplicaKey, &Peer)| {
             let unsupported = peer.is_waiting() && self.needs_upgrade(peer);
             unsupported.then_some(*key)
@@ -85,17 +85,17 @@ impl Primary {
 
     /// Returns `true` if the replica's version cannot load the current dataset.
     pub(super) fn needs_upgrade(&self, peer: &Peer) -> bool {
-        self.needs_specific_flavor(peer) && peer.reader().is_none()
+        self.needs_specific_flavor(peer) && peer.rdb_flavor().is_none()
     }
 
     fn needs_specific_flavor(&self, peer: &Peer) -> bool {
-        self.timed_fields && peer.filter == SnapshotFilter::Everything
+        self.has_field_ttls && peer.filter == SnapshotFilter::Everything
     }
 
     /// Returns `true` if `peer` can use a snapshot made for `request`.
     fn is_compatible(&self, request: SnapshotRequest, peer: &Peer) -> bool {
         request.filter == peer.filter
-            && (request.reader.is_none() || request.reader == peer.reader())
+            && (request.reader.is_none() || request.reader == peer.rdb_flavor())
     }
 
     /// Returns the parameters of the snapshot that should start now, or `None` if none is due or
@@ -124,7 +124,7 @@ impl Primary {
             .filter(|(_, peer)| peer.is_waiting() && self.is_compatible(request, peer))
             .map(|(key, _)| *key)
             .collect();
-        let marked = request.form == SnapshotForm::Marked;
+        let marked = request.form == SnapshotFraming::Marked;
         let (history, mark) = (self.history(), EofMark::random(&mut self.rng));
         // Emit a SELECT before the next command, because the replicas that load this snapshot do
         // not know which database the stream has selected.
@@ -147,7 +147,7 @@ impl Primary {
         })
     }
 
-    /// Sends the `$<length>` header of a length-prefixed ([`SnapshotForm::Counted`]) snapshot that
+    /// Sends the `$<length>` header of a length-prefixed ([`SnapshotFraming::Counted`]) snapshot that
     /// has been fully produced. Pass the snapshot's data to [`Primary::snapshot_chunk`] next.
     pub fn snapshot_length(&mut self, len: u64) {
         let Some(snapshot) = self
@@ -220,7 +220,7 @@ impl Primary {
         let Some(snapshot) = self.snapshot.take() else {
             return;
         };
-        let marked = snapshot.request.form == SnapshotForm::Marked;
+        let marked = snapshot.request.form == SnapshotFraming::Marked;
         for key in snapshot.members {
             let Some(peer) = self.peers.get_mut(&key) else {
                 continue;
@@ -288,9 +288,11 @@ impl Primary {
         let waiting = || self.peers.values().filter(|peer| peer.is_waiting());
         let first = waiting().min_by_key(|peer| peer.waiting_since)?;
         let mut request = SnapshotRequest {
-            form: SnapshotForm::Counted,
+            form: SnapshotFraming::Counted,
             filter: first.filter,
-            reader: first.reader().filter(|_| self.needs_specific_flavor(first)),
+            reader: first
+                .rdb_flavor()
+                .filter(|_| self.needs_specific_flavor(first)),
         };
         let group = || waiting().filter(|peer| self.is_compatible(request, peer));
         let since = || group().map(|peer| peer.waiting_since);
@@ -306,7 +308,7 @@ impl Primary {
             since().min()? + self.config.diskless_sync_delay
         };
         if marked {
-            request.form = SnapshotForm::Marked;
+            request.form = SnapshotFraming::Marked;
         }
         Some((due, request))
     }
@@ -348,7 +350,7 @@ impl Primary {
             return;
         };
         let mut lines = Vec::new();
-        if !peer.plain {
+        if !peer.legacy_sync {
             PsyncReply::FullResync(history).write(&mut lines);
         }
         if let Some(mark) = mark {
@@ -360,7 +362,7 @@ impl Primary {
         peer.payload_announced = false;
         peer.payload_done = false;
         peer.cursor = history.offset;
-        peer.heard = now.instant;
+        peer.last_activity = now.instant;
         self.events.push_back(PrimaryEvent::Output(key));
     }
 
@@ -377,7 +379,7 @@ impl Primary {
         if !complete {
             return;
         }
-        peer.heard = now.instant;
+        peer.last_activity = now.instant;
         if peer.snapshot_only {
             self.close(key, CloseReason::SnapshotOnly);
             self.restart_backlog_ttl(now);

@@ -95,9 +95,9 @@ impl Stream {
     }
 
     /// Switches to a new replication ID. The old one stays valid up to the current offset.
-    pub(super) fn rename(&mut self, renamed: ReplId) {
+    pub(super) fn switch_replid(&mut self, new_replid: ReplId) {
         self.previous = Some((self.replid, self.offset().0.saturating_add(1)));
-        self.replid = renamed;
+        self.replid = new_replid;
     }
 
     /// Switches to a new replication ID and clears the previous one.

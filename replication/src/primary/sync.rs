@@ -8,14 +8,14 @@ use shoal_slots::{Now, ReplOffset};
 
 use super::peer::Peer;
 use super::{Primary, ReplicaStage, TICK, Upstream};
-use crate::error::PsyncRefusal;
+use crate::error::PsyncError;
 use crate::event::{PrimaryEvent, ReplicaKey};
 use crate::psync::{PsyncReply, PsyncRequest};
 use crate::replconf::{ReplconfOption, SnapshotFilter};
 
 /// The outcome of `PSYNC` or `SYNC`. Any success reply is already queued in [`Primary::output`].
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum PsyncAnswer {
+pub enum PsyncOutcome {
     /// The connection is already a replica. Send no reply.
     Ignored,
     /// A partial resync: `+CONTINUE` is followed by the stream.
@@ -26,7 +26,7 @@ pub enum PsyncAnswer {
     /// `failover` cleared.
     BecomePrimary,
     /// Reply with this error. The connection remains a normal client.
-    Refused(PsyncRefusal),
+    Refused(PsyncError),
 }
 
 /// The reply to send to a `REPLCONF` command.
@@ -40,14 +40,14 @@ pub enum ReplconfReply {
     /// No reply. The replica acknowledged an offset, so recheck the clients blocked in `WAIT`.
     Acked,
     /// Reply with this error.
-    Refused(PsyncRefusal),
+    Refused(PsyncError),
 }
 
 impl Primary {
     /// Handles `REPLCONF`. `args` excludes the command name.
     pub fn replconf(&mut self, now: Now, key: ReplicaKey, args: Args<'_>) -> ReplconfReply {
         if !args.len().is_multiple_of(2) {
-            return ReplconfReply::Refused(PsyncRefusal::Syntax);
+            return ReplconfReply::Refused(PsyncError::Syntax);
         }
         let mut reply = ReplconfReply::Ok;
         let mut tokens = args.iter();
@@ -55,10 +55,10 @@ impl Primary {
             let option = match ReplconfOption::parse(name, value) {
                 Ok(option) if !self.accepts(&option) => {
                     let name = alloc::string::String::from_utf8_lossy(name).into_owned();
-                    return ReplconfReply::Refused(PsyncRefusal::UnknownOption(name));
+                    return ReplconfReply::Refused(PsyncError::UnknownOption(name));
                 }
                 Ok(option) => option,
-                Err(refusal) => return ReplconfReply::Refused(refusal),
+                Err(error) => return ReplconfReply::Refused(error),
             };
             match option {
                 ReplconfOption::Ack(offset) => reply = self.acknowledged(now, key, offset),
@@ -86,23 +86,23 @@ impl Primary {
         key: ReplicaKey,
         request: PsyncRequest,
         upstream: Upstream,
-    ) -> PsyncAnswer {
+    ) -> PsyncOutcome {
         if self.is_replica(key) {
-            return PsyncAnswer::Ignored;
+            return PsyncOutcome::Ignored;
         }
         if request.failover {
             return self.take_over(request, upstream);
         }
-        if let Some(refusal) = self.refusal(key, upstream) {
-            return PsyncAnswer::Refused(refusal);
+        if let Some(error) = self.sync_error(key, upstream) {
+            return PsyncOutcome::Refused(error);
         }
         if let Some(offset) = self.stream.continuation(request) {
             self.stats.partial += 1;
             self.attach_online(now, key, offset);
-            return PsyncAnswer::Continue;
+            return PsyncOutcome::Continue;
         }
-        if let Some(refusal) = self.upgrade_refusal(key) {
-            return PsyncAnswer::Refused(refusal);
+        if let Some(error) = self.upgrade_error(key) {
+            return PsyncOutcome::Refused(error);
         }
         if request.replid.is_some() {
             self.stats.partial_refused += 1;
@@ -112,13 +112,13 @@ impl Primary {
 
     /// Handles plain `SYNC`, which old replicas, `redis-cli --rdb` and `--cluster backup` send. The
     /// snapshot is sent without a `+FULLRESYNC` line.
-    pub fn sync(&mut self, now: Now, key: ReplicaKey, upstream: Upstream) -> PsyncAnswer {
+    pub fn sync(&mut self, now: Now, key: ReplicaKey, upstream: Upstream) -> PsyncOutcome {
         if self.is_replica(key) {
-            return PsyncAnswer::Ignored;
+            return PsyncOutcome::Ignored;
         }
-        let refusal = self.refusal(key, upstream);
-        match refusal.or_else(|| self.upgrade_refusal(key)) {
-            Some(refusal) => PsyncAnswer::Refused(refusal),
+        let error = self.sync_error(key, upstream);
+        match error.or_else(|| self.upgrade_error(key)) {
+            Some(error) => PsyncOutcome::Refused(error),
             None => self.attach_waiting(now, key, true),
         }
     }
@@ -126,36 +126,36 @@ impl Primary {
     /// Resets a replica's timeout. Call this for any input, including keepalive newlines.
     pub fn touch(&mut self, now: Now, key: ReplicaKey) {
         if let Some(peer) = self.peers.get_mut(&key) {
-            peer.heard = now.instant;
+            peer.last_activity = now.instant;
         }
     }
 
-    fn take_over(&self, request: PsyncRequest, upstream: Upstream) -> PsyncAnswer {
+    fn take_over(&self, request: PsyncRequest, upstream: Upstream) -> PsyncOutcome {
         if matches!(upstream, Upstream::None | Upstream::FailingOver) {
-            PsyncAnswer::Refused(PsyncRefusal::FailoverToPrimary)
+            PsyncOutcome::Refused(PsyncError::FailoverToPrimary)
         } else if request.replid != Some(self.replid()) {
-            PsyncAnswer::Refused(PsyncRefusal::FailoverReplid)
+            PsyncOutcome::Refused(PsyncError::FailoverReplid)
         } else {
-            PsyncAnswer::BecomePrimary
+            PsyncOutcome::BecomePrimary
         }
     }
 
-    fn refusal(&self, key: ReplicaKey, upstream: Upstream) -> Option<PsyncRefusal> {
+    fn sync_error(&self, key: ReplicaKey, upstream: Upstream) -> Option<PsyncError> {
         let peer = self.peers.get(&key);
         let filtered =
             peer.is_some_and(|peer| peer.filter != SnapshotFilter::Everything && !peer.capa_eof);
         match upstream {
-            Upstream::FailingOver => Some(PsyncRefusal::FailingOver),
-            Upstream::Down => Some(PsyncRefusal::NoPrimaryLink),
-            Upstream::None | Upstream::Up => filtered.then_some(PsyncRefusal::FilterNeedsEof),
+            Upstream::FailingOver => Some(PsyncError::FailingOver),
+            Upstream::Down => Some(PsyncError::NoPrimaryLink),
+            Upstream::None | Upstream::Up => filtered.then_some(PsyncError::FilterNeedsEof),
         }
     }
 
-    fn upgrade_refusal(&self, key: ReplicaKey) -> Option<PsyncRefusal> {
+    fn upgrade_error(&self, key: ReplicaKey) -> Option<PsyncError> {
         let peer = self.peers.get(&key)?;
         let version = peer.version.clone().unwrap_or_default();
         self.needs_upgrade(peer)
-            .then_some(PsyncRefusal::NeedsUpgrade(version))
+            .then_some(PsyncError::NeedsUpgrade(version))
     }
 
     fn attach_online(&mut self, now: Now, key: ReplicaKey, offset: ReplOffset) {
@@ -170,24 +170,24 @@ impl Primary {
         peer.stage = Some(ReplicaStage::Online);
         peer.cursor = offset;
         peer.acked = offset;
-        peer.heard = now.instant;
+        peer.last_activity = now.instant;
         self.start_timers(now);
         self.events.push_back(PrimaryEvent::Online(key));
     }
 
-    fn attach_waiting(&mut self, now: Now, key: ReplicaKey, plain: bool) -> PsyncAnswer {
-        if !self.is_listening() && !self.following {
+    fn attach_waiting(&mut self, now: Now, key: ReplicaKey, legacy_sync: bool) -> PsyncOutcome {
+        if !self.has_backlog() && !self.following {
             self.start_history();
         }
         self.stats.full += 1;
         let peer = self.peers.entry(key).or_default();
         peer.stage = Some(ReplicaStage::WaitingForSnapshot);
-        peer.plain = plain;
-        peer.heard = now.instant;
+        peer.legacy_sync = legacy_sync;
+        peer.last_activity = now.instant;
         peer.waiting_since = now.instant;
         self.start_timers(now);
         self.join_or_request(now, key);
-        PsyncAnswer::FullSync
+        PsyncOutcome::FullSync
     }
 
     fn start_timers(&mut self, now: Now) {
@@ -204,7 +204,7 @@ impl Primary {
         let Some(peer) = self.peers.get_mut(&key).filter(|peer| peer.is_attached()) else {
             return ReplconfReply::Silent;
         };
-        peer.heard = now.instant;
+        peer.last_activity = now.instant;
         // Cap the acknowledged offset at this primary's own, because a replica cannot have
         // processed bytes that were never sent.
         peer.acked = peer.acked.max(offset.min(end));

@@ -332,7 +332,7 @@ fn primary_output(sent: &[u8]) -> String {
         rest = &rest[consumed..];
     }
     if let Some(sync) = primary.full_sync_started(now) {
-        if sync.request.form == SnapshotForm::Counted {
+        if sync.request.form == SnapshotFraming::Counted {
             primary.snapshot_length(3);
         }
         primary.snapshot_chunk(bytes::Bytes::from_static(b"RDB"));

@@ -279,16 +279,16 @@ impl Run {
                 config_epoch,
                 force,
             } => {
-                self.nodes[to].election.rival_asked(epoch);
+                self.nodes[to].election.competing_request_received(epoch);
                 self.vote(from, to, epoch, config_epoch, force);
             }
             Body::Vote => {
-                let facts = self.facts(to);
+                let context = self.context(to);
                 let voting = self.is_primary(from);
                 let id = self.nodes[from].id;
                 self.nodes[to]
                     .election
-                    .vote_received(now, id, voting, epoch, &facts);
+                    .vote_received(now, id, voting, epoch, &context);
                 self.serve_election(to);
             }
             Body::Promoted {
@@ -324,7 +324,7 @@ impl Run {
                 owner_epoch,
             )
         });
-        let facts = VoterFacts {
+        let context = VoterContext {
             voting_primary: self.is_primary(to),
             current_epoch: self.nodes[to].epoch,
             candidate: Some(Candidate {
@@ -341,7 +341,7 @@ impl Run {
             force,
         };
         let now = self.now();
-        let _ = self.nodes[to].voter.consider(now, &request, &facts);
+        let _ = self.nodes[to].voter.handle_request(now, &request, &context);
         self.serve_voter(to);
     }
 
@@ -372,7 +372,7 @@ impl Run {
         }
     }
 
-    fn facts(&self, node: usize) -> ElectionFacts {
+    fn context(&self, node: usize) -> ElectionContext {
         let it = &self.nodes[node];
         let (primary, _) = it.view[it.shard];
         let siblings = (0..self.nodes.len())
@@ -391,7 +391,7 @@ impl Run {
                 no_failover: false,
             })
             .collect();
-        ElectionFacts {
+        ElectionContext {
             myself: it.id,
             primary: (!self.is_primary(node)).then(|| self.nodes[primary].id),
             failed_since: it.failed.get(&it.shard).copied(),
@@ -420,8 +420,8 @@ impl Run {
                 .failed
                 .contains_key(&self.nodes[node].shard)
         {
-            let (now, facts) = (self.now(), self.facts(node));
-            self.nodes[node].election.handle_timeout(now, &facts);
+            let (now, context) = (self.now(), self.context(node));
+            self.nodes[node].election.handle_timeout(now, &context);
             self.serve_election(node);
         }
     }

@@ -370,7 +370,7 @@ fn command_that_replica_cannot_apply_forces_full_resync_with_backoff() {
     for attempt in 0..4 {
         feed(&mut replica, b"*2\r\n$3\r\nNEW\r\n$1\r\nk\r\n");
         assert!(replica.next_command(at(1)).is_some());
-        replica.refuse(at(1));
+        replica.command_failed(at(1));
         assert!(replica.next_command(at(1)).is_none());
         assert_eq!(
             disconnect_reason(&mut replica),

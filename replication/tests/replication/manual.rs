@@ -17,8 +17,8 @@ fn actions(manual: &mut ManualFailover) -> Vec<ManualAction> {
     std::iter::from_fn(|| manual.poll_action()).collect()
 }
 
-fn replica_facts() -> ManualFacts {
-    ManualFacts {
+fn replica_context() -> ManualFailoverContext {
+    ManualFailoverContext {
         is_replica: true,
         primary: Some(id('p')),
         primary_failed: false,
@@ -26,13 +26,13 @@ fn replica_facts() -> ManualFacts {
     }
 }
 
-const PAUSE: PauseFacts = PauseFacts {
+const PAUSE: PauseContext = PauseContext {
     is_primary: true,
     from_my_replica: true,
 };
 
-fn election_facts() -> ElectionFacts {
-    ElectionFacts {
+fn election_context() -> ElectionContext {
+    ElectionContext {
         myself: id('r'),
         primary: Some(id('p')),
         failed_since: Some(at(0).instant),
@@ -56,14 +56,14 @@ fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary
     let timing = Timing::redis(T);
     let (mut replica, mut primary) = (ManualFailover::new(timing), ManualFailover::new(timing));
     replica
-        .request(at(0), ManualKind::Plain, &replica_facts())
+        .request(at(0), ManualKind::Plain, &replica_context())
         .unwrap();
     assert_eq!(
         actions(&mut replica),
         [ManualAction::SendMfStart { to: id('p') }]
     );
 
-    primary.start_received(at(1), id('r'), &PAUSE).unwrap();
+    primary.mfstart_received(at(1), id('r'), &PAUSE).unwrap();
     assert_eq!(
         actions(&mut primary),
         [ManualAction::PauseWrites {
@@ -105,13 +105,13 @@ fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary
     // In a manual failover, the replica requests votes immediately. It sets FORCEACK, because the
     // voters would otherwise refuse to replace a primary that has not failed.
     let mut election = Election::new(timing, 1);
-    let facts = ElectionFacts {
+    let context = ElectionContext {
         primary_failed: false,
         failed_since: None,
         manual: true,
-        ..election_facts()
+        ..election_context()
     };
-    election.handle_timeout(at(10), &facts);
+    election.handle_timeout(at(10), &context);
     let got: Vec<_> = std::iter::from_fn(|| election.poll_action()).collect();
     assert_eq!(
         got,
@@ -129,7 +129,7 @@ fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary
             None,
             "duplicate votes must count once"
         );
-        election.vote_received(at(11 + voter as u64), id(*from), true, Epoch(8), &facts);
+        election.vote_received(at(11 + voter as u64), id(*from), true, Epoch(8), &context);
     }
     assert_eq!(
         election.poll_action(),
@@ -154,10 +154,10 @@ fn manual_failover_starts_election_once_replica_reaches_offset_of_paused_primary
 #[test]
 fn force_and_takeover_do_not_contact_primary() {
     let mut manual = ManualFailover::new(Timing::redis(T));
-    let down = ManualFacts {
+    let down = ManualFailoverContext {
         primary_failed: true,
         primary_connected: false,
-        ..replica_facts()
+        ..replica_context()
     };
     manual.request(at(0), ManualKind::Force, &down).unwrap();
     assert_eq!(actions(&mut manual), [ManualAction::StartElection]);
@@ -176,63 +176,63 @@ fn force_and_takeover_do_not_contact_primary() {
 #[test]
 fn plain_cluster_failover_does_not_restart_forced_failover() {
     let mut manual = ManualFailover::new(Timing::redis(T));
-    let facts = replica_facts();
+    let context = replica_context();
     // Start with a forced failover, as a primary requests when it shuts down. A later plain
     // `CLUSTER FAILOVER` must not restart it.
-    manual.request(at(0), ManualKind::Force, &facts).unwrap();
+    manual.request(at(0), ManualKind::Force, &context).unwrap();
     actions(&mut manual);
-    manual.request(at(1), ManualKind::Plain, &facts).unwrap();
+    manual.request(at(1), ManualKind::Plain, &context).unwrap();
     assert_eq!(actions(&mut manual), []);
     assert!(manual.may_start());
     // If the plain `CLUSTER FAILOVER` comes first, a later `FORCE` does replace it.
     manual.end(ManualEnd::Done);
-    manual.request(at(2), ManualKind::Plain, &facts).unwrap();
+    manual.request(at(2), ManualKind::Plain, &context).unwrap();
     assert!(!manual.may_start());
-    manual.request(at(3), ManualKind::Force, &facts).unwrap();
+    manual.request(at(3), ManualKind::Force, &context).unwrap();
     assert!(manual.may_start());
 }
 
 #[test]
 fn manual_failover_errors_match_redis() {
     let mut manual = ManualFailover::new(Timing::redis(T));
-    let text = |result: Result<(), ManualRefusal>| result.unwrap_err().to_string();
-    let mut request = |kind, facts| text(manual.request(at(0), kind, &facts));
-    let on_primary = ManualFacts {
+    let text = |result: Result<(), ManualFailoverError>| result.unwrap_err().to_string();
+    let mut request = |kind, context| text(manual.request(at(0), kind, &context));
+    let on_primary = ManualFailoverContext {
         is_replica: false,
-        ..replica_facts()
+        ..replica_context()
     };
     assert_eq!(
         request(ManualKind::Takeover, on_primary),
         "You should send CLUSTER FAILOVER to a replica"
     );
-    let unknown = ManualFacts {
+    let unknown = ManualFailoverContext {
         primary: None,
-        ..replica_facts()
+        ..replica_context()
     };
     assert_eq!(
         request(ManualKind::Force, unknown),
         "I'm a replica but my master is unknown to me"
     );
-    for facts in [
-        ManualFacts {
+    for context in [
+        ManualFailoverContext {
             primary_failed: true,
-            ..replica_facts()
+            ..replica_context()
         },
-        ManualFacts {
+        ManualFailoverContext {
             primary_connected: false,
-            ..replica_facts()
+            ..replica_context()
         },
     ] {
         let down = "Master is down or failed, please use CLUSTER FAILOVER FORCE";
-        assert_eq!(request(ManualKind::Plain, facts), down);
+        assert_eq!(request(ManualKind::Plain, context), down);
     }
-    let other_node = PauseFacts {
+    let other_node = PauseContext {
         from_my_replica: false,
         ..PAUSE
     };
     assert_eq!(
-        manual.start_received(at(0), id('x'), &other_node),
-        Err(PauseRefusal::NotMyReplica)
+        manual.mfstart_received(at(0), id('x'), &other_node),
+        Err(PauseError::NotMyReplica)
     );
     assert!(!manual.is_active());
 }
@@ -242,9 +242,9 @@ fn manual_failover_times_out_on_both_sides() {
     let timing = Timing::redis(T);
     let (mut replica, mut primary) = (ManualFailover::new(timing), ManualFailover::new(timing));
     replica
-        .request(at(0), ManualKind::Plain, &replica_facts())
+        .request(at(0), ManualKind::Plain, &replica_context())
         .unwrap();
-    primary.start_received(at(0), id('r'), &PAUSE).unwrap();
+    primary.mfstart_received(at(0), id('r'), &PAUSE).unwrap();
     let _ = (actions(&mut replica), actions(&mut primary));
     assert_eq!(replica.poll_timeout(), Some(at(5000).instant));
     for manual in [&mut replica, &mut primary] {
@@ -269,11 +269,11 @@ fn manual_failover_times_out_on_both_sides() {
 #[test]
 fn second_manual_failover_after_timeout_requests_votes_immediately() {
     let mut election = Election::new(Timing::redis(Duration::from_secs(15)), 1);
-    let alive = |manual| ElectionFacts {
+    let alive = |manual| ElectionContext {
         primary_failed: false,
         failed_since: None,
         manual,
-        ..election_facts()
+        ..election_context()
     };
     let requests = |election: &mut Election| {
         std::iter::from_fn(|| election.poll_action())
@@ -297,33 +297,33 @@ fn ineligible_replica_reports_refusal_reason() {
     let down = |millis| PrimaryLink::Down {
         since: at(millis).instant,
     };
-    let refusal = |now, change: &dyn Fn(&mut ElectionFacts)| {
-        let mut facts = election_facts();
-        change(&mut facts);
+    let error = |now, change: &dyn Fn(&mut ElectionContext)| {
+        let mut context = election_context();
+        change(&mut context);
         let mut election = Election::new(timing, 1);
-        election.primary_failed(at(now), &facts);
+        election.primary_failed(at(now), &context);
         assert_eq!(election.poll_action(), None);
         election.last_refusal().unwrap()
     };
-    let reason = refusal(0, &|facts| facts.primary = None);
-    assert_eq!(reason, ElectionRefusal::NotAReplica);
-    let reason = refusal(0, &|facts| facts.primary_failed = false);
-    assert_eq!(reason, ElectionRefusal::PrimaryAlive);
-    let reason = refusal(0, &|facts| facts.no_failover = true);
-    assert_eq!(reason, ElectionRefusal::NoFailover);
-    let reason = refusal(0, &|facts| facts.primary_has_slots = false);
-    assert_eq!(reason, ElectionRefusal::PrimaryWithoutSlots);
-    let reason = refusal(0, &|facts| facts.link = PrimaryLink::Never);
-    assert_eq!(reason, ElectionRefusal::NeverSynced);
-    let reason = refusal(0, &|facts| facts.link = PrimaryLink::Unknown);
-    assert_eq!(reason, ElectionRefusal::DataOfUnknownAge);
+    let reason = error(0, &|context| context.primary = None);
+    assert_eq!(reason, ElectionError::NotAReplica);
+    let reason = error(0, &|context| context.primary_failed = false);
+    assert_eq!(reason, ElectionError::PrimaryAlive);
+    let reason = error(0, &|context| context.no_failover = true);
+    assert_eq!(reason, ElectionError::NoFailover);
+    let reason = error(0, &|context| context.primary_has_slots = false);
+    assert_eq!(reason, ElectionError::PrimaryWithoutSlots);
+    let reason = error(0, &|context| context.link = PrimaryLink::Never);
+    assert_eq!(reason, ElectionError::NeverSynced);
+    let reason = error(0, &|context| context.link = PrimaryLink::Unknown);
+    assert_eq!(reason, ElectionError::DataOfUnknownAge);
     let (age, max) = (Duration::from_secs(31), Duration::from_secs(30));
-    let old = ElectionFacts {
+    let old = ElectionContext {
         link: down(0),
-        ..election_facts()
+        ..election_context()
     };
-    let reason = refusal(33_000, &|facts| facts.link = old.link);
-    assert_eq!(reason, ElectionRefusal::DataTooOld { age, max });
+    let reason = error(33_000, &|context| context.link = old.link);
+    assert_eq!(reason, ElectionError::DataTooOld { age, max });
     // At 32 s the replica's data is 30 s old, exactly the maximum, so the election is scheduled.
     let mut election = Election::new(timing, 1);
     election.primary_failed(at(32_000), &old);
@@ -340,10 +340,10 @@ fn election_is_delayed_if_other_replica_is_ahead_or_has_not_reported_offset() {
         failed: false,
         no_failover: false,
     };
-    let with = |sibling| ElectionFacts {
+    let with = |sibling| ElectionContext {
         siblings: vec![sibling],
         failed_since: Some(at(1000).instant),
-        ..election_facts()
+        ..election_context()
     };
     election.primary_failed(at(1000), &with(sibling(90, Some(at(900).instant))));
     let full = election.poll_timeout().unwrap();
@@ -380,7 +380,7 @@ fn election_is_delayed_if_other_replica_is_ahead_or_has_not_reported_offset() {
         "with equal offsets, ID r ranks before ID s"
     );
     assert_eq!(
-        ElectionFacts {
+        ElectionContext {
             myself: id('t'),
             ..with(equal)
         }
@@ -393,19 +393,19 @@ fn election_is_delayed_if_other_replica_is_ahead_or_has_not_reported_offset() {
 #[test]
 fn failed_election_is_retried_after_twice_its_timeout() {
     let mut election = Election::new(Timing::redis(T), 3);
-    let facts = ElectionFacts {
+    let context = ElectionContext {
         link: PrimaryLink::Up {
             last_io: at(0).instant,
         },
-        ..election_facts()
+        ..election_context()
     };
     let mut requests = Vec::new();
     for now in (0..30_000).step_by(10) {
         election.handle_timeout(
             at(now),
-            &ElectionFacts {
+            &ElectionContext {
                 current_epoch: Epoch(7 + requests.len() as u64),
-                ..facts.clone()
+                ..context.clone()
             },
         );
         while let Some(action) = election.poll_action() {
@@ -433,7 +433,7 @@ fn failed_election_is_retried_after_twice_its_timeout() {
     assert!(requests.windows(2).all(|pair| pair[0].1 < pair[1].1));
     assert_eq!(
         election.last_refusal(),
-        Some(ElectionRefusal::Expired {
+        Some(ElectionError::Expired {
             votes: 0,
             needed: 2
         })
@@ -442,14 +442,14 @@ fn failed_election_is_retried_after_twice_its_timeout() {
 
 /// Returns a vote request in `epoch` from a replica of the primary `p`, together with the cluster
 /// state of a voter that has flagged `p` as FAIL.
-fn vote_request(from: char, epoch: u64) -> (VoteRequest, VoterFacts) {
+fn vote_request(from: char, epoch: u64) -> (VoteRequest, VoterContext) {
     let request = VoteRequest {
         from: id(from),
         current_epoch: Epoch(epoch),
         config_epoch: Epoch(1),
         force: false,
     };
-    let facts = VoterFacts {
+    let context = VoterContext {
         voting_primary: true,
         current_epoch: Epoch(epoch),
         candidate: Some(Candidate {
@@ -459,7 +459,7 @@ fn vote_request(from: char, epoch: u64) -> (VoteRequest, VoterFacts) {
         }),
         newer_owner: None,
     };
-    (request, facts)
+    (request, context)
 }
 
 #[test]
@@ -476,58 +476,58 @@ fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
         primary: None,
         primary_failed: false,
     };
-    let mut facts = VoterFacts {
+    let mut context = VoterContext {
         voting_primary: false,
         current_epoch: Epoch(6),
         candidate: None,
         newer_owner: newer,
     };
-    let mut ask = |facts: &VoterFacts| voter.consider(at(0), &request, facts);
-    assert_eq!(ask(&facts), Err(VoteRefusal::NotVoting));
-    facts.voting_primary = true;
+    let mut ask = |context: &VoterContext| voter.handle_request(at(0), &request, context);
+    assert_eq!(ask(&context), Err(VoteError::NotVoting));
+    context.voting_primary = true;
     assert_eq!(
-        ask(&facts),
-        Err(VoteRefusal::StaleEpoch {
+        ask(&context),
+        Err(VoteError::StaleEpoch {
             request: Epoch(5),
             current: Epoch(6)
         })
     );
-    facts.current_epoch = Epoch(3);
-    assert_eq!(ask(&facts), Err(VoteRefusal::AlreadyVoted(Epoch(3))));
-    facts.current_epoch = Epoch(5);
-    assert_eq!(ask(&facts), Err(VoteRefusal::UnknownCandidate));
-    facts.candidate = Some(alive);
-    assert_eq!(ask(&facts), Err(VoteRefusal::NotAReplica));
-    facts.candidate = Some(Candidate {
+    context.current_epoch = Epoch(3);
+    assert_eq!(ask(&context), Err(VoteError::AlreadyVoted(Epoch(3))));
+    context.current_epoch = Epoch(5);
+    assert_eq!(ask(&context), Err(VoteError::UnknownCandidate));
+    context.candidate = Some(alive);
+    assert_eq!(ask(&context), Err(VoteError::NotAReplica));
+    context.candidate = Some(Candidate {
         is_replica: true,
         ..alive
     });
-    assert_eq!(ask(&facts), Err(VoteRefusal::UnknownPrimary));
-    facts.candidate = Some(Candidate {
+    assert_eq!(ask(&context), Err(VoteError::UnknownPrimary));
+    context.candidate = Some(Candidate {
         primary_failed: false,
         ..candidate
     });
-    assert_eq!(ask(&facts), Err(VoteRefusal::PrimaryAlive));
-    facts.candidate = Some(candidate);
+    assert_eq!(ask(&context), Err(VoteError::PrimaryAlive));
+    context.candidate = Some(candidate);
     assert_eq!(
-        ask(&facts),
-        Err(VoteRefusal::NewerOwner { slot, owner, epoch })
+        ask(&context),
+        Err(VoteError::NewerOwner { slot, owner, epoch })
     );
     assert_eq!(ask(&good), Ok(()));
-    assert_eq!(ask(&good), Err(VoteRefusal::AlreadyVoted(Epoch(5))));
+    assert_eq!(ask(&good), Err(VoteError::AlreadyVoted(Epoch(5))));
     let (next, again) = vote_request('r', 6);
     let ago = Duration::from_millis(3999);
     assert_eq!(
-        voter.consider(at(3999), &next, &again),
-        Err(VoteRefusal::VotedRecently { ago })
+        voter.handle_request(at(3999), &next, &again),
+        Err(VoteError::VotedRecently { ago })
     );
     let same = VoteRequest {
         config_epoch: Epoch(5),
         ..next
     };
     assert_eq!(
-        voter.consider(at(3999), &same, &again),
-        Err(VoteRefusal::VotedRecently { ago }),
+        voter.handle_request(at(3999), &same, &again),
+        Err(VoteError::VotedRecently { ago }),
         "a config epoch equal to the last vote's epoch does not allow an early second vote"
     );
 
@@ -554,7 +554,7 @@ fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
             epoch: Epoch(5)
         })
     );
-    assert_eq!(voter.consider(at(4000), &next, &again), Ok(()));
+    assert_eq!(voter.handle_request(at(4000), &next, &again), Ok(()));
     voter.persist_failed();
     voter.persisted(Epoch(9));
     assert_eq!(
@@ -571,15 +571,15 @@ fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
 #[test]
 fn repeated_vote_request_in_same_epoch_is_granted_only_to_original_candidate() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
-    let (request, facts) = vote_request('r', 5);
+    let (request, context) = vote_request('r', 5);
     let vote = Some(VoterAction::SendVote {
         to: id('r'),
         epoch: Epoch(5),
     });
-    assert_eq!(voter.consider(at(0), &request, &facts), Ok(()));
-    let refused = Err(VoteRefusal::AlreadyVoted(Epoch(5)));
+    assert_eq!(voter.handle_request(at(0), &request, &context), Ok(()));
+    let refused = Err(VoteError::AlreadyVoted(Epoch(5)));
     assert_eq!(
-        voter.consider(at(1), &request, &facts),
+        voter.handle_request(at(1), &request, &context),
         refused,
         "the vote is not on disk"
     );
@@ -589,28 +589,28 @@ fn repeated_vote_request_in_same_epoch_is_granted_only_to_original_candidate() {
         Some(VoterAction::Persist { .. })
     ));
     assert_eq!(voter.poll_action(), vote);
-    assert_eq!(voter.consider(at(2), &request, &facts), Ok(()));
+    assert_eq!(voter.handle_request(at(2), &request, &context), Ok(()));
     assert_eq!(voter.poll_action(), vote);
     assert_eq!(voter.poll_action(), None);
     let (sibling, _) = vote_request('s', 5);
-    assert_eq!(voter.consider(at(3), &sibling, &facts), refused);
+    assert_eq!(voter.handle_request(at(3), &sibling, &context), refused);
 }
 
 #[test]
 fn voter_votes_again_in_same_shard_without_waiting_if_primary_was_reelected() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let mut ask = |millis, epoch, config_epoch| {
-        let (mut request, mut facts) = vote_request('r', epoch);
+        let (mut request, mut context) = vote_request('r', epoch);
         (request.config_epoch, request.force) = (Epoch(config_epoch), true);
-        facts.candidate.as_mut().unwrap().primary_failed = false;
-        voter.consider(at(millis), &request, &facts)
+        context.candidate.as_mut().unwrap().primary_failed = false;
+        voter.handle_request(at(millis), &request, &context)
     };
     assert_eq!(ask(0, 5, 1), Ok(()));
     // The primary `p` was replaced in epoch 5 and elected again in epoch 6. The recent vote from
     // epoch 5 therefore does not block a new failover in its shard.
     assert_eq!(ask(100, 7, 6), Ok(()));
     let ago = Duration::from_millis(100);
-    let refused = Err(VoteRefusal::VotedRecently { ago });
+    let refused = Err(VoteError::VotedRecently { ago });
     assert_eq!(ask(200, 8, 6), refused);
 }
 
@@ -618,12 +618,12 @@ fn voter_votes_again_in_same_shard_without_waiting_if_primary_was_reelected() {
 fn voter_soon_after_vote_accepts_same_candidate_but_denies_other_replica_of_shard() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
     let mut ask = |millis, epoch, from| {
-        let (request, facts) = vote_request(from, epoch);
-        voter.consider(at(millis), &request, &facts)
+        let (request, context) = vote_request(from, epoch);
+        voter.handle_request(at(millis), &request, &context)
     };
     let refused = |millis| {
         let ago = Duration::from_millis(millis);
-        Err(VoteRefusal::VotedRecently { ago })
+        Err(VoteError::VotedRecently { ago })
     };
     assert_eq!(ask(0, 5, 'r'), Ok(()));
     assert_eq!(ask(100, 6, 's'), refused(100));
@@ -635,13 +635,13 @@ fn voter_soon_after_vote_accepts_same_candidate_but_denies_other_replica_of_shar
     assert_eq!(ask(pause, 9, 's'), Ok(()));
 }
 
-fn primary(letter: char, replicas: &[(char, bool)]) -> PrimaryFacts {
-    let replicas = replicas.iter().map(|(letter, failed)| ReplicaFacts {
+fn primary(letter: char, replicas: &[(char, bool)]) -> PrimaryState {
+    let replicas = replicas.iter().map(|(letter, failed)| ReplicaHealth {
         id: id(*letter),
         failed: *failed,
         suspected: false,
     });
-    PrimaryFacts {
+    PrimaryState {
         id: id(letter),
         failed: false,
         has_slots: true,
@@ -653,7 +653,7 @@ fn primary(letter: char, replicas: &[(char, bool)]) -> PrimaryFacts {
 #[test]
 fn spare_replica_migrates_to_orphaned_primary_after_delay() {
     let mut migration = Migration::new(Timing::redis(T));
-    let mut facts = MigrationFacts {
+    let mut context = MigrationContext {
         myself: id('c'),
         primary: Some(id('p')),
         cluster_ok: true,
@@ -665,32 +665,32 @@ fn spare_replica_migrates_to_orphaned_primary_after_delay() {
             primary('p', &[('b', true), ('c', false), ('d', false)]),
         ],
     };
-    assert_eq!(migration.target(at(0), &facts), None);
-    assert_eq!(migration.target(at(5000), &facts), None);
+    assert_eq!(migration.target(at(0), &context), None);
+    assert_eq!(migration.target(at(5000), &context), None);
     assert_eq!(
-        migration.target(at(5001), &facts),
+        migration.target(at(5001), &context),
         Some(id('o')),
         "b has failed, so c goes"
     );
-    let mut check = |change: &dyn Fn(&mut MigrationFacts)| {
-        let mut changed = facts.clone();
+    let mut check = |change: &dyn Fn(&mut MigrationContext)| {
+        let mut changed = context.clone();
         change(&mut changed);
         migration.target(at(6000), &changed)
     };
-    assert_eq!(check(&|facts| facts.myself = id('d')), None);
-    assert_eq!(check(&|facts| facts.cluster_ok = false), None);
-    assert_eq!(check(&|facts| facts.allowed = false), None);
-    assert_eq!(check(&|facts| facts.in_step = false), None);
-    assert_eq!(check(&|facts| facts.barrier = 2), None);
+    assert_eq!(check(&|context| context.myself = id('d')), None);
+    assert_eq!(check(&|context| context.cluster_ok = false), None);
+    assert_eq!(check(&|context| context.allowed = false), None);
+    assert_eq!(check(&|context| context.in_step = false), None);
+    assert_eq!(check(&|context| context.barrier = 2), None);
     assert_eq!(
-        check(&|facts| facts.primaries[1].replicas[2].suspected = true),
+        check(&|context| context.primaries[1].replicas[2].suspected = true),
         None
     );
     assert_eq!(check(&|_| ()), Some(id('o')));
     // A primary that never had replicas does not count as orphaned. Clearing and setting
     // `migrate_to` therefore restarts the delay before a replica migrates to it.
-    facts.primaries[0].migrate_to = false;
-    assert_eq!(migration.target(at(7000), &facts), None);
-    facts.primaries[0].migrate_to = true;
-    assert_eq!(migration.target(at(8000), &facts), None);
+    context.primaries[0].migrate_to = false;
+    assert_eq!(migration.target(at(7000), &context), None);
+    context.primaries[0].migrate_to = true;
+    assert_eq!(migration.target(at(8000), &context), None);
 }

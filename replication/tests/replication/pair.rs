@@ -367,7 +367,7 @@ fn backlog_is_freed_after_ttl_without_replicas() {
     assert_eq!(forgotten.offset, history.offset);
     assert_ne!(forgotten.replid, history.replid);
     assert_eq!(world.nodes[0].primary.replid2(), ReplId::NONE);
-    assert!(!world.nodes[0].primary.is_listening());
+    assert!(!world.nodes[0].primary.has_backlog());
     world.write(0, 0, "b", "2");
     assert_eq!(
         world.nodes[0].primary.offset(),

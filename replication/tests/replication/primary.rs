@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use shoal_replication::{
-    CloseReason, History, Primary, PrimaryConfig, PrimaryEvent, PsyncAnswer, PsyncRefusal,
-    PsyncRequest, ReplconfReply, ReplicaKey, ReplicaStage, SnapshotFilter, SnapshotForm,
-    SnapshotReader, Upstream,
+    CloseReason, History, Primary, PrimaryConfig, PrimaryEvent, PsyncError, PsyncOutcome,
+    PsyncRequest, RdbFlavor, ReplconfReply, ReplicaKey, ReplicaStage, SnapshotFilter,
+    SnapshotFraming, Upstream,
 };
 use shoal_resp::Args;
 use shoal_slots::{Now, ReplId, ReplOffset};
@@ -32,7 +32,7 @@ fn attach(
     now: Now,
     key: ReplicaKey,
     history: Option<History>,
-) -> PsyncAnswer {
+) -> PsyncOutcome {
     replconf(primary, key, &["capa", "eof", "capa", "psync2"]);
     primary.psync(now, key, PsyncRequest::new(history), Upstream::None)
 }
@@ -81,7 +81,7 @@ fn primary_sends_no_commands_after_diskless_snapshot_until_first_ack() {
     let own = primary.history();
     assert_eq!(
         attach(&mut primary, at(0), A, Some(own)),
-        PsyncAnswer::FullSync
+        PsyncOutcome::FullSync
     );
     assert_ne!(
         primary.replid(),
@@ -100,7 +100,7 @@ fn primary_sends_no_commands_after_diskless_snapshot_until_first_ack() {
     let sync = primary.full_sync_started(at(5000)).unwrap();
     assert_eq!(
         (sync.request.form, sync.receivers),
-        (SnapshotForm::Marked, 1)
+        (SnapshotFraming::Marked, 1)
     );
     let head = output(&mut primary, at(5000), A);
     let line = format!("\n+FULLRESYNC {} 0\r\n$EOF:", primary.replid());
@@ -145,11 +145,11 @@ fn second_replica_shares_disk_snapshot_that_is_still_being_written() {
         "a disk-based snapshot must be requested without delay"
     );
     let sync = primary.full_sync_started(at(0)).unwrap();
-    assert_eq!(sync.request.form, SnapshotForm::Counted);
+    assert_eq!(sync.request.form, SnapshotFraming::Counted);
     primary.feed(0, SET);
     assert_eq!(
         attach(&mut primary, at(500), B, None),
-        PsyncAnswer::FullSync
+        PsyncOutcome::FullSync
     );
     run(&mut primary, 1..=2);
     primary.snapshot_length(3);
@@ -215,7 +215,7 @@ fn redis_and_valkey_replicas_get_separate_snapshots_if_hash_fields_have_ttls() {
         }
         assert_eq!(
             attach(&mut primary, at(0), key, None),
-            PsyncAnswer::FullSync
+            PsyncOutcome::FullSync
         );
     }
     let wanted = primary.snapshot_wanted(at(5000)).unwrap();
@@ -225,14 +225,14 @@ fn redis_and_valkey_replicas_get_separate_snapshots_if_hash_fields_have_ttls() {
     );
     // Simulate that a hash field gets a TTL while the replicas wait for their snapshot. The Valkey
     // 8 replica cannot load such a field, so it is disconnected.
-    primary.set_timed_fields(true);
+    primary.set_has_field_ttls(true);
     let reason = CloseReason::NeedsUpgrade;
     let closed = PrimaryEvent::Close {
         replica: old,
         reason,
     };
     assert!(events(&mut primary).contains(&closed));
-    for reader in [SnapshotReader::Valkey, SnapshotReader::Redis] {
+    for reader in [RdbFlavor::Valkey, RdbFlavor::Redis] {
         let sync = primary.full_sync_started(at(5000)).unwrap();
         assert_eq!((sync.request.reader, sync.receivers), (Some(reader), 1));
         primary.snapshot_done(at(5000));
@@ -240,7 +240,7 @@ fn redis_and_valkey_replicas_get_separate_snapshots_if_hash_fields_have_ttls() {
     replconf(&mut primary, old, &["version", "8.1.3"]);
     assert_eq!(
         attach(&mut primary, at(6000), old, None),
-        PsyncAnswer::Refused(PsyncRefusal::NeedsUpgrade("8.1.3".into()))
+        PsyncOutcome::Refused(PsyncError::NeedsUpgrade("8.1.3".into()))
     );
 }
 
@@ -251,7 +251,7 @@ fn primary_rejects_rdb_filter_without_capa_eof_and_invalid_psync_failover() {
         replconf(&mut primary, A, &["rdb-filter-only", ""]),
         ReplconfReply::Ok
     );
-    let refused = PsyncAnswer::Refused(PsyncRefusal::FilterNeedsEof);
+    let refused = PsyncOutcome::Refused(PsyncError::FilterNeedsEof);
     assert_eq!(primary.sync(at(0), A, Upstream::None), refused);
     replconf(
         &mut primary,
@@ -260,9 +260,12 @@ fn primary_rejects_rdb_filter_without_capa_eof_and_invalid_psync_failover() {
     );
     assert_eq!(
         primary.sync(at(0), A, Upstream::None),
-        PsyncAnswer::FullSync
+        PsyncOutcome::FullSync
     );
-    assert_eq!(primary.sync(at(0), A, Upstream::None), PsyncAnswer::Ignored);
+    assert_eq!(
+        primary.sync(at(0), A, Upstream::None),
+        PsyncOutcome::Ignored
+    );
     let sync = primary.full_sync_started(at(6000)).unwrap();
     assert_eq!(sync.request.filter, SnapshotFilter::FunctionsOnly);
     assert!(
@@ -273,28 +276,28 @@ fn primary_rejects_rdb_filter_without_capa_eof_and_invalid_psync_failover() {
     let mut request = PsyncRequest::new(Some(primary.history()));
     request.failover = true;
     let mut ask = |request, upstream| primary.psync(at(0), B, request, upstream);
-    let refused = |refusal| PsyncAnswer::Refused(refusal);
+    let refused = |error| PsyncOutcome::Refused(error);
     assert_eq!(
         ask(request, Upstream::None),
-        refused(PsyncRefusal::FailoverToPrimary)
+        refused(PsyncError::FailoverToPrimary)
     );
-    assert_eq!(ask(request, Upstream::Up), PsyncAnswer::BecomePrimary);
+    assert_eq!(ask(request, Upstream::Up), PsyncOutcome::BecomePrimary);
     let other = PsyncRequest {
         replid: Some(ReplId::NONE),
         ..request
     };
     assert_eq!(
         ask(other, Upstream::Up),
-        refused(PsyncRefusal::FailoverReplid)
+        refused(PsyncError::FailoverReplid)
     );
     let plain = PsyncRequest::new(None);
     assert_eq!(
         ask(plain, Upstream::FailingOver),
-        refused(PsyncRefusal::FailingOver)
+        refused(PsyncError::FailingOver)
     );
     assert_eq!(
         ask(plain, Upstream::Down),
-        refused(PsyncRefusal::NoPrimaryLink)
+        refused(PsyncError::NoPrimaryLink)
     );
 }
 
@@ -317,11 +320,11 @@ fn previous_replid_is_valid_only_up_to_promotion_offset() {
         };
         attach(&mut primary, at(0), ReplicaKey(key), Some(history))
     };
-    assert_eq!(ask(10, 100), PsyncAnswer::Continue);
-    assert_eq!(ask(11, 50), PsyncAnswer::Continue);
+    assert_eq!(ask(10, 100), PsyncOutcome::Continue);
+    assert_eq!(ask(11, 50), PsyncOutcome::Continue);
     assert_eq!(
         ask(12, 101),
-        PsyncAnswer::FullSync,
+        PsyncOutcome::FullSync,
         "the old replication ID is not valid beyond the promotion offset"
     );
     let line = format!("+CONTINUE {}\r\n*2\r\n$6\r\nSELECT", primary.replid());

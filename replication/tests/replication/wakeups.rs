@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use shoal_replication::{
-    Election, ElectionFacts, ElectionRefusal, ElectionStatus, PrimaryLink, Timing,
+    Election, ElectionContext, ElectionError, ElectionStatus, PrimaryLink, Timing,
 };
 use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset};
 
@@ -17,9 +17,9 @@ fn at(millis: u64) -> Now {
 }
 
 /// Returns the state of a replica whose primary failed at one second, with a quorum of two.
-fn facts(current_epoch: Epoch) -> ElectionFacts {
+fn context(current_epoch: Epoch) -> ElectionContext {
     let primary = NodeId::parse(&[b'1'; 40]).unwrap();
-    ElectionFacts {
+    ElectionContext {
         myself: NodeId::parse(&[b'2'; 40]).unwrap(),
         primary: Some(primary),
         failed_since: Some(at(1000).instant),
@@ -39,12 +39,12 @@ fn facts(current_epoch: Epoch) -> ElectionFacts {
 }
 
 /// Fires the election's timers until `end`, and returns the number of wakeups.
-fn sleep_until(end: Now, mut now: Now, election: &mut Election, facts: &ElectionFacts) -> u32 {
+fn sleep_until(end: Now, mut now: Now, election: &mut Election, context: &ElectionContext) -> u32 {
     let mut woken = 0;
     while let Some(due) = election.poll_timeout().filter(|due| *due <= end.instant) {
         assert!(due > now.instant, "woken again at {:?}", now.instant);
         now = at((due - Instant::ORIGIN).as_micros().div_ceil(1000) as u64);
-        election.handle_timeout(now, facts);
+        election.handle_timeout(now, context);
         woken += 1;
     }
     woken
@@ -52,20 +52,20 @@ fn sleep_until(end: Now, mut now: Now, election: &mut Election, facts: &Election
 
 #[test]
 fn election_that_receives_no_votes_does_not_busy_loop() {
-    let facts = facts(Epoch(7));
+    let context = context(Epoch(7));
     let mut election = Election::new(Timing::shoal(NODE_TIMEOUT), 1);
-    election.primary_failed(at(1000), &facts);
+    election.primary_failed(at(1000), &context);
     // In 100 s, the replica makes about ten election attempts and repeats each vote request a few
     // times. Far more wakeups would indicate a busy loop.
-    let woken = sleep_until(at(100_000), at(1000), &mut election, &facts);
+    let woken = sleep_until(at(100_000), at(1000), &mut election, &context);
     assert!((20..200).contains(&woken), "{woken}");
 }
 
 #[test]
 fn election_timer_deadline_is_in_future_after_process_pause() {
-    let facts = facts(Epoch(7));
+    let context = context(Epoch(7));
     let mut election = Election::new(Timing::redis(NODE_TIMEOUT), 1);
-    election.primary_failed(at(1000), &facts);
+    election.primary_failed(at(1000), &context);
     assert!(matches!(
         election.status(at(1000)),
         ElectionStatus::Scheduled { .. }
@@ -73,18 +73,15 @@ fn election_timer_deadline_is_in_future_after_process_pause() {
     // Simulate a paused process that resumes after the election attempt has timed out, but before
     // the next attempt is due.
     let late = at(7000);
-    election.handle_timeout(late, &facts);
-    assert!(sleep_until(at(30_000), late, &mut election, &facts) > 0);
+    election.handle_timeout(late, &context);
+    assert!(sleep_until(at(30_000), late, &mut election, &context) > 0);
 }
 
 #[test]
 fn election_timer_deadline_is_in_future_when_epoch_is_at_maximum() {
-    let facts = facts(Epoch(u64::MAX));
+    let context = context(Epoch(u64::MAX));
     let mut election = Election::new(Timing::shoal(NODE_TIMEOUT), 1);
-    election.primary_failed(at(1000), &facts);
-    assert!(sleep_until(at(30_000), at(1000), &mut election, &facts) > 0);
-    assert_eq!(
-        election.last_refusal(),
-        Some(ElectionRefusal::EpochExhausted)
-    );
+    election.primary_failed(at(1000), &context);
+    assert!(sleep_until(at(30_000), at(1000), &mut election, &context) > 0);
+    assert_eq!(election.last_refusal(), Some(ElectionError::EpochExhausted));
 }

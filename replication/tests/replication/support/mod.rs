@@ -318,7 +318,7 @@ impl World {
             }
             ReplicaEvent::Continue {
                 renamed: Some(replid),
-            } => self.nodes[index].primary.rename_history(replid),
+            } => self.nodes[index].primary.switch_replid(replid),
             _ => {}
         }
     }
@@ -391,7 +391,7 @@ impl Node {
             .expect("a replica is waiting for a snapshot");
         assert_eq!(sync.request, request);
         let bytes = encode(&self.data);
-        if request.form == SnapshotForm::Counted {
+        if request.form == SnapshotFraming::Counted {
             self.primary.snapshot_length(bytes.len() as u64);
         }
         self.sending = Some((bytes, 0));
@@ -469,7 +469,7 @@ pub fn execute(
             return match primary.replconf(now, key, args.slice(1..)) {
                 ReplconfReply::Ok => "+OK\r\n".into(),
                 ReplconfReply::Silent | ReplconfReply::Acked => String::new(),
-                ReplconfReply::Refused(refusal) => format!("-{refusal}\r\n"),
+                ReplconfReply::Refused(error) => format!("-{error}\r\n"),
             };
         }
         "psync" if args.len() < 3 => {
@@ -477,13 +477,13 @@ pub fn execute(
         }
         "psync" => match PsyncRequest::parse(args.slice(1..)) {
             Ok(request) => primary.psync(now, key, request, upstream),
-            Err(refusal) => PsyncAnswer::Refused(refusal),
+            Err(error) => PsyncOutcome::Refused(error),
         },
         "sync" => primary.sync(now, key, upstream),
         other => panic!("unexpected {other}"),
     };
     match answer {
-        PsyncAnswer::Refused(refusal) => format!("-{refusal}\r\n"),
+        PsyncOutcome::Refused(error) => format!("-{error}\r\n"),
         _ => String::new(),
     }
 }
