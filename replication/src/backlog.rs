@@ -17,7 +17,8 @@ use crate::config::BACKLOG_SIZE_MIN;
 
 const CHUNK_LEN: usize = BACKLOG_SIZE_MIN as usize;
 
-/// Capacity of the chunk `VecDeque` above which it is shrunk once it is less than a quarter full.
+/// The chunk `VecDeque` is shrunk when it is less than a quarter full, but only if its capacity
+/// exceeds this number of chunks.
 const SHRINK_FROM: usize = 256;
 
 /// The most recent bytes of a replication stream, addressed by [`ReplOffset`].

@@ -1,8 +1,9 @@
 //! The replica's side of a failover election: scheduling, ranking and vote counting.
 //!
-//! The driver supplies [`ElectionContext`] from the cluster state and executes [`ElectionAction`]s in
-//! order. Safety (one winner per epoch) follows from each voter voting once per epoch. The delays
-//! only make it likely that the most up-to-date replica wins on the first attempt.
+//! The caller describes the cluster state in an [`ElectionContext`] and executes the resulting
+//! [`ElectionAction`]s in order. Safety (one winner per epoch) follows from each voter voting once
+//! per epoch. The delays only make it likely that the most up-to-date replica wins on the first
+//! attempt.
 
 mod context;
 
@@ -28,7 +29,8 @@ pub enum ElectionAction {
         /// The failed primary.
         primary: NodeId,
     },
-    /// Set the current epoch to `epoch`, persist it, and only then broadcast AUTH_REQUEST.
+    /// Set the current epoch to `epoch`, persist it, and only then broadcast the vote request
+    /// (AUTH_REQUEST).
     RequestVotes {
         /// The epoch of the election.
         epoch: Epoch,

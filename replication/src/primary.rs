@@ -415,7 +415,8 @@ impl Primary {
         self.peers.values().filter(|peer| peer.is_online())
     }
 
-    /// Removes a closed connection. Unknown keys are ignored.
+    /// Removes the replica `key` after its connection has closed. Does nothing if the connection is
+    /// unknown.
     pub fn detach(&mut self, now: Now, key: ReplicaKey) {
         let Some(peer) = self.peers.remove(&key) else {
             return;

@@ -40,7 +40,7 @@ pub enum ReplconfOption {
     Ack(ReplOffset),
     /// `fack`: the replication offset that the replica has synced to its AOF.
     FsyncedAck(ReplOffset),
-    /// `getack`: a request for an ACK, which only replicas act on.
+    /// `getack`: a primary's request for an immediate ACK. It has no effect when a client sends it.
     GetAck,
     /// `rdb-only`: whether to close the connection after the snapshot, without sending the command
     /// stream.

@@ -1,4 +1,5 @@
-//! All failover durations. Redis hard-codes these, but fast networks benefit from tuning them.
+//! The delays and timeouts of a failover. Redis hard-codes most of them, but on a fast network,
+//! shorter values speed up a failover.
 
 use core::time::Duration;
 

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn push_double_matches_redis() {
+    fn doubles_are_formatted_as_in_redis() {
         let table = [
             (0.0, "0"),
             (-0.0, "-0"),
@@ -199,7 +199,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn push_double_round_trips(bits: u64) {
+        fn formatted_double_parses_back_to_same_value(bits: u64) {
             let value = f64::from_bits(bits);
             let back: f64 = formatted(value).parse().unwrap();
             proptest::prop_assert!(back.to_bits() == bits || (back.is_nan() && value.is_nan()));
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn seventeen_digits_matches_redis_7_0() {
+    fn doubles_with_17_significant_digits_are_formatted_as_in_redis_7_0() {
         for (value, text) in [
             (0.1, "0.10000000000000001"),
             (-1.5, "-1.5"),
@@ -228,7 +228,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn seventeen_digits_round_trips(bits: u64) {
+        fn double_formatted_with_17_significant_digits_parses_back_to_same_value(bits: u64) {
             let value = f64::from_bits(bits);
             if value.is_finite() {
                 let text = String::from_utf8(seventeen_digits(value)).unwrap();

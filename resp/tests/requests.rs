@@ -111,7 +111,7 @@ fn multibulk_and_inline_requests_can_be_pipelined() {
 }
 
 #[test]
-fn captured_replica_requests_round_trip() {
+fn requests_captured_from_real_replicas_parse_and_round_trip() {
     let captures: [&[u8]; 3] = [
         include_bytes!("captures/redis-7.0.15.replica"),
         include_bytes!("captures/redis-7.2.6.replica"),
@@ -387,7 +387,7 @@ fn any_request() -> impl Strategy<Value = Vec<Vec<u8>>> {
 proptest! {
     /// The parser must keep its position while reads extend the buffer and requests are drained.
     #[test]
-    fn row_19_requests_survive_any_read_boundaries(
+    fn row_19_pipelined_requests_parse_correctly_however_reads_split_them(
         requests in prop::collection::vec(any_request(), 0..8),
         mut ends in prop::collection::vec(any::<prop::sample::Index>(), 0..20),
     ) {

@@ -93,7 +93,8 @@ impl ClusterView {
     }
 
     /// Returns whether a read from a READONLY client can run locally without further checks. This
-    /// is [`Self::serves_unconditionally`], extended on a replica to the slots that its primary owns.
+    /// is [`Self::serves_unconditionally`], extended on a replica to the slots that its primary
+    /// owns.
     #[inline]
     #[must_use]
     pub const fn serves_reads_unconditionally(&self, slot: Slot) -> bool {

@@ -131,7 +131,7 @@ mod nodes {
     }
 
     #[test]
-    fn malformed_line_error_has_line_number() {
+    fn malformed_cluster_nodes_line_returns_error_with_line_number() {
         let good = "c51bc6de584804cd2c30381504acf5a425815f8c h:1@2 master - 0 0 0 connected";
         for bad in [
             "short h:1@2 master - 0 0 0 connected".to_owned(),

@@ -106,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_text_round_trips_or_is_rejected(text in "[0-9 ,+x-]{0,24}") {
+    fn arbitrary_slot_range_text_either_round_trips_or_fails_to_parse(text in "[0-9 ,+x-]{0,24}") {
         if let Ok(set) = text.parse::<SlotSet>() {
             prop_assert_eq!(set.to_string().parse::<SlotSet>().unwrap(), set);
         }

@@ -186,8 +186,8 @@ impl ElectionContext {
     }
 
     /// Returns `true` if every other replica that could run for election has reported its
-    /// replication offset since the primary failed. [`ElectionContext::rank`] is then based on final
-    /// offsets.
+    /// replication offset since the primary failed. [`ElectionContext::rank`] is then based on
+    /// final offsets.
     #[must_use]
     pub fn siblings_reported_offsets(&self) -> bool {
         let Some(failed_since) = self.failed_since else {

@@ -107,8 +107,9 @@ impl Primary {
         (self.snapshot.is_none() && due <= now.instant).then_some(request)
     }
 
-    /// Starts a full resync for all compatible waiting replicas. The snapshot must capture the
-    /// dataset at this call; commands fed later are sent after it.
+    /// Starts a full resync for all waiting replicas that can share one snapshot. The snapshot must
+    /// capture the dataset exactly as it is at this call. Commands passed to [`Primary::feed`]
+    /// afterwards are sent after the snapshot.
     pub fn full_sync_started(&mut self, now: Now) -> Option<FullSync> {
         let (_, request) = self.next_snapshot()?;
         if self.snapshot.is_some() {
@@ -147,8 +148,8 @@ impl Primary {
         })
     }
 
-    /// Sends the `$<length>` header of a length-prefixed ([`SnapshotFraming::Counted`]) snapshot that
-    /// has been fully produced. Pass the snapshot's data to [`Primary::snapshot_chunk`] next.
+    /// Sends the `$<length>` header of a length-prefixed ([`SnapshotFraming::Counted`]) snapshot
+    /// that has been fully produced. Pass the snapshot's data to [`Primary::snapshot_chunk`] next.
     pub fn snapshot_length(&mut self, len: u64) {
         let Some(snapshot) = self
             .snapshot

@@ -111,7 +111,8 @@ impl Stream {
         self.frozen_offset = offset;
     }
 
-    /// Returns the offset for a partial resync, if the ID matches and the backlog covers it.
+    /// Returns the offset from which a partial resync can serve `request`. Returns `None` if the
+    /// replication ID does not match, or the backlog does not hold that offset.
     pub(super) fn continuation(&self, request: PsyncRequest) -> Option<ReplOffset> {
         let (replid, offset) = (request.replid?, request.offset()?);
         let replid_matches = replid == self.replid

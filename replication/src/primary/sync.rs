@@ -79,7 +79,8 @@ impl Primary {
         }
     }
 
-    /// Handles `PSYNC`.
+    /// Handles `PSYNC` from connection `key`. Grants a partial resync if the backlog allows it, and
+    /// otherwise queues the replica for a full resync.
     pub fn psync(
         &mut self,
         now: Now,

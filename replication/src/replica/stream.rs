@@ -1,8 +1,9 @@
 //! Parsing of the incoming replication stream, and offset accounting.
 //!
-//! The buffer holds, in order: processed bytes that the driver has not collected, the current
-//! command or transaction, and unparsed bytes. The offset advances only past a whole command or
-//! transaction, so a partial resync always resumes at a valid boundary.
+//! The input buffer has three consecutive regions: processed bytes that have not yet been forwarded
+//! to sub-replicas, the current command or transaction, and unparsed bytes. The offset advances
+//! only past a whole command or transaction, so a partial resync always resumes at a valid
+//! boundary.
 
 use bytes::{Bytes, BytesMut};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
@@ -56,7 +57,7 @@ enum CommandKind {
     Discard,
     Select(u32),
     GetAck,
-    /// PING and similar input, which only advances the offset.
+    /// Input that is not applied, such as a PING. It only advances the replication offset.
     Nothing,
     Command,
 }

@@ -8,7 +8,8 @@ use crate::{ArgRange, RequestError};
 /// `None` if the quotes are unbalanced.
 ///
 /// ```
-/// assert_eq!(shoal_resp::split_args(b"#!lua name='my lib'"), Some(vec![b"#!lua".to_vec(), b"name=my lib".to_vec()]));
+/// let args = shoal_resp::split_args(b"#!lua name='my lib'");
+/// assert_eq!(args, Some(vec![b"#!lua".to_vec(), b"name=my lib".to_vec()]));
 /// assert_eq!(shoal_resp::split_args(b"'open"), None);
 /// ```
 #[must_use]
