@@ -22,7 +22,7 @@ pub enum LineError {
     #[error("offset out of range")]
     OffsetOutOfRange,
     /// `$` is followed by neither a length nor a 40-byte EOF marker.
-    #[error("malformed payload header")]
+    #[error("malformed RDB payload header")]
     BadPayloadHeader,
     /// The line is not valid at this point of the protocol.
     #[error("unexpected line")]
@@ -40,7 +40,7 @@ pub enum StreamError {
     #[error("malformed SELECT in the replication stream")]
     BadSelect,
     /// The replication offset would overflow.
-    #[error("replication offset {0} exhausted")]
+    #[error("replication offset {0} would overflow")]
     OffsetExhausted(ReplOffset),
 }
 
@@ -58,7 +58,7 @@ pub enum PsyncError {
     /// reply uses the `NOMASTERLINK` code because a replica then waits a second before it retries.
     /// After any other error, it would retry with `SYNC` in a tight loop.
     #[error(
-        "NOMASTERLINK Can't SYNC: fields of hashes have times to live, which version {0} cannot hold. Upgrade this replica to Valkey 9"
+        "NOMASTERLINK Can't SYNC: the dataset has hash fields with a TTL, which version {0} cannot load. Upgrade this replica to Valkey 9"
     )]
     NeedsUpgrade(alloc::string::String),
     /// A filtered snapshot was requested without `capa eof`.

@@ -57,10 +57,10 @@ pub struct VoterContext {
 #[non_exhaustive]
 pub enum VoteError {
     /// This node is a replica or owns no slots.
-    #[error("this node has no vote")]
+    #[error("this node is not a primary with slots, so it cannot vote")]
     NotVoting,
     /// The request's epoch is older than this node's current epoch.
-    #[error("epoch {request} of the request is behind {current}")]
+    #[error("the request's epoch {request} is older than the current epoch {current}")]
     StaleEpoch {
         /// The request's epoch.
         request: Epoch,
@@ -83,7 +83,7 @@ pub enum VoteError {
     #[error("the candidate's primary has not failed")]
     PrimaryAlive,
     /// This node recently voted for a replica of the same primary.
-    #[error("voted in this shard {ago:?} ago")]
+    #[error("already voted for a replica of the same primary {ago:?} ago")]
     VotedRecently {
         /// The time since that vote.
         ago: Duration,

@@ -111,10 +111,10 @@ pub enum DecodeError {
         max: usize,
     },
     /// A line contains a CR without LF, or an LF without CR.
-    #[error("line not ended by CR LF")]
+    #[error("line is not terminated by CRLF")]
     BadLineEnd,
     /// A string of the declared length is not followed by CRLF.
-    #[error("string not ended by CR LF")]
+    #[error("bulk string is not terminated by CRLF")]
     BadPayloadEnd,
     /// The text after `:` is not a 64-bit integer.
     #[error("invalid integer")]
@@ -138,13 +138,13 @@ pub enum DecodeError {
     #[error("expected a chunk of a streamed string, got {0:#04x}")]
     ExpectedChunk(u8),
     /// The terminator `.` appears outside a streamed aggregate.
-    #[error("end mark outside of a streamed aggregate")]
+    #[error("unexpected terminator outside a streamed aggregate")]
     UnexpectedEnd,
     /// A streamed aggregate has more elements than `multibulk_len_max`.
     #[error("too many elements in a streamed aggregate")]
     StreamTooLong,
     /// A streamed map ends with a key that has no value.
-    #[error("map with a key that has no value")]
+    #[error("streamed map ends with a key that has no value")]
     OddMap,
 }
 

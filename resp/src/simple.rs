@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// The error returned when the text for a [`SimpleStr`] contains CR or LF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("a line break at byte {at}")]
+#[error("simple string contains CR or LF at byte {at}")]
 pub struct LineBreak {
     /// The byte offset of the first CR or LF.
     pub at: usize,
@@ -65,7 +65,7 @@ impl fmt::Debug for SimpleStr {
 
 /// The error returned when the text for a [`BigNumber`] is not a decimal integer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("not a decimal integer")]
+#[error("big number is not a decimal integer")]
 pub struct NotANumber;
 
 /// An integer of any length, stored as its original decimal text.

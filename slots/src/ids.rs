@@ -8,7 +8,7 @@ use rand_core::Rng;
 
 /// The error returned when text is not a valid node, shard or replication ID.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("not 40 characters of 0-9 and a-z")]
+#[error("invalid ID: expected 40 characters of 0-9 and a-z")]
 pub struct ParseIdError;
 
 macro_rules! forty_characters {

@@ -11,7 +11,7 @@ use crate::slot::Slot;
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ParseSlotsError {
     /// An entry is neither a number nor two numbers joined by `-`.
-    #[error("not a slot number or a range of them")]
+    #[error("expected a slot number or a range such as 0-5460")]
     NotANumber,
     /// A number is 16384 or more.
     #[error("slot number out of range")]

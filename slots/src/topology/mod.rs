@@ -27,16 +27,16 @@ use crate::slot::Slot;
 #[non_exhaustive]
 pub enum TopologyError {
     /// The named part of the reply is missing or has the wrong type.
-    #[error("{0} is missing or of another type")]
+    #[error("malformed topology reply: {0} is missing or has the wrong type")]
     Shape(&'static str),
     /// A slot number is 16384 or more, or a range ends before it starts.
-    #[error("bad slot range")]
+    #[error("invalid slot range in topology reply")]
     BadSlots,
     /// A port is not a number below 65536.
-    #[error("bad port")]
+    #[error("invalid port in topology reply")]
     BadPort,
     /// A node ID does not consist of 40 digits and lowercase letters.
-    #[error("bad node id")]
+    #[error("invalid node ID in topology reply")]
     BadId,
     /// A line of CLUSTER NODES is malformed.
     #[error("line {line} of CLUSTER NODES is malformed")]
