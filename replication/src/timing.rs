@@ -50,7 +50,6 @@ pub struct Timing {
     pub early_start: Option<EarlyStart>,
     /// Obsolete and ignored. This field remains only so that existing programs compile.
     #[doc(hidden)]
-    #[allow(deprecated)]
     pub rules: shoal_slots::Rules,
 }
 
@@ -93,7 +92,6 @@ impl Timing {
             manual_ping_period: Duration::from_millis(100),
             migration_delay: Duration::from_millis(5000),
             early_start: None,
-            #[allow(deprecated)]
             rules: shoal_slots::Rules::ALL,
         }
     }

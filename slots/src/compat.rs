@@ -105,14 +105,18 @@ pub enum Rule {
 }
 
 /// The set of enabled protocol rules. Rules can no longer be disabled, so it always holds them all.
+///
+/// This type has no `#[deprecated]` attribute, because several configuration structs must keep a
+/// public field of this type, and their derived impls would trigger the warning.
 #[doc(hidden)]
-#[deprecated = "rules cannot be switched off any more"]
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Rules {}
 
 impl Rules {
     pub const ALL: Self = Self {};
 
+    #[doc(hidden)]
+    #[deprecated = "rules cannot be switched off any more"]
     #[must_use]
     pub const fn hold(self, _: Rule) -> bool {
         true
