@@ -91,10 +91,10 @@ pub enum ElectionError {
     #[error("the primary owns no slots")]
     PrimaryWithoutSlots,
     /// This node has no data, so promoting it would empty the shard.
-    #[error("this replica never finished a synchronisation")]
+    #[error("this replica has never synced with its primary")]
     NeverSynced,
     /// The data was loaded from disk, and its age is unknown.
-    #[error("the age of the data is unknown: it was not synchronised since the start")]
+    #[error("the age of the data is unknown: this replica has not synced since startup")]
     DataOfUnknownAge,
     /// The replication link has been down for too long.
     #[error("data is {age:?} old, at most {max:?} is allowed")]
@@ -105,7 +105,7 @@ pub enum ElectionError {
         max: Duration,
     },
     /// The election timed out without a quorum.
-    #[error("{votes} of {needed} votes in time")]
+    #[error("the election timed out with {votes} of {needed} required votes")]
     Expired {
         /// The number of votes received.
         votes: usize,
@@ -113,7 +113,7 @@ pub enum ElectionError {
         needed: usize,
     },
     /// The current epoch has reached its maximum value.
-    #[error("epochs are exhausted")]
+    #[error("the current epoch is at its maximum value")]
     EpochExhausted,
 }
 
