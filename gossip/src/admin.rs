@@ -61,8 +61,8 @@ impl Gossip {
         Ok(())
     }
 
-    /// Removes a node and blacklists it for a while (`CLUSTER FORGET`). Peers that support the
-    /// FORGOTTEN_NODE extension do the same.
+    /// Removes a node and blacklists it for `cluster-blacklist-ttl` (`CLUSTER FORGET`). Peers that
+    /// support the FORGOTTEN_NODE extension also remove and blacklist the node.
     ///
     /// # Errors
     /// Returns [`ForgetError`] for this node, its primary, or an unknown node not on the blacklist.
@@ -191,7 +191,8 @@ impl Gossip {
                 epochs,
                 ..
             } = &mut self.cluster;
-            // The MACs on existing links cover the old node ID, so the links cannot be reused.
+            // With `cluster-auth`, peers compute each packet's MAC over this node's ID. The
+            // existing links are bound to the old ID, so close them.
             for link in links.ids().collect::<Vec<LinkId>>() {
                 links.close(nodes, cx, link);
             }
@@ -229,7 +230,8 @@ impl Gossip {
                 return Err(SlotsError::Repeated(slot));
             }
         }
-        // Checked last, so that a command that Redis also rejects gets the Redis error message.
+        // Redis does not reject ADDSLOTS on a replica. Check the role last, so that a command with
+        // a busy or repeated slot gets the same error message as in Redis.
         if !nodes.me().is_primary() {
             return Err(SlotsError::OnReplica);
         }
@@ -317,7 +319,9 @@ impl Gossip {
             }
             Change::Importing(source) => {
                 slots.open.import_from(slot, source);
-                // The source must learn this node's current slots before the migration starts.
+                // Send the source a heartbeat that shows that this node does not claim the slot
+                // yet. The source then accepts this node's later claim as new instead of rejecting
+                // it as stale.
                 self.sender
                     .heartbeat_to(&mut self.cluster, kind::PONG, &source);
             }
@@ -325,7 +329,8 @@ impl Gossip {
                 slots.open.end_migration(slot);
                 slots.open.end_import(slot);
             }
-            // Tools send SETSLOT NODE to every node, and most already know the new owner.
+            // Tools send SETSLOT NODE to every node, and most nodes already know the new owner.
+            // Nothing changes on those nodes, so skip saving nodes.conf.
             Change::Owner { owner, .. }
                 if slots.owner(slot) == Some(owner) && !slots.open.is_open(slot) =>
             {
@@ -361,14 +366,17 @@ impl Gossip {
             }
             return;
         }
-        // After a power loss the importing state may be missing, and so may the previous owner.
+        // This node takes the slot. Treat that as a completed import even if the slot is not
+        // flagged as importing or has no known owner, because a power loss can erase both from
+        // nodes.conf.
         if slots.open.end_import(slot) || !mine {
             let now = cx.now.instant;
             match before {
                 Some(_) if mine => {}
                 Some(source) => slots.open.note_arrival(nodes, now, slot, source),
-                // Any node without slots may have been elected its owner in an epoch that this node
-                // has not seen yet.
+                // The previous owner is unknown. Any node that appears to have no slots may have
+                // won this slot in an election that this node has not seen yet, so expect a stale
+                // claim from each of them.
                 None => {
                     let ids = nodes.iter().map(|peer| peer.id);
                     let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
@@ -381,7 +389,7 @@ impl Gossip {
         }
     }
 
-    /// Applies a `CLUSTER SETSLOT` that the primary sends to its replicas before executing it.
+    /// Applies on a replica the `CLUSTER SETSLOT` that its primary replicates before executing it.
     /// Commands that name an unknown node are ignored; heartbeats will supply the slot's owner.
     pub fn follow_set_slot(&mut self, now: Now, slot: Slot, action: SetSlot<'_>) {
         let Cluster {
@@ -406,7 +414,8 @@ impl Gossip {
             }
             SetSlot::Stable => slots.open.close(slot),
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
-                // The primary's heartbeats do not claim the slot yet, so defer the table update.
+                // This replica's primary is about to take the slot, but its heartbeats do not claim
+                // the slot yet. Only remember the slot, and leave the slot table unchanged.
                 Some((owner, _)) if owner == primary => slots.open.promise(slot),
                 // Only a node known to be a primary can own a slot.
                 Some((owner, true)) => {
@@ -420,7 +429,8 @@ impl Gossip {
         self.end();
     }
 
-    /// Clears a replica's migrating and importing slots before its primary sends the full list.
+    /// Clears a replica's migrating and importing slots after a full resync. The primary then sends
+    /// the current ones again.
     pub fn forget_open_slots(&mut self, now: Now) {
         let Cluster {
             cx, nodes, slots, ..
@@ -485,7 +495,8 @@ impl Gossip {
             table.open.prepare(slot, *source);
         }
         cx.out.view();
-        // The source must learn this node's current slots before the migration starts.
+        // Send the source a heartbeat that shows that this node does not claim the slots yet. The
+        // source then accepts this node's later claim as new instead of rejecting it as stale.
         self.sender
             .heartbeat_to(&mut self.cluster, kind::PONG, source);
         self.end();

@@ -1,10 +1,12 @@
 //! Cluster bus authentication with a shared secret (`cluster-auth`).
 //!
-//! Each side of a connection draws a nonce. A packet's MAC covers both nonces and a sequence
-//! number, so packets cannot be forged or replayed without the secret. The opener's first packet
-//! cannot cover the acceptor's nonce and may be a replay, so the acceptor only replies to it. If
-//! the reply, which carries the nonce, comes from the intended node, the opener sends its packet
-//! again.
+//! Each side of a connection draws a random nonce. A packet's MAC covers both nonces and a sequence
+//! number, so packets cannot be forged or replayed without the secret.
+//!
+//! The node that opens a connection does not know the other side's nonce yet, so its first packet
+//! could be a replay. The accepting node therefore does not apply that packet, and only replies
+//! with its own nonce. If the reply comes from the intended node, the connecting node sends its
+//! first packet again, now with a MAC over both nonces.
 //!
 //! The MAC also covers the receiver's ID and the sender's address, because the source address of
 //! the connection may belong to a relay.
@@ -50,11 +52,14 @@ pub(crate) struct LinkAuth {
     theirs: Nonce,
     sent: u64,
     received: u64,
-    /// Whether the peer has sent a valid MAC that covers the local nonce.
+    /// Whether the peer has proved that it has the secret, by sending a valid MAC that covers this
+    /// node's nonce for the connection.
     authenticated: bool,
-    /// The peer's ID, if the peer supports MACs that cover the receiver ID.
+    /// The peer's ID, for inclusion in the MAC of outgoing packets. `None` until the peer announces
+    /// that it expects its ID in the MAC.
     peer_id: Option<NodeId>,
-    /// Whether the first packet must be resent, because its MAC did not cover the peer's nonce.
+    /// Whether this node must send its first packet on the connection again. The peer did not apply
+    /// that packet, because its MAC was computed before the peer's nonce was known.
     must_resend: bool,
 }
 
@@ -63,7 +68,8 @@ pub(crate) struct LinkAuth {
 pub(crate) enum AuthResult {
     /// The packet is processed normally.
     Trusted,
-    /// The MAC is valid but the packet may be a replay. Reply with the local nonce; apply nothing.
+    /// The MAC is valid but does not cover this node's nonce, so the packet may be a replay. The
+    /// receiver replies with its nonce, but does not apply the packet.
     ReplyOnly,
     /// The packet is dropped.
     Rejected,
@@ -103,7 +109,8 @@ impl LinkAuth {
         };
         self.sent += 1;
         let mut packet = BytesMut::from(&packet[..]);
-        // Put the address under the MAC, or the receiver would use the unauthenticated source IP.
+        // Write the local IP address into the header, where the MAC protects it. Otherwise the
+        // receiver would use the connection's source address, which is not authenticated.
         Header::fill_sender_ip(&mut packet, IpText::new(local_ip).unwrap_or_default());
         add_mac(&mut packet, secret, context);
         packet.freeze()
@@ -127,7 +134,8 @@ impl LinkAuth {
             from_opener: link.is_inbound(),
             sender: theirs,
             receiver,
-            // A peer that has received the local nonce has also received this node's ID.
+            // The peer learns this node's nonce and ID from the same packet. A MAC that covers the
+            // nonce must therefore cover the ID too.
             receiver_id: (covers_id && receiver != 0).then_some(me),
             count: self.received,
         };
@@ -150,7 +158,8 @@ impl LinkAuth {
         result
     }
 
-    /// Returns and clears the flag that the first packet must be resent with both nonces.
+    /// Returns whether the connection's first packet must be sent again, now that the peer's nonce
+    /// is known and the MAC can cover it. Clears the flag.
     pub(crate) const fn take_resend(&mut self) -> bool {
         core::mem::replace(&mut self.must_resend, false)
     }

@@ -107,7 +107,8 @@ impl Cluster {
         self.health.update(&self.nodes, &self.slots, &mut self.cx);
     }
 
-    /// Removes a node along with its slots, open slots, failure reports and connections.
+    /// Removes a node along with its slots, its failure reports, its connections, and any slot
+    /// migration from or to it.
     pub(crate) fn remove(&mut self, id: &NodeId) {
         if *id == self.nodes.me().id {
             return;
@@ -147,7 +148,8 @@ impl Cluster {
         self.cx.out.cluster_changed();
     }
 
-    /// Asserts the invariants that must hold between calls for any input from peers.
+    /// Asserts that the node, slot and link tables are consistent. This must hold after every call,
+    /// whatever the peers have sent.
     pub(crate) fn check(&mut self) {
         self.nodes.check();
         self.slots.check(&self.nodes);
@@ -274,13 +276,15 @@ impl Cluster {
         self.nodes.ids_with_status(Status::Failed).map(|(id, _)| id)
     }
 
-    /// Returns a hash of the sets of PFAIL and FAIL nodes, comparable only within one process.
+    /// Returns a hash of which nodes are PFAIL and which are FAIL. Hashes are comparable only
+    /// within one process.
     #[must_use]
     pub const fn unwell_digest(&self) -> u64 {
         self.nodes.statuses().digest()
     }
 
-    /// Returns the IDs of the PFAIL voters followed by those of the FAIL voters.
+    /// Returns the IDs of the voters (primaries with slots) that are PFAIL, followed by those that
+    /// are FAIL.
     pub fn unwell_voters(&self) -> impl Iterator<Item = &NodeId> {
         let ids = |status| self.nodes.ids_with_status(status);
         let unwell = ids(Status::Suspected).chain(ids(Status::Failed));
@@ -314,7 +318,7 @@ impl Cluster {
         self.slots.has_slots(id)
     }
 
-    /// Returns the number of votes that make a majority of the voters.
+    /// Returns the number of votes that make a majority of the voters (the primaries with slots).
     #[must_use]
     pub fn quorum(&self) -> usize {
         self.slots.quorum()
@@ -397,8 +401,9 @@ impl Cluster {
         self.slots.digest_of(id)
     }
 
-    /// Returns the slots whose owner has stopped claiming them. Any node may claim these slots, and
-    /// they never cause a vote to be denied.
+    /// Returns the slots that are still assigned to a node, although that node's heartbeats no
+    /// longer list them. Any node may take these slots, and they never cause a failover vote to be
+    /// denied.
     #[must_use]
     pub const fn unclaimed_slots(&self) -> &SlotSet {
         self.slots.unclaimed()
@@ -462,9 +467,11 @@ impl Cluster {
         self.links.memory()
     }
 
-    /// Returns the size limit in bytes for the next packet on `link`. Only inbound links of known
-    /// nodes carry Pub/Sub messages, which can be large. Other links, and links that lack a
-    /// required authentication, are limited to the size of a heartbeat.
+    /// Returns the size limit in bytes for the next packet on `link`.
+    ///
+    /// Only Pub/Sub messages can be large, and they arrive only on inbound links from known nodes.
+    /// All other links are limited to the size of a heartbeat. So is a link that has not
+    /// authenticated yet, if `cluster-auth` is `require`.
     #[must_use]
     pub fn packet_max(&self, link: LinkId) -> usize {
         let peer = self.links.peer_of(link).filter(|_| link.is_inbound());
@@ -512,8 +519,8 @@ impl Cluster {
         persist::line(self, peer)
     }
 
-    /// Builds the view that the data plane needs for routing and redirections. Nodes in handshake
-    /// are omitted, because their IDs are not known yet.
+    /// Builds a snapshot of the nodes and slot owners, for routing client commands and building
+    /// redirections. Nodes in handshake are omitted, because their IDs are not known yet.
     #[must_use]
     pub fn view(&self) -> ClusterView {
         let me = self.nodes.me();
@@ -522,7 +529,7 @@ impl Cluster {
         builder.reserve(self.nodes.len());
         let myself = builder.myself();
         self.nodes.iter().for_each(prefetch_all);
-        // Same order as the node table, so that a table index also indexes this vector.
+        // The index of each node in the view, listed in the order of the node table.
         let indices: Vec<Option<NodeIndex>> = self
             .nodes
             .iter()

@@ -40,19 +40,21 @@ pub struct Config {
     pub allow_replica_migration: bool,
     /// `cluster-replica-no-failover`: whether this node never starts an automatic election.
     pub replica_no_failover: bool,
-    /// Routing options, which are passed to the data plane in the view.
+    /// The options that affect the routing of client commands. They are only copied into the result
+    /// of [`Cluster::view`](crate::Cluster::view).
     pub route: RouteOptions,
     /// `cluster-link-sendbuf-limit` in bytes; 0 means no limit.
     pub link_sendbuf_limit: u64,
     /// `cluster-refused-timeout`: how long a peer's port may refuse connections before the peer is
     /// flagged PFAIL. With `None`, as in Redis, only the node timeout applies.
     pub refused_timeout: Option<Duration>,
-    /// `cluster-rosters`: whether heartbeats carry last-seen times, so that only peers that no node
-    /// has seen recently are pinged. If `false`, every node pings every peer, as in Redis.
+    /// `cluster-rosters`: whether heartbeats carry a [`Roster`](crate::wire::Roster), which reports
+    /// when each node was last seen. A node then pings only the peers that no node has seen
+    /// recently. If `false`, every node pings every peer, as in Redis.
     pub rosters: bool,
-    /// Whether the driver is responsible for syncing nodes.conf before the first key of a migrating
-    /// slot moves, which lets many slots share one sync. If `false`, each
-    /// `CLUSTER SETSLOT MIGRATING` requests a sync.
+    /// Whether `CLUSTER SETSLOT MIGRATING` leaves the fsync of nodes.conf to the driver. If `true`,
+    /// the driver must sync the file before the first key of the slot moves, so that many slots can
+    /// share one fsync. If `false`, each such command requests its own fsync.
     pub late_marks: bool,
     /// Resource limits that apply to any input from peers.
     pub limits: Limits,
@@ -89,7 +91,8 @@ pub struct Limits {
     pub inbound_links_max: usize,
     /// The maximum number of FORGOTTEN_NODE extensions sent in one packet.
     pub forgotten_notes_max: usize,
-    /// The maximum number of PFAIL entries sent in one packet. Beyond it, each has a random subset.
+    /// The maximum number of gossip entries about PFAIL nodes in one heartbeat. If more nodes are
+    /// PFAIL, each heartbeat reports a random subset of them.
     pub doubts_max: usize,
 }
 
@@ -139,7 +142,7 @@ impl Config {
         self.node_timeout.max(self.timing.handshake_lifetime_min)
     }
 
-    /// Returns the age of the last pong at which a peer is pinged.
+    /// Returns how old a peer's last PONG may become before the peer is pinged again.
     pub(crate) fn ping_interval(&self) -> Duration {
         self.timing.ping_interval.unwrap_or(self.node_timeout / 2)
     }

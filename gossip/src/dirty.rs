@@ -3,7 +3,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// One flag per node, in node table order. Empty means all dirty, as after an insert or removal.
+/// One dirty flag per node, in node table order. An empty vector means that all nodes are dirty,
+/// which is the case after a node is inserted or removed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DirtyFlags(Vec<bool>);
 

@@ -13,10 +13,12 @@ use crate::outbox::Outbox;
 use crate::slot_table::SlotTable;
 use crate::wire::{Header, MessageFlags};
 
-/// Epochs up to this value are always accepted. It lasts 9,000 years at 1,000 elections per second.
+/// Epochs up to this value are always accepted from peers. Reaching it would take 9,000 years at
+/// 1,000 elections per second.
 const PLAUSIBLE_MAX: u64 = 1 << 48;
 
-/// The accepted lead over currentEpoch beyond [`PLAUSIBLE_MAX`], so that epochs can still advance.
+/// How far a peer's epoch may be ahead of currentEpoch once it is above [`PLAUSIBLE_MAX`]. Without
+/// this allowance, a cluster that has reached that limit could hold no more elections.
 const LEAD_MAX: u64 = 1 << 32;
 
 /// currentEpoch and lastVoteEpoch. Config epochs are stored per node.
@@ -72,12 +74,12 @@ impl Epochs {
         epoch.0 <= PLAUSIBLE_MAX || epoch.0 <= self.current.0.saturating_add(LEAD_MAX)
     }
 
-    /// Applies the epochs and offset in a known sender's header. Returns `false` if the packet must
-    /// be ignored.
+    /// Applies the epochs and the replication offset in a known sender's header. Returns `false` if
+    /// the packet must be ignored.
     ///
-    /// A configEpoch is valid only together with its slots, which are applied only from heartbeats.
-    /// Adopting the epoch alone would make the sender's stale claims appear current, and this node
-    /// would spread them in UPDATE messages.
+    /// A sender's configEpoch is valid only together with the slots that it claims, and slot claims
+    /// are applied only from heartbeats. Taking the epoch from another packet type could attach it
+    /// to an outdated set of slots, which this node would then spread in UPDATE messages.
     pub(crate) fn apply_header(
         &mut self,
         nodes: &mut NodeTable,
@@ -102,12 +104,15 @@ impl Epochs {
         };
         peer.repl_offset = header.offset;
         peer.repl_offset_at = Some(cx.now.instant);
-        // Non-heartbeats need matching slots, as a replaced primary sends its successor's epoch.
+        // A primary that was replaced in a failover sends its successor's configEpoch. Outside
+        // heartbeats, therefore accept the epoch only if the sender is still a primary and its
+        // slots are unchanged.
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
         if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
             peer.renewed = Some(cx.now.instant);
-            // nodes.conf shows the primary's epoch for a replica, so a replica's own needs no save.
+            // A replica's line in nodes.conf shows the configEpoch of its primary, so the file
+            // changes only if the sender is a primary.
             if peer.primary.is_none() {
                 cx.out.save_durably();
             }
@@ -121,7 +126,8 @@ impl Epochs {
         true
     }
 
-    /// Increments currentEpoch, saturating at a maximum that [`Self::is_plausible`] keeps far off.
+    /// Increments currentEpoch and returns it. The counter saturates instead of overflowing, but
+    /// [`Self::is_plausible`] prevents peers from bringing it near the maximum.
     pub(crate) fn advance(&mut self, out: &mut Outbox) -> Epoch {
         self.current = self.current.next().unwrap_or(self.current);
         out.save_durably();
@@ -180,13 +186,19 @@ impl Epochs {
     }
 }
 
-/// Returns whether `header` is older than the sender's state that was already applied. Two nodes
-/// share two connections, so an election result can overtake earlier packets.
+/// Returns whether `header` is older than a packet from the same sender that was already applied.
+/// This can happen because two nodes share two connections: the heartbeat that announces an
+/// election win can overtake earlier packets on the other connection.
 ///
-/// A header is outdated if its epochs are below the sender's known configEpoch. If they are equal
-/// but a primary with slots appears as a replica of an older primary, the header was sent during
-/// its election. After a node timeout no old packet can be in flight, so every header is accepted:
-/// the sender may be a replica again, or the stored epoch may have been forged.
+/// A header is outdated in two cases:
+///
+/// - Both of its epochs are below the sender's known configEpoch.
+/// - The sender is known as a primary with slots, but the header shows it as a replica during the
+///   election in which it won that configEpoch.
+///
+/// One node timeout after the sender's promotion or epoch change, no older packet can still be in
+/// flight. Every header is then accepted, because the sender may really be a replica again, or the
+/// stored epoch may have been forged.
 pub(crate) fn is_outdated(
     nodes: &NodeTable,
     slots: &SlotTable,

@@ -36,7 +36,8 @@ pub enum ForgetError {
 /// An error from `CLUSTER ADDSLOTS`, `DELSLOTS` or their `RANGE` forms.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum SlotsError {
-    /// This node is a replica and cannot own slots. Redis replies OK and becomes inconsistent.
+    /// This node is a replica and cannot own slots. Redis accepts ADDSLOTS on a replica, which
+    /// leaves its slot table inconsistent.
     #[error("Please use ADDSLOTS only with masters.")]
     OnReplica,
     /// The slot already has an owner.

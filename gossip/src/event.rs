@@ -57,7 +57,8 @@ pub enum LinkChange {
     ConnectRefused,
     /// The connection was closed by end of file or an error.
     Closed,
-    /// The size of the connection's output queue. Worth reporting whenever it is not empty.
+    /// The number of bytes waiting to be written to the connection. The driver should report this
+    /// whenever the output queue is not empty.
     SendBuffer {
         /// The number of queued bytes.
         bytes: u64,
@@ -115,7 +116,7 @@ pub enum Event {
         /// The connection to close.
         link: LinkId,
     },
-    /// Resolve a hostname at which a member may be found, and pass the addresses to
+    /// Resolve a hostname through DNS to find an unreachable member, and pass the addresses to
     /// [`Gossip::looked_up`](crate::Gossip::looked_up).
     LookUp(NamedPlace),
     /// [`Cluster::nodes_conf`](crate::Cluster::nodes_conf) changed and must be saved.
@@ -123,7 +124,8 @@ pub enum Event {
         /// Whether the file must be synced to disk before any later packet is sent.
         fsync: bool,
     },
-    /// The result of [`Cluster::view`](crate::Cluster::view) changed.
+    /// The nodes or slot owners changed, so the driver must rebuild its routing table with
+    /// [`Cluster::view`](crate::Cluster::view).
     ViewChanged,
     /// This node's cluster state changed between `ok` and `fail`.
     StateChanged(ClusterState),
@@ -186,47 +188,47 @@ pub enum Event {
 
 /// A handler with one method per [`Event`], so that a new event cannot be overlooked.
 pub trait EventHandler {
-    /// [`Event::Connect`]
+    /// Opens a connection to a peer's bus port ([`Event::Connect`]).
     fn connect(&mut self, link: LinkId, ip: String, port: u16);
-    /// [`Event::Close`]
+    /// Closes a connection ([`Event::Close`]).
     fn close(&mut self, link: LinkId);
-    /// [`Event::LookUp`]
+    /// Resolves a hostname through DNS ([`Event::LookUp`]).
     fn look_up(&mut self, place: NamedPlace);
-    /// [`Event::ConfigChanged`]
+    /// Saves nodes.conf ([`Event::ConfigChanged`]).
     fn config_changed(&mut self, fsync: bool);
-    /// [`Event::ViewChanged`]
+    /// Handles a change of the nodes or slot owners ([`Event::ViewChanged`]).
     fn view_changed(&mut self);
-    /// [`Event::StateChanged`]
+    /// Handles a change of the cluster state to `ok` or `fail` ([`Event::StateChanged`]).
     fn state_changed(&mut self, state: ClusterState);
-    /// [`Event::NodeFailed`]
+    /// Handles a node being flagged FAIL ([`Event::NodeFailed`]).
     fn node_failed(&mut self, node: NodeId);
-    /// [`Event::NodeRecovered`]
+    /// Handles a node's FAIL flag being cleared ([`Event::NodeRecovered`]).
     fn node_recovered(&mut self, node: NodeId);
-    /// [`Event::RoleChanged`]
+    /// Handles another node's change of role ([`Event::RoleChanged`]).
     fn role_changed(&mut self, node: NodeId);
-    /// [`Event::NodeRemoved`]
+    /// Handles the removal of a node from the node table ([`Event::NodeRemoved`]).
     fn node_removed(&mut self, node: NodeId);
-    /// [`Event::SlotsLost`]
+    /// Deletes the keys of slots that another node took over ([`Event::SlotsLost`]).
     fn slots_lost(&mut self, slots: Box<SlotSet>);
-    /// [`Event::BecomeReplicaOf`]
+    /// Starts replicating from `primary` ([`Event::BecomeReplicaOf`]).
     fn become_replica_of(&mut self, primary: NodeId);
-    /// [`Event::BecomePrimary`]
+    /// Stops replicating and flushes the dataset after `CLUSTER RESET` ([`Event::BecomePrimary`]).
     fn become_primary(&mut self);
-    /// [`Event::PrimaryAddressChanged`]
+    /// Handles a new address of this node's primary ([`Event::PrimaryAddressChanged`]).
     fn primary_address_changed(&mut self);
-    /// [`Event::VoteRequested`]
+    /// Handles a replica's request for a failover vote ([`Event::VoteRequested`]).
     fn vote_requested(&mut self, request: &VoteRequest);
-    /// [`Event::VoteReceived`]
+    /// Handles a failover vote granted to this node ([`Event::VoteReceived`]).
     fn vote_received(&mut self, from: NodeId, epoch: Epoch);
-    /// [`Event::ManualFailoverRequested`]
+    /// Handles a replica's request for a manual failover ([`Event::ManualFailoverRequested`]).
     fn manual_failover_requested(&mut self, from: NodeId);
-    /// [`Event::PrimaryPaused`]
+    /// Handles the final replication offset of a paused primary ([`Event::PrimaryPaused`]).
     fn primary_paused(&mut self, offset: ReplOffset);
-    /// [`Event::Published`]
+    /// Delivers a Pub/Sub message to local subscribers ([`Event::Published`]).
     fn published(&mut self, channel: Bytes, message: Bytes, shard: bool);
-    /// [`Event::OwnIdSeen`]
+    /// Handles a packet from `ip` that carried this node's own ID ([`Event::OwnIdSeen`]).
     fn own_id_seen(&mut self, ip: String);
-    /// [`Event::Notice`]
+    /// Writes a message to the server log ([`Event::Notice`]).
     fn notice(&mut self, notice: Notice);
 }
 

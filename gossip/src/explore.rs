@@ -40,7 +40,7 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
     slots.unclaimed().hash(state);
     slots.open.digest(state);
     (epochs.current(), epochs.last_vote()).hash(state);
-    // The foreign-data flag is omitted, because only election candidates read it.
+    // `has_foreign_data` is not hashed. It only affects whether a replica may run for election.
     (health.is_failing(), roles.is_paused(), roles.requester()).hash(state);
     detector.has_suspected().hash(state);
 }

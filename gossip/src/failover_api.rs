@@ -52,7 +52,8 @@ impl Gossip {
         }
     }
 
-    /// Increments currentEpoch for an election and returns it. It is synced before being sent.
+    /// Increments currentEpoch for an election and returns it. The new epoch is synced to
+    /// nodes.conf before any packet carries it.
     pub fn raise_current_epoch(&mut self) -> Epoch {
         let Cluster { cx, epochs, .. } = &mut self.cluster;
         let epoch = epochs.advance(&mut cx.out);
@@ -70,8 +71,8 @@ impl Gossip {
         bump
     }
 
-    /// Broadcasts FAIL for `node` again, on the links that a vote request will use. Does nothing
-    /// unless the node is flagged FAIL locally.
+    /// Broadcasts FAIL for `node` again. A candidate calls this before it requests votes, so that
+    /// the voters receive the FAIL first. Does nothing unless the node is flagged FAIL locally.
     pub fn announce_failure(&mut self, now: Now, node: NodeId) {
         self.begin(now);
         if self.cluster.nodes.get(&node).is_some_and(Peer::is_failed) {
@@ -124,7 +125,8 @@ impl Gossip {
         done
     }
 
-    /// Records that this replica has synchronized with its primary, clearing the foreign-data flag.
+    /// Records that this replica has synchronized with its primary, and so no longer holds data
+    /// from a previous shard ([`Cluster::has_foreign_data`]).
     pub fn set_data_copied(&mut self) {
         let Cluster { cx, roles, .. } = &mut self.cluster;
         if roles.has_foreign_data() {
@@ -162,10 +164,11 @@ impl Gossip {
         is_replica
     }
 
-    /// Sets whether clients are paused for a manual failover. While they are, every packet carries
-    /// PAUSED. The requesting replica is pinged immediately on its inbound connection, and on every
-    /// tick. Call this only after the data plane has confirmed the pause and the final offset was
-    /// passed to [`Self::set_offset`].
+    /// Sets whether clients are paused for a manual failover.
+    ///
+    /// While they are paused, every packet carries the PAUSED flag, and the replica that requested
+    /// the failover is pinged immediately and then on every tick. Call this only after writes have
+    /// stopped and the final replication offset was passed to [`Self::set_offset`].
     pub fn set_paused(&mut self, paused: bool) {
         self.cluster.roles.set_paused(paused);
         let requester = self.cluster.roles.requester();

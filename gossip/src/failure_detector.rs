@@ -1,7 +1,7 @@
 //! Failure detection: setting and clearing the PFAIL and FAIL flags.
 //!
-//! PFAIL is one node's suspicion. A node that has reports from a majority of the voters sets FAIL
-//! and broadcasts it.
+//! PFAIL is one node's suspicion that a peer is down. A node that has failure reports from a
+//! majority of the voters (the primaries with slots) sets FAIL and broadcasts it.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -19,7 +19,8 @@ use crate::rosters;
 use crate::slot_table::SlotTable;
 use crate::wire::{GossipEntry, NodeFlags};
 
-/// The number of voters that get a new PFAIL report immediately; several, as some may be down.
+/// The number of primaries to which a node sends a new PFAIL report immediately. One would be
+/// enough to collect a quorum, but that primary may be down too.
 const REPORT_FANOUT: usize = 3;
 
 /// The state of this node's own suspicions. Reports from other nodes are in `Peer::reports`.
@@ -45,7 +46,7 @@ impl FailureDetector {
         self.last_suspicion = Some(cx.now.instant);
         cx.out.view();
         cx.out.state();
-        // A sole voter is a quorum by itself.
+        // If this node is the only primary with slots, its own suspicion is already a majority.
         slots.owner_count() == 1
             && slots.has_slots(&nodes.me().id)
             && fail_if_agreed(nodes, slots, cx, id)
@@ -55,9 +56,12 @@ impl FailureDetector {
         self.has_unreported
     }
 
-    /// Returns the links on which to send PFAIL reports now; empty unless this node is a voter with
-    /// suspects. All voters choose the same few receivers, so that one of them quickly collects a
-    /// quorum. Regular heartbeats also carry the reports, but are slow in a large cluster.
+    /// Returns the links on which to send this node's PFAIL reports now. The list is empty unless
+    /// this node is a voter (a primary with slots) and suspects some node.
+    ///
+    /// Regular heartbeats also carry the reports, but spread them slowly in a large cluster. All
+    /// voters therefore send their reports to the same few nodes, each of which quickly collects a
+    /// quorum.
     pub(crate) fn take_report_links(
         &mut self,
         nodes: &NodeTable,
@@ -143,8 +147,9 @@ pub(crate) fn count_reports(
     reporters.filter(|voter| slots.has_slots(voter)).count()
 }
 
-/// Upgrades PFAIL to FAIL if a quorum agrees, and returns whether it did. Replicas may do so too. A
-/// node in a minority partition may not, because the reporters are cut off as well.
+/// Changes a node's PFAIL flag to FAIL if a majority of the voters report the failure, and returns
+/// whether it did. This runs on replicas too. It does nothing while this node is in a minority
+/// partition, where the stored reports may come from nodes that were themselves cut off.
 fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id: &NodeId) -> bool {
     if !nodes.get(id).is_some_and(Peer::is_suspected) {
         return false;
@@ -172,12 +177,13 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
     true
 }
 
-/// Marks a suspected node without an address as FAIL if a majority of the voters cannot locate it.
-/// Returns whether it did.
+/// Flags a PFAIL node that has no known address (NOADDR) as FAIL, if a majority of the voters
+/// cannot locate it either. Returns whether it did.
 ///
-/// Redis never reports a NOADDR node as failing, so reports alone may never reach the quorum. A
-/// voter that can reach the node would have gossiped its address. A voter therefore counts as
-/// agreeing if it is still in contact half a node timeout after the address was lost.
+/// Redis nodes never report a NOADDR node as failing, so failure reports alone may never reach the
+/// quorum. Instead, a voter counts as agreeing if it is still in contact with this node half a node
+/// timeout after the address was lost. If that voter could reach the missing node, it would have
+/// gossiped the address by then.
 pub(crate) fn fail_if_lost(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -234,7 +240,8 @@ pub(crate) fn handle_pong(
     let ping_sent = peer.ping_sent.take();
     match peer.liveness {
         Liveness::Alive => {}
-        // A primary with slots stays FAIL for a while, so that a replica can complete its failover.
+        // As in Redis, a primary with slots keeps its FAIL flag for a while after it responds
+        // again, so that a replica has time to complete the failover.
         Liveness::Failed { since: Some(since) }
             if slots.has_slots(id) && cx.since(since) <= cx.config.fail_undo() => {}
         Liveness::Suspected | Liveness::Failed { .. } => mark_alive(nodes, slots, cx, id),
@@ -257,8 +264,8 @@ pub(crate) fn mark_alive(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Cont
     cx.out.state();
 }
 
-/// Clears all PFAIL flags and restarts those nodes' timeouts after this node rejoins the majority,
-/// because the partition is the likely cause of their silence.
+/// Clears all PFAIL flags and restarts the timeouts of those nodes. Called when this node regains
+/// contact with the majority, because the partition probably explains why they did not respond.
 fn restart_timeouts(nodes: &mut NodeTable, now: Instant) {
     let suspected = nodes.ids_with_status(Status::Suspected).map(|(id, _)| *id);
     for id in suspected.collect::<Vec<_>>() {

@@ -52,7 +52,8 @@ pub struct Gossip {
     pub(crate) sender: Sender,
     ticker: Ticker,
     saved: SavedLines,
-    /// Makes the next tick check all nodes, because a configured duration may have changed.
+    /// Whether the configuration was modified since the last tick. A timeout may have changed, so
+    /// the next tick checks all nodes instead of only those whose timers are due.
     options_dirty: bool,
     /// The type of incoming packets to drop (`DEBUG DROP-CLUSTER-PACKET-FILTER`).
     drop_filter: Option<u16>,
@@ -159,7 +160,8 @@ impl Gossip {
             LinkChange::ConnectFailed | LinkChange::ConnectRefused => {
                 let owner = links.forget(nodes, now, link).and_then(|link| link.peer());
                 if let Some(peer) = owner.and_then(|id| nodes.contact_mut(&id)) {
-                    // Count the attempt as a pending ping, or the failure would go undetected.
+                    // Start the node timeout as if a ping had been sent. Otherwise a node that
+                    // cannot be connected to would never be flagged PFAIL.
                     peer.ping_sent.get_or_insert(now);
                     if change == LinkChange::ConnectRefused {
                         peer.refusals.add(now)
@@ -176,7 +178,8 @@ impl Gossip {
                     && let Some(peer) = ended.peer().and_then(|peer| nodes.contact_mut(&peer))
                     && peer.data_received.is_none_or(|at| at < ended.created())
                 {
-                    // A connection that never received data counts as a failed attempt.
+                    // The connection closed before the peer sent anything, so delay the next
+                    // attempt as after a failed connect.
                     peer.redial.back_off(cx);
                 }
             }
@@ -205,7 +208,7 @@ impl Gossip {
         let Cluster {
             cx, nodes, slots, ..
         } = &self.cluster;
-        // The next tick is the lower bound. Ticks without work are skipped.
+        // Wake up no earlier than the next periodic tick, and skip the ticks that have no work.
         let soonest = self.ticker.next();
         let needs_every_tick = self.options_dirty
             || self.cluster.health.is_failing()
@@ -235,7 +238,8 @@ impl Gossip {
         self.parts_to_save(dialect).concat()
     }
 
-    /// Like [`Self::text_to_save`], but shares the cached lines instead of copying them.
+    /// Returns the text of nodes.conf like [`Self::text_to_save`], but as chunks that are shared
+    /// with the cache instead of one copied string.
     #[must_use]
     pub fn parts_to_save(&mut self, dialect: Dialect) -> NodesConfText {
         let dirty = self.cluster.nodes.take_dirty();
@@ -257,8 +261,8 @@ impl Gossip {
         &mut cx.config
     }
 
-    /// Applies changes made through [`Self::config_mut`] to this node's announced values, the
-    /// cluster state and the view.
+    /// Applies changes made through [`Self::config_mut`] immediately: updates this node's announced
+    /// address and names, recomputes the cluster state, and emits [`Event::ViewChanged`].
     pub fn options_changed(&mut self, now: Now) {
         self.begin(now);
         self.cluster.refresh_myself();
@@ -268,22 +272,23 @@ impl Gossip {
     }
 
     /// Stops or resumes sending packets; incoming packets are still processed. Set this while the
-    /// data plane is stuck, so that the node is failed over as a stuck Redis server would be.
+    /// node cannot execute client commands, so that it is failed over like a hung Redis server.
     pub fn set_silent(&mut self, silent: bool) {
         if self.sender.set_silent(&mut self.cluster, silent) {
             self.end();
         }
     }
 
-    /// Forces the cluster state to `fail` on this node while `withheld` is set, for a node that
-    /// cannot serve its slots. Bus traffic continues.
+    /// Forces this node's cluster state to `fail` while `down` is set, for example because the node
+    /// has lost the keys of its slots. Cluster bus traffic continues.
     pub fn set_withheld(&mut self, withheld: bool) {
         self.cluster.health.set_withheld(withheld);
         self.cluster.cx.out.state();
         self.end();
     }
 
-    /// Handles the addresses that the name in an [`Event::LookUp`] resolved to.
+    /// Handles the result of the DNS lookup that an [`Event::LookUp`] requested. Starts a handshake
+    /// with each new address, to find out whether an unreachable member has moved there.
     pub fn looked_up(&mut self, now: Now, place: &NamedPlace, ips: &[IpAddr]) {
         self.begin(now);
         let Cluster { cx, nodes, .. } = &mut self.cluster;
@@ -338,7 +343,8 @@ impl Gossip {
         }
         match links.verify(nodes, cx, link, bytes) {
             AuthResult::Trusted => {}
-            // Replying changes no state, and gives the peer the nonce it needs to authenticate.
+            // The packet may be a replay, so do not apply it. Still reply with a PONG, which
+            // carries the nonce that the peer needs to authenticate itself.
             AuthResult::ReplyOnly if matches!(kind, kind::PING | kind::MEET) => {
                 self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
                 return Ok(());
@@ -354,7 +360,8 @@ impl Gossip {
                 }
             }
             Message::Light(message) => {
-                // A light message has no sender field, so the link must belong to a known node.
+                // A light message (Valkey's short Pub/Sub format) has no sender field, so accept it
+                // only on a link that already belongs to a known node.
                 let owner = links.peer_of(link);
                 let Some(sender) = owner.filter(|id| nodes.known(id).is_some()) else {
                     links.close(nodes, cx, link);
@@ -408,7 +415,8 @@ impl Gossip {
             && !epochs::is_outdated(nodes, slots, cx, header)
             && !slots.has_slots(&sender)
         {
-            // The sender may have just become a replica and not yet announced it to this node.
+            // The sender may have become a replica of another primary so recently that no heartbeat
+            // has announced it. Take its role from this header before handling the request.
             roles.apply_role(nodes, slots, cx, header);
         }
         match body {
@@ -424,8 +432,8 @@ impl Gossip {
                     force: header.mflags.contains(MessageFlags::FORCE_ACK),
                 };
                 cx.out.event(Event::VoteRequested(Box::new(request)));
-                // Without an UPDATE, a candidate that missed its primary's latest config epoch
-                // would be refused forever.
+                // If the candidate missed its primary's latest configEpoch, send it an UPDATE.
+                // Otherwise its vote requests would be refused forever.
                 self.sender.correct(&mut self.cluster, header);
             }
             Body::AuthAck if slots.has_slots(&sender) => {
@@ -447,7 +455,8 @@ impl Gossip {
                 self.apply_claim(&id, epoch, &update.slots);
             }
             Body::MfStart => roles.handle_mfstart(nodes, &mut cx.out, &sender),
-            // Modules are not supported, and only the header of an unknown type is used.
+            // Ignore module messages, unknown types, and votes from nodes without slots. Their
+            // headers were already applied above.
             _ => {}
         }
     }
@@ -476,7 +485,8 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         if let Some(peer) = sender.and_then(|sender| nodes.contact_mut(&sender)) {
-            // Set these before replying, because they determine the contents of the PONG.
+            // Record which extensions the sender supports before replying, because that determines
+            // which extensions the PONG carries.
             peer.reads_rosters = header.abilities.contains(Abilities::ROSTER);
             peer.reads_extensions = reads_extensions(header, heartbeat);
             gossip_section::note_address_request(nodes, &header.sender, &heartbeat.gossip);
@@ -486,7 +496,8 @@ impl Gossip {
             if kind == kind::MEET && sender.is_none() {
                 handshake::meet_back(&mut self.cluster, link, header);
             }
-            // After CLUSTER RESET SOFT the former peers keep pinging, and need the new shard ID.
+            // After CLUSTER RESET SOFT this node knows no other node, but its former peers keep
+            // pinging it. Reply with all extensions, so that they learn its new shard ID.
             let is_reset = kind == kind::PING && self.cluster.nodes.len() == 1;
             let all_extensions = is_reset && reads_extensions(header, heartbeat);
             self.sender
@@ -497,7 +508,8 @@ impl Gossip {
             return;
         };
         if !is_confirmed {
-            // The handshake may have just completed, giving the peer its real ID.
+            // If this packet completed a handshake, the peer was not in the table under its real ID
+            // when extension support was recorded above. Record it now.
             peer.reads_extensions = reads_extensions(header, heartbeat);
             return;
         }
@@ -600,7 +612,8 @@ impl Gossip {
         } = &mut self.cluster;
         let outcome = slots.apply_claim(nodes, cx, claimant, epoch, claimed);
         if outcome.is_outdated {
-            // The claim predates a migration to this node. Override it with a greater epoch.
+            // The claimant has not yet learned that one of its slots was migrated to this node.
+            // Take a greater configEpoch, so that all nodes keep the slot assigned to this node.
             epochs.outbid(nodes, &mut cx.out, epoch);
             cx.out.save_durably();
             self.sender.pongs(&mut self.cluster, false);
@@ -639,7 +652,8 @@ impl Gossip {
         if core::mem::take(&mut self.options_dirty) {
             due = nodes.ids();
         }
-        // A hard reset reinserts this node under a new ID, which schedules it like a new peer.
+        // Never ping or dial this node itself. Its timer is due after a hard reset, which reinserts
+        // it into the node table under a new ID.
         let me = nodes.me().id;
         due.retain(|id| *id != me);
         let ping_ticks = rosters.ping_ticks();
@@ -668,8 +682,9 @@ impl Gossip {
                 Action::CheckLost => self.fail_if_lost(id),
                 Action::SuspectRefused => {
                     self.suspect(id);
-                    // All nodes detect a dead process at about the same time. Broadcast now, so
-                    // that reaching the quorum does not have to wait for the next pings.
+                    // All nodes notice the refused connections at about the same time. Broadcast
+                    // the PFAIL report now, so that the quorum for FAIL does not have to wait for
+                    // the next regular heartbeats.
                     self.sender.pongs(&mut self.cluster, false);
                 }
             }
@@ -721,7 +736,8 @@ impl Gossip {
         }
     }
 
-    /// Marks a node without an address as FAIL once no voter can locate it, and broadcasts that.
+    /// Flags a node without a known address (NOADDR) as FAIL if a majority of the voters cannot
+    /// locate it either, and broadcasts the FAIL message.
     fn fail_if_lost(&mut self, id: &NodeId) {
         let Cluster {
             cx, nodes, slots, ..
@@ -737,7 +753,8 @@ impl Gossip {
 /// Hooks for the model checker. Not part of the public API.
 #[cfg(feature = "explore")]
 impl Gossip {
-    /// Resets the RNG and the roster state to fixed values.
+    /// Resets the RNG and the state of the roster extension to fixed values, so that they do not
+    /// distinguish otherwise equal nodes.
     pub fn forget_chance(&mut self) {
         self.cluster.cx.rng = Pcg64Mcg::seed_from_u64(0);
         self.cluster.rosters = crate::rosters::Rosters::new(0);
@@ -753,7 +770,8 @@ impl Gossip {
         self.end();
     }
 
-    /// Hashes all state that affects future behavior while time is frozen.
+    /// Hashes all state that affects how the node reacts to future inputs, assuming that the clock
+    /// does not advance.
     pub fn digest(&self, state: &mut impl core::hash::Hasher) {
         let Self {
             cluster,
@@ -778,8 +796,10 @@ fn kind_of(packet: &[u8]) -> u16 {
     }
 }
 
-/// Returns whether the sender supports extensions other than the hostname. Redis 7.0 does not and
-/// logs each one that it receives, although it sets EXT_DATA when it sends its hostname.
+/// Returns whether the sender supports extensions other than the hostname.
+///
+/// The EXT_DATA flag alone does not prove that. Redis 7.0 sets the flag when it sends its hostname,
+/// but logs a warning for every other extension that it receives.
 fn reads_extensions(header: &Header, heartbeat: &Heartbeat) -> bool {
     let is_host = |extension: &Extension| matches!(extension, Extension::Hostname(_));
     let extensions = &heartbeat.extensions;

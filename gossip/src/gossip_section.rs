@@ -27,7 +27,8 @@ const ENTRIES_MIN: usize = 3;
 /// A heartbeat describes 1/10 of the nodes, as in Redis.
 const ENTRIES_DIVISOR: usize = 10;
 
-/// The maximum number of random draws per wanted entry.
+/// Limits the random sampling of gossip entries to this many attempts per wanted entry, because a
+/// sampled node may be unsuitable or already listed.
 const DRAWS_PER_ENTRY: usize = 3;
 
 /// Selects the gossip entries for a heartbeat: a random sample, plus all PFAIL nodes so that
@@ -37,17 +38,21 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
         cx, nodes, slots, ..
     } = cluster;
     let peer = receiver.and_then(|id| nodes.get(&id));
-    // A roster replaces the random entries, unless some node still has members to discover.
+    // A heartbeat with a roster (the last-seen times of all nodes) needs no random gossip entries.
+    // Those are still sent while node tables differ, because nodes discover each other through
+    // them.
     let brief = cluster.rosters.tables_agree(cx)
         && peer.is_some_and(|peer| cx.config.rosters && peer.reads_rosters);
     let total = nodes.len();
     let mut fresh = total.saturating_sub(2);
-    // A peer that has sent nothing yet may support rosters, so send little until it replies. This
-    // matters when a large cluster starts and every node pings all others.
+    // Until a peer has sent its first packet, it is unknown whether it needs random gossip entries
+    // at all, so send it few or none. This saves much traffic when a large cluster starts and every
+    // node pings all others.
     let is_new = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
     let wanted = if brief {
-        // Voters need entries without PFAIL to withdraw this node's earlier failure reports.
-        // Within a shard, entries keep some gossip flowing about nodes without roster support.
+        // Keep a few entries in two cases. After this node has suspected a peer, only an entry
+        // without PFAIL withdraws its failure report. Within a shard, the entries keep spreading
+        // information about nodes that do not support rosters.
         let needs_entries = cluster.detector.has_suspected_recently(nodes, cx)
             || peer.is_some_and(|peer| nodes.is_in_my_shard(peer));
         if needs_entries { ENTRIES_MIN } else { 0 }
@@ -76,7 +81,8 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
             entries.push(entry_about(nodes, cx, peer));
         }
     }
-    // Put the address request before the PFAIL entries: older versions answer one NOADDR entry.
+    // Ask for the address of one NOADDR node by adding an entry about it. That entry must precede
+    // the PFAIL entries, because older Shoal versions answer only the first NOADDR entry.
     let asked = brief.then(|| cluster.lost.next(nodes)).flatten();
     entries.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
     add_suspected(nodes, cx, asked.map(|lost| lost.id), &mut entries);
@@ -84,7 +90,8 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
     entries
 }
 
-/// Appends the PFAIL nodes except `listed`, starting at a random one if they exceed the limit.
+/// Appends a gossip entry for each PFAIL node except `listed`, which already has one. If there are
+/// more than `Limits::doubts_max`, the selection starts at a random node ID.
 fn add_suspected(
     nodes: &NodeTable,
     cx: &mut Context,
@@ -104,7 +111,8 @@ fn add_suspected(
     entries.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
 }
 
-/// Adds an entry for the node whose address the receiver has wrong or has requested.
+/// Adds a gossip entry with the current address of a node, if the receiver has asked for that
+/// address or has gossiped an outdated one.
 fn add_address_hint(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -139,8 +147,9 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
     }
 }
 
-/// Handles an address request, which is a NOADDR entry ([`crate::lost`]). If the requested node is
-/// reachable, the next heartbeat to the sender includes its address.
+/// Handles a request for a node's address, which the sender expresses as a gossip entry with the
+/// NOADDR flag ([`crate::lost`]). If this node can reach the requested node, its next heartbeat to
+/// the sender includes the address.
 pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
     let is_request = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
     let asked = gossip.iter().filter(is_request);
@@ -153,7 +162,8 @@ pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossi
     }
 }
 
-/// Queues an address hint if the sender reports a node as failing at an outdated IP address.
+/// If the sender reports a node as failing but has an outdated IP address for it, arranges for the
+/// next heartbeat to the sender to include the current address.
 pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: &GossipEntry) {
     if !entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL) {
         return;
@@ -167,7 +177,8 @@ pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: 
     }
 }
 
-/// Adopts a gossiped pong time, which saves a ping, unless the node may be failing.
+/// Treats the pong time in a gossip entry as if this node had received that pong itself, which
+/// postpones its next ping. Does nothing if the node may be failing.
 pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &GossipEntry) {
     let failing = entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL);
     let Some(at) = cx.instant_of(entry.pong_received).filter(|_| !failing) else {
@@ -176,7 +187,8 @@ pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossi
     let Some(peer) = nodes.get(&entry.node) else {
         return;
     };
-    // Rosters are more precise, and the random ping must be chosen by direct pongs only.
+    // For this peer, the roster extension supplies more precise last-seen times. Its pong time must
+    // reflect only direct pongs, because the random ping goes to the peer with the oldest one.
     if peer.reads_rosters && cx.config.rosters {
         return;
     }
@@ -265,8 +277,8 @@ pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extension
     }
 }
 
-/// Applies the name and shard ID extensions. An omitted name is cleared, provided that the sender
-/// sent its full set of extensions.
+/// Applies the extensions that carry the sender's names, client addresses and shard ID. A name that
+/// the heartbeat omits is cleared, provided that the sender sent its full set of extensions.
 fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensions: &[Extension]) {
     let mut names: [&str; 4] = [""; 4];
     let mut announced = None;
@@ -280,7 +292,9 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
             _ => {}
         }
     }
-    // A peer sends only its hostname until it knows that this node supports more extensions.
+    // A heartbeat without a shard ID comes from a peer that sends only the hostname extension, for
+    // example because it does not know yet what this node supports. Leave its other names
+    // unchanged.
     let names = if announced.is_some() {
         &names
     } else {
@@ -315,8 +329,8 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
         nodes.mark_dirty(sender);
         cx.out.save();
     }
-    // A primary that never announced its shard ID may be down permanently. Use the ID from the
-    // first of its replicas until the primary announces one.
+    // A primary that has never announced its shard ID may be down permanently. Give it the shard ID
+    // of the first of its replicas that announces one, until the primary sends its own.
     let primary = primary.filter(|_| announced.is_some() && (is_changed || !was_announced));
     let primary = primary.filter(|id| nodes.get(id).is_some_and(|peer| !peer.shard_announced));
     if let Some(primary) = primary.and_then(|primary| nodes.get_mut(&primary)) {
@@ -331,9 +345,11 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
     }
 }
 
-/// Handles a FORGOTTEN_NODE extension. It is ignored for the sender, this node, this node's primary
-/// and unknown nodes. It is also ignored for a node that was met again after being forgotten;
-/// gossip reintroduces that node to the others when their blacklist entries expire.
+/// Handles a FORGOTTEN_NODE extension by removing and blacklisting the node that it names.
+///
+/// The extension is ignored if it names the sender, this node, this node's primary or an unknown
+/// node. It is also ignored if this node completed a new handshake with the named node after the
+/// `CLUSTER FORGET`. The other nodes then rediscover that node when their blacklist entries expire.
 fn handle_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_secs: u64) {
     let Cluster {
         cx,
@@ -368,7 +384,7 @@ mod tests {
     use crate::{Config, Gossip};
 
     #[test]
-    fn first_ping_has_gossip_entries_only_in_small_clusters() {
+    fn first_ping_to_a_peer_has_gossip_entries_only_in_small_clusters() {
         for (count, named) in [(LONG - 1, ENTRIES_MIN), (LONG, 0)] {
             let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
             let mut receiver = None;

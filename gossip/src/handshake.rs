@@ -7,8 +7,10 @@
 //! A MEET to a wrong address, or a reused address, can merge two clusters, and each then loses the
 //! slots for which the other has a greater epoch. To prevent this, an unknown node with a different
 //! `cluster-name` is refused. Known nodes are not checked, because the name can change at run time.
-//! Conflicting slot claims cannot identify a foreign node: a member that joined and was promoted
-//! during a partition also makes such claims, and would be locked out.
+//!
+//! Refusing unknown nodes that claim already assigned slots would not work instead. A legitimate
+//! member that joined and was promoted during a partition makes such claims too, and would be
+//! locked out.
 
 use alloc::format;
 use alloc::string::String;
@@ -94,7 +96,8 @@ pub(crate) fn expire(cluster: &mut Cluster, id: &NodeId) {
 pub(crate) enum Admission {
     Granted,
     Refused,
-    /// Refused, but answered with a PONG so that the sender can log the name mismatch too.
+    /// The heartbeat is refused, but still answered with a PONG, so that the sender can log the
+    /// `cluster-name` mismatch too.
     RefusedWithReply,
 }
 
@@ -111,13 +114,14 @@ pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Hea
     links.report_foreign(nodes, cx, link, header.sender);
     let dialed = links.peer_of(link).filter(|_| !link.is_inbound());
     match dialed.and_then(|id| nodes.get(&id)) {
-        // This node started the handshake, so abort it.
+        // This node sent a MEET or PING to a node of another cluster, so abort that handshake.
         Some(peer) if peer.handshake => {
             let id = peer.id;
             cluster.remove(&id);
             Admission::Refused
         }
-        // A foreign node answered at a member's address. The identity check will set NOADDR.
+        // A node of another cluster answered at a member's address. Let the packet through to
+        // `check_identity`, which flags the member NOADDR.
         Some(_) => Admission::Granted,
         None if kind == kind::PONG => Admission::Refused,
         None => Admission::RefusedWithReply,
@@ -183,8 +187,9 @@ fn finish(cluster: &mut Cluster, handshake: &NodeId, header: &Header) {
     cluster.cx.out.cluster_changed();
 }
 
-/// Updates the address of a disconnected member that answered at another member's address. Members
-/// can swap addresses when all of them are reassigned.
+/// Handles a reply on a link that was dialed for a different member. If the sender is a member that
+/// this node is not connected to, records the link's address as the sender's new address. This
+/// happens when nodes swap IP addresses, for example after all their containers restart.
 fn update_moved_sender(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let found = cluster.nodes.known(&header.sender);
     if found.is_some_and(|found| cluster.links.connected_to(found).is_none()) {
@@ -218,7 +223,8 @@ pub(crate) fn handle_loopback(cluster: &mut Cluster, link: LinkId) {
         return;
     };
     let (id, handshake) = (peer.id, peer.handshake);
-    // A seed name may resolve to all members, including this node, so that case is not logged.
+    // Do not log this for an address found through DNS. A name in `cluster-seeds` normally resolves
+    // to all members, including this node.
     if !peer.is_probe {
         let address = format!("{}:{}", peer.address.ip, peer.address.bus_port);
         let node = (!handshake).then_some(id);
@@ -237,8 +243,9 @@ pub(crate) fn update_address(cluster: &mut Cluster, link: LinkId, header: &Heade
     }
 }
 
-/// Returns the sender's announced address, or else the connection's remote address. A sender that
-/// uses MACs always announces one, so with `cluster-auth` a relay's address is never recorded.
+/// Returns the address that the sender announces in its header, or else the connection's remote
+/// address. With `cluster-auth require`, a sender that authenticates its packets always announces
+/// an address. The remote address is then not used, because it may belong to a relay.
 fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
     let has_mac = header.abilities.contains(Abilities::NAMED_SEALS);
     let is_required = cluster.cx.config.auth.mode == ClusterAuth::Require;
@@ -255,7 +262,8 @@ fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
     }
 }
 
-/// Returns the role in `flags`. If both roles are set, picks replica, which has fewer rights.
+/// Returns the role in `flags`. If both the primary and the replica flag are set, returns replica,
+/// because a replica can neither own slots nor vote.
 pub(crate) fn role_of(flags: NodeFlags) -> Role {
     if flags.contains(NodeFlags::REPLICA) {
         Role::Replica

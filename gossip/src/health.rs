@@ -16,7 +16,8 @@ pub(crate) struct Health {
     first: Option<Instant>,
     /// When this node was last in a minority partition.
     minority: Option<Instant>,
-    /// Forces the state to `fail`, because this node cannot serve its slots.
+    /// Whether the driver has forced the cluster state to `fail`, because this node cannot serve
+    /// its slots.
     withheld: bool,
 }
 
@@ -37,7 +38,8 @@ impl Health {
         let now = cx.now.instant;
         let is_primary = nodes.me().is_primary();
         let first = *self.first.get_or_insert(now);
-        // A primary that just started waits for peers to send the updates that it missed.
+        // A primary that has just started stays in the `fail` state for a while. It may have been
+        // replaced while it was down, and needs time to learn that before it accepts writes.
         let is_new = now.since(first) < cx.config.timing.writable_delay;
         if is_primary && self.is_failing() && is_new {
             return;
@@ -56,7 +58,8 @@ impl Health {
         if state == self.state {
             return;
         }
-        // A primary that rejoins the majority waits, so that it can learn of a failover first.
+        // A primary that was in a minority partition delays its return to `ok`. It may have been
+        // replaced meanwhile, and needs time to learn that before it accepts writes.
         let rejoining = self.minority.map(|at| now.since(at));
         let rejoining = rejoining.is_some_and(|ago| ago < cx.config.rejoin_delay());
         if state == ClusterState::Ok && is_primary && rejoining {
@@ -68,7 +71,8 @@ impl Health {
     }
 }
 
-/// Returns whether the voters that are neither PFAIL nor FAIL, including this node, are a quorum.
+/// Returns whether a majority of the voters (the primaries with slots) are neither PFAIL nor FAIL.
+/// This node counts if it is a voter.
 pub(crate) fn reaches_majority(nodes: &NodeTable, slots: &SlotTable) -> bool {
     nodes.statuses().voters(Status::Alive) >= slots.quorum()
 }

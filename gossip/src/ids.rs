@@ -9,22 +9,27 @@ use core::ops::Range;
 use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::NodeId;
 
-/// Sorted node IDs with a bucket index on their leading digits.
+/// Sorted node IDs, divided into buckets by their leading hex digits so that a lookup searches only
+/// one bucket.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ids {
     ids: Vec<NodeId>,
-    /// The end index in `ids` of each bucket. IDs are random, so most buckets hold at most one.
+    /// For each bucket, the index in `ids` just past its last ID. Node IDs are random, so most
+    /// buckets hold at most one.
     ends: Vec<u32>,
 }
 
-/// Returns the first four hex digits as a number, which is monotonic in ID order.
+/// Returns the first four hex digits of an ID as a 16-bit number. A greater ID never has a smaller
+/// prefix.
 #[inline]
 fn prefix(id: &NodeId) -> usize {
     let [first, second, third, fourth, ..] = *id.as_bytes();
     let text = u32::from_be_bytes([first, second, third, fourth]);
-    // Decode all four digits without branches, which would be unpredictable.
+    // Convert all four ASCII digits to their values at once. Branching on digit or letter would be
+    // mispredicted for random IDs.
     let values = (text & 0x0f0f_0f0f) + 9 * (text >> 6 & 0x0101_0101);
-    // Clamp a letter above `f`, and all digits after it, to `f`.
+    // IDs may contain letters above `f`. To keep the prefixes in ID order, treat such a letter and
+    // all digits after it as `f`.
     let beyond = (text + 0x1919_1919) & 0x8080_8080;
     let values = values | u32::MAX.checked_shr(beyond.leading_zeros()).unwrap_or(0);
     let pairs = values & 0x0f0f_0f0f;
@@ -69,7 +74,8 @@ impl Ids {
         prefetch(self.ends.as_ptr().wrapping_add(self.bucket(id)));
     }
 
-    /// Prefetches the start of the bucket for `id`, and returns its first index.
+    /// Prefetches the first IDs in the bucket that `id` belongs to, and returns the index at which
+    /// that bucket starts.
     pub(crate) fn prefetch_ids(&self, id: &NodeId) -> usize {
         let Range { start, end } = self.candidates(id);
         prefetch_all(&self.ids[start..end.min(start + 4)]);
@@ -81,7 +87,8 @@ impl Ids {
     pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
         let range = self.candidates(id);
         let (start, bucket) = (range.start, &self.ids[range]);
-        // This branch predicts well, so the CPU can already load the caller's data at `start`.
+        // The ID is usually the first in its bucket. Because the CPU predicts this branch, it can
+        // start loading the caller's data at index `start` before the comparison completes.
         if bucket.first().is_some_and(|first| same(first, id)) {
             return Ok(start);
         }
@@ -130,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn find_locates_every_id_for_any_id_distribution() {
+    fn find_locates_every_node_id_whether_ids_are_random_or_clustered() {
         let mut rng = Pcg64Mcg::seed_from_u64(1);
         for shape in 0..5 {
             let mut ids = Ids::default();
@@ -165,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn prefix_is_monotonic_in_id_order() {
+    fn greater_node_id_never_has_smaller_numeric_prefix() {
         let digits = b"09afgz";
         let prefixes = (0..digits.len().pow(4)).map(|number| {
             let mut text = [b'0'; 40];

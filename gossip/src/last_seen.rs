@@ -1,7 +1,11 @@
 //! The last-seen times: when this node or any peer last received a heartbeat from each node.
 //!
-//! [`Roster`]s are built from these times and merged into them. Every heartbeat and many ticks scan
-//! the data, so it is stored in columns; a scan of a thousand nodes takes under a microsecond.
+//! Nodes exchange these times in the [`Roster`] heartbeat extension. A roster also carries each
+//! node's *revision*, a counter that the node increments when its announced state changes. A peer
+//! is *idle* while it needs no ping or other periodic check because its last-seen time is recent.
+//!
+//! Every heartbeat and many ticks scan this data, so each field is stored in a separate vector. A
+//! scan of a thousand nodes takes under a microsecond.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,38 +19,47 @@ use crate::wire::{NO_REVISION, Revision, Roster, TOO_OLD, Unit};
 /// Milliseconds since [`LastSeen::origin`]. Half the size of an [`Instant`], for faster scans.
 pub(crate) type Millis = u32;
 
-/// The age at which the origin is moved forward, well before [`Millis`] overflows.
+/// When [`LastSeen::origin`], the base of all stored times, is this many milliseconds old, it is
+/// moved forward so that the times cannot overflow.
 const ORIGIN_AGE_MAX: Millis = Millis::MAX / 2;
 
-/// The age of the origin after it is moved. Earlier times are clamped to the origin.
+/// The age in milliseconds that [`LastSeen::origin`] has after it is moved forward. Stored times
+/// that are older than the new origin are clamped to it.
 const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 
-/// Any tick in the last 1/7 of the ping interval refreshes the earliest idle-peer deadline. By
-/// default this window exceeds one second, so the once-per-second ping falls inside it.
+/// The cached oldest last-seen time of the idle peers is recomputed by any tick that falls in the
+/// last 1/7 of the ping interval before it expires. With default settings that period is longer
+/// than one second, so it always contains the tick of the once-per-second random ping, and no extra
+/// wake-up is needed.
 const EARLY_PART: Millis = 7;
 
-/// Last-seen times and related columns, with one row per node in node table order.
+/// The last-seen time and related values of each node. Every vector has one element per node, in
+/// node table order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastSeen {
-    /// The membership digest: the wrapping sum of the digests of all IDs.
+    /// A hash of the set of known nodes: the wrapping sum of the digests of their IDs.
     members: u64,
     origin: Instant,
     /// The last-seen time of each node; zero means never.
     seen: Vec<Millis>,
     /// When each node last sent a pong to this node; zero means never.
     pongs: Vec<Millis>,
-    /// The known revision of each node's announced state.
+    /// The last known revision of each node: a counter that the node increments when its role,
+    /// slots, address or other announced state changes.
     revisions: Vec<Revision>,
-    /// The number of nodes with a known revision, all of which support rosters.
+    /// The number of nodes whose entry in `revisions` is set. Only nodes that support the roster
+    /// extension have one.
     readers: usize,
-    /// Whether each node is idle: it needs no check while its last-seen time is recent.
+    /// Whether each node is idle, which means that periodic ticks skip it for as long as its
+    /// last-seen time is recent.
     idle: Vec<bool>,
-    /// A lower bound on the last-seen times of all idle nodes.
+    /// A cached lower bound on the last-seen times of all nodes whose `idle` flag is set.
     oldest_idle: Millis,
 }
 
-/// Returns an ID's term of the membership digest. Different tables collide with probability 2^-64.
-/// A member can craft IDs that collide, but gains nothing, since it could also forge the ages.
+/// Hashes a node ID. The sum of these hashes identifies the set of nodes in a node table, and two
+/// different sets collide with probability 2^-64. A malicious member could craft colliding IDs, but
+/// would gain nothing, because it can already send false last-seen times.
 pub(crate) fn digest(id: &NodeId) -> u64 {
     let digest: [u8; 32] = Sha256::digest(id.as_bytes()).into();
     digest
@@ -87,7 +100,7 @@ impl LastSeen {
         Millis::try_from(at.since(self.origin).as_millis()).unwrap_or(Millis::MAX)
     }
 
-    /// Records that this node saw the node at `index` directly.
+    /// Records that this node has just received a heartbeat from the node at `index`.
     pub(crate) fn record(&mut self, index: usize, now: Instant) {
         if self.millis(now) > ORIGIN_AGE_MAX {
             self.move_origin(now);
@@ -137,7 +150,7 @@ impl LastSeen {
         self.readers
     }
 
-    /// Marks a node idle until its last-seen time becomes too old.
+    /// Marks a node idle, so that periodic ticks skip it until its last-seen time becomes too old.
     pub(crate) fn set_idle(&mut self, index: usize) {
         if let Some((idle, seen)) = self.idle.get_mut(index).zip(self.seen.get(index)) {
             *idle = true;
@@ -145,11 +158,13 @@ impl LastSeen {
         }
     }
 
-    /// Returns the indices of idle nodes not seen for over `max_age`, and clears their idle flags.
+    /// Returns the indices of the idle nodes (those that ticks skip) whose last-seen time is older
+    /// than `max_age`, and clears their idle flags.
     pub(crate) fn wake(&mut self, now: Instant, max_age: Duration) -> Vec<usize> {
         let max_age = Millis::try_from(max_age.as_millis()).unwrap_or(Millis::MAX);
         let limit = self.millis(now).saturating_sub(max_age);
-        // The oldest idle node has usually been seen since. Refreshing early saves a separate tick.
+        // The cached `oldest_idle` is usually too old, because that node has been seen again since.
+        // Recompute it shortly before it expires, which avoids waking up only to find no node due.
         if self.oldest_idle < limit.saturating_add(max_age / EARLY_PART) {
             self.oldest_idle = self.find_oldest_idle();
         }
@@ -167,8 +182,8 @@ impl LastSeen {
         woken
     }
 
-    /// Returns a time just after the oldest last-seen time of any idle node. The value is cached
-    /// and may be too early.
+    /// Returns the oldest last-seen time of the nodes that ticks currently skip, plus 1 ms. The
+    /// value is cached, and may be earlier than the true one.
     pub(crate) fn oldest_idle_time(&self) -> Option<Instant> {
         let since = (self.oldest_idle != Millis::MAX).then_some(self.oldest_idle)?;
         // Add 1 ms, because a node is due only when its age is strictly greater than the limit.
@@ -186,7 +201,8 @@ impl LastSeen {
         }
     }
 
-    /// Builds a roster whose unit can express ages up to `longest`. Peers need no greater ages.
+    /// Builds a [`Roster`] with the age of each node's last-seen time. Ages up to `longest` can be
+    /// represented; the receiver has no use for greater ones.
     pub(crate) fn roster(&self, mine: Revision, now: Instant, longest: Duration) -> Roster {
         let longest = Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX);
         let unit = Unit::for_ages_up_to(longest);
@@ -200,21 +216,25 @@ impl LastSeen {
         Roster::new(self.members, mine, unit, ages, &self.revisions)
     }
 
-    /// Builds a bare roster, which has only the membership digest and this node's revision. Older
-    /// releases treat it as a membership mismatch and briefly send more gossip.
+    /// Builds a [`Roster`] without last-seen times, which has only the hash of the known node IDs
+    /// and this node's revision. Older Shoal releases take it as a sign that the node tables
+    /// differ, and briefly send more gossip entries.
     pub(crate) fn bare_roster(&self, mine: Revision) -> Roster {
         Roster::new(self.members, mine, Unit::default(), [], &[])
     }
 
-    /// Returns whether `roster` has no rows and its membership digest matches this table.
+    /// Returns whether `roster` carries no last-seen times and its sender knows the same set of
+    /// nodes as this node.
     pub(crate) fn is_bare(&self, roster: &Roster) -> bool {
         roster.members == self.members && roster.ages().is_empty()
     }
 
-    /// Merges a roster that was sent at `sent`. Returns `false` if its membership differs.
+    /// Merges the last-seen times of a [`Roster`] that was sent at `sent`. Returns `false` if its
+    /// sender knows a different set of nodes.
     ///
-    /// A row is used only if its revision equals the known one. Otherwise the node's last-seen time
-    /// grows old, which makes this node ping it directly and learn its new state.
+    /// A node's time is used only if the roster has the same revision (state version) for it as
+    /// this table. If the revisions differ, the stored time grows old, so this node soon pings that
+    /// node directly and learns its new state.
     pub(crate) fn merge(&mut self, roster: &Roster, sent: Instant) -> bool {
         if roster.members != self.members || roster.ages().len() != self.seen.len() {
             return false;
@@ -226,7 +246,8 @@ impl LastSeen {
         for ((seen, known), (age, revision)) in ours.zip(theirs) {
             let [revision, known, none] = [*revision, *known, NO_REVISION].map(u16::from_ne_bytes);
             let is_usable = (*age != TOO_OLD) & (revision == known) & (known != none);
-            // Ages are rounded down, so add one unit to never overestimate the time.
+            // The sender rounded the age down. Add one unit, so that the merged last-seen time is
+            // never later than the true one.
             let at = sent.wrapping_sub((i32::from(*age) + 1) << unit);
             let is_later = is_usable & (at > seen.cast_signed());
             *seen = if is_later { at.cast_unsigned() } else { *seen };
@@ -254,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn merge_uses_only_rows_with_known_revision() {
+    fn merge_ignores_last_seen_time_of_node_whose_state_revision_differs() {
         let (mut ours, mut theirs) = (table_of(b"abc"), table_of(b"abc"));
         for index in 0..3 {
             ours.revise(index, [1, 1]);
@@ -271,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn bare_roster_matches_only_same_membership() {
+    fn roster_without_times_is_recognized_only_if_both_sides_know_the_same_nodes() {
         let ours = table_of(b"abc");
         assert!(ours.is_bare(&table_of(b"abc").bare_roster([1, 1])));
         assert!(!ours.is_bare(&table_of(b"abd").bare_roster([1, 1])));
@@ -279,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn merge_rejects_different_membership() {
+    fn merge_rejects_last_seen_times_from_peer_that_knows_different_nodes() {
         let mut ours = table_of(b"abc");
         assert!(!ours.merge(&table_of(b"abd").roster([1, 1], at(1), LONGEST), at(1)));
         assert!(!ours.merge(&table_of(b"ab").roster([1, 1], at(1), LONGEST), at(1)));
@@ -288,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_node_not_seen_for_max_age_wakes_once() {
+    fn idle_peer_not_seen_for_max_age_is_returned_for_a_check_once() {
         let mut table = table_of(b"ab");
         table.record(0, at(1000));
         table.record(1, at(1000));
@@ -301,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn tick_shortly_before_idle_deadline_refreshes_it() {
+    fn cached_oldest_last_seen_time_is_recomputed_shortly_before_it_expires() {
         let mut table = table_of(b"a");
         table.record(0, at(1000));
         table.set_idle(0);
@@ -311,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn merged_age_is_rounded_up_by_at_most_one_unit() {
+    fn merged_last_seen_time_is_never_later_than_true_time_and_at_most_64_ms_earlier() {
         let (mut ours, mut theirs) = (table_of(b"a"), table_of(b"a"));
         ours.revise(0, [1, 1]);
         theirs.revise(0, [1, 1]);
@@ -325,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn moving_the_origin_preserves_recent_times() {
+    fn recent_last_seen_times_survive_rebasing_after_weeks_of_uptime() {
         let day = 24 * 3600 * 1000;
         let mut table = table_of(b"abc");
         table.record(0, at(5));

@@ -58,7 +58,8 @@ pub(crate) struct Link {
     /// The local address; empty until the link is established.
     local_ip: String,
     created: Instant,
-    /// `created` as Unix time, stored so that clock drift cannot change it in `CLUSTER LINKS`.
+    /// The creation time as Unix time. It is stored instead of derived from `created`, so that the
+    /// value in `CLUSTER LINKS` does not change when the wall clock drifts.
     created_unix: UnixMillis,
     connected: bool,
     /// Bytes waiting in the driver's output queue.
@@ -135,7 +136,8 @@ impl Link {
 /// All connections, and the counter for outbound link IDs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkTable {
-    /// A hash map, as each packet needs several lookups. Use [`Self::ids`] where order matters.
+    /// The links by ID. This is a hash map because each packet needs several lookups, so its
+    /// iteration order is arbitrary. Use [`Self::ids`] where the order matters.
     links: HashMap<LinkId, Box<Link>, FixedState>,
     last: u64,
     inbound: usize,
@@ -259,9 +261,10 @@ impl LinkTable {
         Some(*link)
     }
 
-    /// Returns the sender of a packet if it is known and may use `link`. An outbound link accepts
-    /// only the dialed node, or any node during a handshake. An inbound link is assigned to its
-    /// latest sender.
+    /// Returns the sender of a packet if that node is known and may use `link`.
+    ///
+    /// An outbound link accepts packets only from the node that was dialed, or from any node during
+    /// a handshake. An inbound link accepts any known sender, and is reassigned to that sender.
     pub(crate) fn sender_of(
         &mut self,
         nodes: &mut NodeTable,
@@ -327,7 +330,8 @@ impl LinkTable {
     /// Returns an empty string if there is none.
     pub(crate) fn own_ip(&self) -> String {
         let known = |link: &Link| link.peer.is_some() && !link.local_ip.is_empty();
-        // Inbound IDs have the top bit set, so they compare greater.
+        // Inbound link IDs have the top bit set, so the greatest ID is the newest inbound link if
+        // there is one.
         let latest = self
             .links
             .iter()
@@ -338,7 +342,8 @@ impl LinkTable {
             .unwrap_or_default()
     }
 
-    /// Adds a MAC to an outgoing packet if enabled, and records the link's first packet.
+    /// Adds a MAC to an outgoing packet if `cluster-auth` is enabled. Also remembers a hash of the
+    /// link's first packet, for [`Self::detect_loopback`].
     pub(crate) fn add_mac(&mut self, cx: &mut Context, id: LinkId, packet: Bytes) -> Bytes {
         let Some(link) = self.links.get_mut(&id) else {
             return packet;
@@ -381,16 +386,18 @@ impl LinkTable {
         }
     }
 
-    /// Returns whether the first packet must be resent with both nonces. This waits for a reply
-    /// from the dialed node, or a relay could deliver the authenticated packet to a different node.
+    /// Returns whether the link's first packet must be sent again, with a MAC that covers the
+    /// peer's nonce. Returns `false` unless `sender` is the node that was dialed, because otherwise
+    /// a relay could forward the authenticated packet to a different node.
     pub(crate) fn take_resend(&mut self, id: LinkId, sender: NodeId) -> bool {
         let link = self.links.get_mut(&id);
         let link = link.filter(|link| link.peer == Some(sender));
         link.is_some_and(|link| link.auth.take_resend())
     }
 
-    /// Returns the outbound link on which this node sent `packet`, if the node has connected to
-    /// itself. Another node that uses this node's ID sends different bytes and does not match.
+    /// Detects that this node has connected to itself. If `packet` arrived on an inbound link and
+    /// is identical to the first packet sent on an outbound link, returns that outbound link. A
+    /// different node that merely uses this node's ID sends different bytes and does not match.
     pub(crate) fn detect_loopback(
         &mut self,
         me: NodeId,

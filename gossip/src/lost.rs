@@ -1,9 +1,10 @@
-//! Address discovery for lost members: nodes flagged NOADDR because another ID answered at their
-//! address.
+//! Address discovery for members that are flagged NOADDR because a different node ID answered at
+//! their address.
 //!
-//! Redis learns such an address from random gossip entries. Heartbeats with a roster omit those, so
-//! each one requests the address of one lost member instead. Otherwise two members that lost each
-//! other's address would never reconnect.
+//! Redis learns the new address of such a member from random gossip entries. Heartbeats that carry
+//! the roster extension omit those entries, so each of them explicitly requests the address of one
+//! NOADDR member instead. Otherwise two members that lost each other's address would never
+//! reconnect.
 
 use alloc::collections::VecDeque;
 
@@ -12,7 +13,8 @@ use shoal_slots::NodeId;
 use crate::nodes::NodeTable;
 use crate::peer::Peer;
 
-/// The NOADDR members, in the order in which their addresses are requested.
+/// The members without a known address (NOADDR), in the order in which heartbeats request their
+/// addresses from peers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LostMembers(VecDeque<NodeId>);
 
@@ -23,7 +25,8 @@ impl LostMembers {
         }
     }
 
-    /// Returns the next member to ask about, dropping those that were since found or forgotten.
+    /// Returns the NOADDR member whose address the next heartbeat requests. Drops members that have
+    /// an address again or were removed from the node table.
     pub(crate) fn next<'a>(&mut self, nodes: &'a NodeTable) -> Option<&'a Peer> {
         let mut waiting = core::iter::from_fn(|| self.0.pop_front());
         let peer = waiting.find_map(|id| nodes.get(&id).filter(|peer| is_lost(peer)))?;

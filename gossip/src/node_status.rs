@@ -1,7 +1,9 @@
-//! The failure status and voter flag of each node, stored as a column of the node table.
+//! The failure status of each node (alive, PFAIL or FAIL), and whether it is a voter (a primary
+//! with slots).
 //!
-//! Every packet may need to know whether a majority is reachable and which voters are not. Compact
-//! rows and per-status counts answer that without loading any `Peer`, even if hundreds have failed.
+//! Handling a packet may require checking whether a majority of the voters is reachable. A compact
+//! vector and counts per status answer that without loading the much larger `Peer` structs, even if
+//! hundreds of nodes have failed.
 
 use alloc::vec::Vec;
 
@@ -38,14 +40,16 @@ impl From<Liveness> for Status {
     }
 }
 
-/// One status and voter flag per node, in node table order.
+/// The failure status of each node and whether it is a voter (a primary with slots), in node table
+/// order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeStatuses {
     /// The status of each node, and whether it is a voter.
     rows: Vec<(Status, bool)>,
-    /// The number of rows by status and voter flag.
+    /// The number of nodes, indexed first by [`Status`] and then by whether they are voters.
     counts: [[usize; 2]; 3],
-    /// The wrapping sum of [`Status::digest_term`] over all nodes.
+    /// A hash of which nodes are PFAIL and FAIL: the wrapping sum of [`Status::digest_term`] over
+    /// all nodes.
     digest: u64,
 }
 
@@ -119,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digest_distinguishes_nodes_and_failure_states() {
+    fn hash_changes_with_which_nodes_are_pfail_or_fail() {
         let [one, other] = [b'a', b'b'].map(|letter| NodeId::parse(&[letter; 40]).unwrap());
         let mut statuses = NodeStatuses::default();
         statuses.insert(0, &one, Status::Alive);

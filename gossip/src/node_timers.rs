@@ -10,14 +10,16 @@ use shoal_slots::Instant;
 
 const NEVER: Instant = Instant::from_micros(u64::MAX);
 
-/// The number of adjacent timers that are scanned together when one of them is due.
+/// The number of adjacent timers in a block. The earliest deadline of each block is cached, so that
+/// finding the due timers scans only the blocks that have one.
 const BLOCK: usize = 32;
 
 /// One deadline per node, in node table order.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeTimers {
     times: Vec<Instant>,
-    /// The earliest deadline in each block, so that blocks without a due timer are skipped.
+    /// The earliest deadline in each block of [`BLOCK`] adjacent timers, so that blocks without a
+    /// due timer can be skipped.
     blocks: Vec<Instant>,
     /// The earliest deadline overall.
     next: Instant,
@@ -45,7 +47,8 @@ impl NodeTimers {
         self.next = earliest(&self.blocks);
     }
 
-    /// Recomputes the block minimums after the rows from `index` on have shifted.
+    /// Recomputes the earliest deadline of each block, after an insertion or removal has shifted
+    /// the timers from `index` on.
     fn find_earliest(&mut self, index: usize) {
         let first = index / BLOCK;
         self.blocks.truncate(first);
@@ -67,7 +70,8 @@ impl NodeTimers {
         }
     }
 
-    /// Cancels a timer unless it is already due, because a due timer indicates pending work.
+    /// Cancels a timer, unless it is already due. A due timer is kept because the next tick still
+    /// has work to do for that node.
     pub(crate) fn cancel(&mut self, index: usize, now: Instant) {
         let Some(time) = self.times.get_mut(index).filter(|time| **time > now) else {
             return;
@@ -113,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timer_fires_once_at_earliest_deadline() {
+    fn timer_set_several_times_fires_once_at_earliest_deadline() {
         let at = Instant::from_micros;
         let mut timers = NodeTimers::default();
         for index in 0..3 {
@@ -134,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn timer_shifted_into_another_block_still_fires() {
+    fn timer_still_fires_after_node_insertion_or_removal_shifts_its_index() {
         let mut timers = NodeTimers::default();
         (0..3 * BLOCK).for_each(|index| timers.insert(index));
         let now = Instant::from_micros(5);
@@ -148,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn cancel_keeps_due_timer() {
+    fn cancel_removes_future_timer_but_keeps_timer_that_is_already_due() {
         let at = Instant::from_micros;
         let mut timers = NodeTimers::default();
         (0..2 * BLOCK).for_each(|index| timers.insert(index));

@@ -1,4 +1,4 @@
-//! The node table, sorted by ID and indexable so that a random node takes one draw.
+//! The node table. It is a vector sorted by node ID, so picking a random node takes constant time.
 //!
 //! Only this module changes `Peer::primary` and `Peer::replicas`, which keeps the two consistent.
 
@@ -24,7 +24,8 @@ use crate::prefetch::Depth;
 /// All known nodes, including this node and nodes in handshake.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeTable {
-    /// `peers[i]` is the node `ids[i]`. The columns below use the same order.
+    /// The sorted node IDs. `peers[i]` is the node with the ID `ids[i]`, and the per-node fields
+    /// below use the same indices.
     ids: Ids,
     peers: Vec<Peer>,
     timers: NodeTimers,
@@ -146,7 +147,7 @@ impl NodeTable {
         self.index_of(id).is_some()
     }
 
-    /// Returns the index of a node, which is valid for all columns.
+    /// Returns the index of a node in `peers` and in the other per-node vectors.
     pub(crate) fn index_of(&self, id: &NodeId) -> Option<usize> {
         let recent = self.peers.get(self.recent);
         if recent.is_some_and(|recent| same(&recent.id, id)) {
@@ -188,10 +189,12 @@ impl NodeTable {
         usize::try_from(index).ok()
     }
 
-    /// Samples `draws` nodes and returns the outbound link of the one with the oldest pong. Skips
-    /// nodes that are in handshake or have a pending ping.
+    /// Chooses the target of the periodic random ping, as Redis does: samples `draws` nodes and
+    /// returns the outbound link of the one with the oldest pong. Skips nodes that are in handshake
+    /// or have a pending ping.
     pub(crate) fn draw_for_ping(&mut self, rng: &mut impl Rng, draws: u32) -> Option<LinkId> {
-        // Sort by the compact pong column, so that usually only one `Peer` is loaded from memory.
+        // Sort by the copy of the pong times in `last_seen`, which is compact. Usually only the
+        // chosen `Peer` then has to be loaded from memory.
         let mut drawn: Vec<(Millis, usize)> = Vec::new();
         for _ in 0..draws {
             if let Some(index) = self.draw_index(rng) {
@@ -290,7 +293,8 @@ impl NodeTable {
         self.my_primary.iter_mut().chain([&mut self.me])
     }
 
-    /// Sets a node's liveness. All changes must go through here to keep the status column in sync.
+    /// Sets whether a node is alive, PFAIL or FAIL. All changes must use this method, which also
+    /// updates the copy in `statuses`.
     pub(crate) fn set_liveness(&mut self, id: &NodeId, liveness: Liveness) {
         if let Some(index) = self.index_of(id) {
             self.peers[index].liveness = liveness;
@@ -299,7 +303,8 @@ impl NodeTable {
         }
     }
 
-    /// Records that a node's slots changed. A node is a voter while it owns any slot.
+    /// Records that a node's slots changed: marks its nodes.conf line dirty, and updates whether it
+    /// is a voter (a node that owns slots).
     pub(crate) fn note_slots(&mut self, id: &NodeId, has_slots: bool) {
         if let Some(index) = self.index_of(id) {
             self.statuses.set_voter(index, has_slots);
@@ -323,7 +328,8 @@ impl NodeTable {
         indices.map(|index| &self.peers[index])
     }
 
-    /// Returns the ID and voter flag of each node with `status`, without loading the `Peer`s.
+    /// Returns the ID of each node with `status`, and whether it is a voter (a primary with slots).
+    /// This avoids loading the large `Peer` structs.
     pub(crate) fn ids_with_status(&self, status: Status) -> impl Iterator<Item = (&NodeId, bool)> {
         let indices = self.statuses.indices(status, 0);
         indices.map(|index| (&self.ids.as_slice()[index], self.statuses.is_voter(index)))
@@ -342,7 +348,8 @@ impl NodeTable {
         &mut self.last_seen
     }
 
-    /// Sets a node's pong time. All changes must go through here to keep the pong column in sync.
+    /// Sets the time of a node's last pong. All changes must use this method, which also updates
+    /// the copy in `last_seen`.
     pub(crate) fn set_pong(&mut self, id: &NodeId, at: Instant) {
         let Some(index) = self.index_of(id) else {
             return;
@@ -353,7 +360,8 @@ impl NodeTable {
         }
     }
 
-    /// Returns the later of a node's pong time and, if rosters cover the node, its last-seen time.
+    /// Returns when `peer` was last known to be alive: the time of its last pong, or the last-seen
+    /// time that other nodes report in rosters if that applies to the peer and is later.
     pub(crate) fn last_pong(&self, peer: &Peer, config: &Config) -> Option<Instant> {
         let index = self.index_of_ref(peer);
         let seen = index.filter(|_| self.is_covered_by_rosters(peer, config));
@@ -361,7 +369,8 @@ impl NodeTable {
         peer.pong_received.max(seen)
     }
 
-    /// Returns whether other nodes' rosters may replace pings to `peer` ([`crate::rosters`]).
+    /// Returns whether this node may skip pings to `peer` while other nodes report having seen it
+    /// ([`crate::rosters`]). Peers in this node's own shard are always pinged directly.
     pub(crate) fn is_covered_by_rosters(&self, peer: &Peer, config: &Config) -> bool {
         config.rosters && peer.reads_rosters && !self.is_in_my_shard(peer)
     }
@@ -393,7 +402,7 @@ impl NodeTable {
         }
     }
 
-    /// Marks a node idle: ticks skip it until its last-seen time becomes too old.
+    /// Marks a node idle: periodic ticks skip it until no node has seen it for a ping interval.
     pub(crate) fn set_idle(&mut self, id: &NodeId, now: Instant) {
         if let Some(index) = self.index_of(id) {
             self.timers.cancel(index, now);
@@ -406,8 +415,9 @@ impl NodeTable {
         self.timers.next().into_iter().chain(idle).min()
     }
 
-    /// Returns the nodes that are due for a check, in ID order, including idle nodes not seen for
-    /// longer than `max_age`. The caller must reschedule each node or mark it idle.
+    /// Returns the nodes that this tick must check, in ID order: those whose timers are due, and
+    /// the idle nodes that no node has seen for `max_age`. The caller must set a new timer for each
+    /// returned node, or mark it idle again.
     pub(crate) fn take_due(&mut self, now: Instant, max_age: Duration) -> Vec<NodeId> {
         for index in self.last_seen.wake(now, max_age) {
             self.timers.set(index, now);
@@ -447,8 +457,9 @@ impl NodeTable {
         self.schedule_after_shard_change(id, target);
     }
 
-    /// Schedules a check of the nodes affected by a shard change. Rosters cover only nodes in other
-    /// shards, so these nodes may no longer be allowed to stay idle.
+    /// Schedules a check of the nodes that may have joined this node's shard because node `id`
+    /// changed its primary. Ticks may have been skipping them, but nodes in the same shard must be
+    /// pinged directly.
     fn schedule_after_shard_change(&mut self, id: &NodeId, primary: Option<NodeId>) {
         let mut affected = vec![*id];
         if *id == self.me().id
@@ -497,7 +508,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shard_change_schedules_check_of_affected_nodes() {
+    fn changing_a_nodes_primary_makes_timers_of_affected_peers_due() {
         let peer = |letter: u8| {
             let id = NodeId::parse(&[letter; 40]).unwrap();
             let shard = shoal_slots::ShardId::parse(&[letter; 40]).unwrap();

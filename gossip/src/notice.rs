@@ -48,7 +48,8 @@ pub enum Notice {
     FailDecided {
         /// The failed node.
         node: NodeId,
-        /// The number of agreeing voters, including this node if it is a voter.
+        /// The number of voters (primaries with slots) that reported the failure, including this
+        /// node if it is one.
         votes: usize,
         /// The number of voters required.
         quorum: usize,
@@ -60,14 +61,15 @@ pub enum Notice {
         /// The number of slots that changed owner.
         count: usize,
     },
-    /// This node took slots that it was importing, because no node claimed them any longer.
+    /// This node took ownership of slots that it was importing, because their previous owner gave
+    /// them up and no other node claimed them.
     ImportsClosed {
         /// The number of slots.
         count: usize,
     },
-    /// A voter added or withdrew a failure report.
+    /// A voter (a primary with slots) reported a node as failing, or withdrew that report.
     Reported {
-        /// The subject of the report.
+        /// The node that was reported as failing or as reachable again.
         node: NodeLabel,
         /// The voter.
         by: NodeLabel,
@@ -100,7 +102,8 @@ pub enum Notice {
         /// The peer of the connection.
         node: NodeId,
     },
-    /// A node was marked FAIL because no member supplied its address for a node timeout.
+    /// A node without a known address (NOADDR) was flagged FAIL, because no member supplied its
+    /// address within a node timeout.
     LostNodeFailed {
         /// The failed node.
         node: NodeId,

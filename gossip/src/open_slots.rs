@@ -1,17 +1,19 @@
-//! Open (migrating or importing) slots, and protection from claims that predate a migration.
+//! Open (migrating or importing) slots, and protection from slot claims that predate a migration.
 //!
-//! The migration state belongs to the shard: replicas receive it before their primary acts on it,
-//! and keep it when promoted. A slot is closed automatically once both sides agree on its owner.
+//! The migration state belongs to the whole shard: replicas receive it before their primary acts on
+//! it, and keep it when promoted. A slot is closed automatically once both sides agree on its
+//! owner.
 //!
-//! The target of a migration takes a new epoch without an election. The source shard can also get a
-//! new epoch, through another import, an epoch collision or a failover. If it has not yet learned
-//! of the migration, it then claims the slot with the greater epoch, and the target would delete
-//! the migrated keys.
+//! At the end of a migration, the target takes a new configEpoch without an election. The source
+//! shard may get an even greater epoch at the same time, through another import, an epoch collision
+//! or a failover. If it has not yet learned of the migration, it still claims the slot. That claim
+//! would win, and the target would delete the migrated keys.
 //!
-//! The target therefore treats a claim as stale until the claimant has omitted the slot at least
-//! once, and overrides it with a still greater epoch. A node that deliberately takes the slot back
-//! has omitted it before, in the heartbeat that it sends when it starts importing. Replicas
-//! announce their primary's slots, so the same test applies to them.
+//! The target therefore treats a node's claim to the slot as stale until that node has sent at
+//! least one heartbeat without the slot. It answers a stale claim by taking a still greater epoch.
+//! This does not block a deliberate migration back, because a node sends a heartbeat without the
+//! slot when it starts importing. Replicas announce their primary's slots, so the same rule applies
+//! to them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +40,8 @@ pub enum SetSlot<'a> {
     },
 }
 
-/// A completed import: when it finished, and which nodes may not know of it yet.
+/// A completed slot import: when it finished, and which nodes may still claim the slot because they
+/// have not learned of it.
 #[derive(Clone, Debug)]
 struct Arrival {
     unaware: BTreeSet<NodeId>,
@@ -52,14 +55,18 @@ pub(crate) struct OpenSlots {
     migrating: BTreeMap<Slot, NodeId>,
     /// Importing slots and their sources.
     importing: BTreeMap<Slot, NodeId>,
-    /// Slots in an atomic import, and their sources. Unlike `importing`, this state is neither
-    /// announced nor persisted, and never keeps a slot with a node that has lost it.
+    /// The slots being imported by an atomic slot migration, and their source nodes. Unlike
+    /// `importing`, this state is neither announced nor persisted. It also never lets this node
+    /// keep a slot that another node has won.
     arriving: BTreeMap<Slot, NodeId>,
-    /// On a replica: slots that the primary is about to take. The replica takes them if promoted.
+    /// On a replica: the slots that its primary is about to take with `CLUSTER SETSLOT NODE`. If
+    /// the replica is promoted before the primary announces them, it takes these slots itself.
     promised: BTreeSet<Slot>,
-    /// Importing slots that no node claims, and since when.
+    /// The importing slots that no node claims any longer, each with the time at which that was
+    /// first noticed.
     released: BTreeMap<Slot, Instant>,
-    /// Recently imported slots whose source shard has not yet acknowledged the migration.
+    /// The slots that this node recently finished importing, and that nodes of the source shard may
+    /// still claim.
     arrived: BTreeMap<Slot, Arrival>,
 }
 
@@ -85,7 +92,8 @@ impl OpenSlots {
         self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
     }
 
-    /// Returns whether an unclaimed importing slot is waiting for its timeout.
+    /// Returns whether any importing slot is claimed by no node. This node takes such a slot after
+    /// a node timeout, so it must keep checking on every tick.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.released.is_empty()
     }
@@ -138,7 +146,8 @@ impl OpenSlots {
         self.migrating.retain(|slot, _| mine.contains(*slot));
     }
 
-    /// Drops a slot's pending records when its owner changes. The slot stays open.
+    /// Discards the pending, unclaimed and recently imported state of a slot whose owner changes.
+    /// Its migrating or importing state is kept.
     pub(crate) fn owner_changed(&mut self, slot: Slot) {
         // This runs for every slot that changes owner, and the maps are nearly always empty.
         if !self.promised.is_empty() {
@@ -162,7 +171,8 @@ impl OpenSlots {
         self.arriving.retain(|_, source| source != id);
     }
 
-    /// Updates a slot's migration state after `owner` has won the slot by a claim.
+    /// Updates a slot's migrating and importing state after `owner` has taken the slot by
+    /// announcing it in a heartbeat or an UPDATE.
     pub(crate) fn follow_owner(&mut self, nodes: &NodeTable, slot: Slot, owner: &NodeId) {
         let me = nodes.me();
         let is_of_my_shard = || nodes.get(owner).is_some_and(|peer| peer.shard == me.shard);
@@ -170,7 +180,8 @@ impl OpenSlots {
         if !ours {
             self.migrating.remove(&slot);
         }
-        // Keys that were already imported remain here, so continue importing from the new owner.
+        // If a node of another shard took the slot, keep importing it from that node. The keys that
+        // were already imported are still here and must stay reachable.
         if let Some(source) = self.importing.get_mut(&slot) {
             *source = *owner;
             if ours {
@@ -179,7 +190,8 @@ impl OpenSlots {
         }
     }
 
-    /// Redirects migrations from or to `old` to its successor `new`, if both are in the same shard.
+    /// Makes the migrations from or to node `old` refer to node `new` instead, as after a failover.
+    /// Does nothing unless both nodes are in the same shard.
     pub(crate) fn replace(&mut self, nodes: &NodeTable, old: &NodeId, new: &NodeId) {
         let shard = |id| nodes.get(id).map(|peer| peer.shard);
         if shard(old) != shard(new) {
@@ -192,7 +204,8 @@ impl OpenSlots {
         }
     }
 
-    /// Sets the importing slots that are unclaimed, and returns since when each has been.
+    /// Records that exactly the importing slots in `free` are claimed by no node. Returns the time
+    /// at which each of them was first found unclaimed.
     pub(crate) fn note_free(&mut self, free: &[Slot], now: Instant) -> &BTreeMap<Slot, Instant> {
         self.released.retain(|slot, _| free.contains(slot));
         for slot in free {
@@ -225,14 +238,18 @@ impl OpenSlots {
         self.arrived.insert(slot, Arrival { unaware, at: now });
     }
 
-    /// Drops arrivals older than the node timeout. A dead node would otherwise keep them forever.
+    /// Discards the records of imports that completed more than a node timeout ago. A record is
+    /// normally removed when the source shard stops claiming the slot, which a dead node never
+    /// does.
     pub(crate) fn expire_arrivals(&mut self, cx: &Context) {
         let timeout = cx.config.node_timeout;
         self.arrived
             .retain(|_, arrival| cx.since(arrival.at) < timeout);
     }
 
-    /// Records that `sender` knows of the migration of each imported slot that its claim omits.
+    /// Updates the records of recent imports from the slots in a heartbeat. If `sender` no longer
+    /// claims an imported slot, it has learned of the migration, and its later claims are not
+    /// stale.
     pub(crate) fn note_claim(&mut self, sender: &NodeId, claimed: &SlotSet) {
         self.arrived.retain(|slot, arrival| {
             if !claimed.contains(*slot) {
@@ -242,9 +259,12 @@ impl OpenSlots {
         });
     }
 
-    /// Returns whether `claimant` claims an imported slot only because it has missed the migration.
-    /// This protection lasts one node timeout. By then all peers know, or this node was partitioned
-    /// for so long that it may have been replaced and must yield.
+    /// Returns whether `claimant` claims a slot that this node recently imported only because it
+    /// has not learned of the migration yet.
+    ///
+    /// This is assumed for at most one node timeout after the import. By then either all peers know
+    /// of the migration, or this node was partitioned for so long that it may have been failed over
+    /// and must give up the slot.
     pub(crate) fn is_old_claim(&self, cx: &Context, slot: Slot, claimant: &NodeId) -> bool {
         let leaves = self.migrating.contains_key(&slot);
         self.arrived.get(&slot).is_some_and(|arrival| {

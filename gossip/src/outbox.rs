@@ -14,7 +14,8 @@ use crate::notice::Notice;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     ready: VecDeque<Output>,
-    /// The outputs of the current call, queued after its `ConfigChanged` when the call ends.
+    /// The outputs produced by the current call to `Gossip`. They move to `ready` when the call
+    /// ends, after any request to save nodes.conf.
     round: Vec<Output>,
     save: bool,
     fsync: bool,
@@ -62,7 +63,7 @@ impl Outbox {
         self.fsync = true;
     }
 
-    /// Requests an [`Event::ViewChanged`].
+    /// Requests an [`Event::ViewChanged`], which makes the driver rebuild its routing table.
     pub(crate) const fn view(&mut self) {
         self.view = true;
     }
@@ -82,7 +83,8 @@ impl Outbox {
         core::mem::replace(&mut self.state, false)
     }
 
-    /// Moves the outputs of the current call to the queue, in the required order.
+    /// Makes the outputs of the current call available to the driver: first any request to save
+    /// nodes.conf, then any `ViewChanged`, then the other events and packets.
     pub(crate) fn end_round(&mut self) {
         if take(&mut self.save) {
             let fsync = take(&mut self.fsync);

@@ -44,8 +44,8 @@ impl OwnAddress {
         }
     }
 
-    /// Updates this node's entry from the configuration. If `cluster-announce-ip` was unset, the IP
-    /// is learned again.
+    /// Updates this node's address and names from the configuration. If `cluster-announce-ip` has
+    /// just been cleared, the IP address is learned from the connections again.
     pub(crate) fn refresh(&mut self, nodes: &mut NodeTable, links: &LinkTable, cx: &mut Context) {
         let announce = &cx.config.announce;
         let announces = announce.ip.is_some();

@@ -64,7 +64,8 @@ pub struct Peer {
     pub client_ipv6: String,
     /// The shard ID; a locally generated placeholder until the real one is received.
     pub shard: ShardId,
-    /// Whether `shard` came from the node, one of its replicas or nodes.conf.
+    /// Whether `shard` is a real shard ID instead of a placeholder: it came from the node, one of
+    /// its replicas or nodes.conf.
     pub(crate) shard_announced: bool,
     /// Whether the node is a primary or a replica.
     pub role: Role,
@@ -80,7 +81,8 @@ pub struct Peer {
     pub handshake: bool,
     /// Whether to send MEET instead of PING. Set by `CLUSTER MEET` until the node connects back.
     pub send_meet: bool,
-    /// Whether the handshake only probes an address for an existing member, and adds no new node.
+    /// Whether this handshake only checks if a known member has moved to an address found through
+    /// DNS. Such a handshake never adds a new node.
     pub(crate) is_probe: bool,
     /// NOADDR: the address turned out to be wrong, so no connection is attempted.
     pub noaddr: bool,
@@ -96,13 +98,16 @@ pub struct Peer {
     pub light_supported: bool,
     /// Whether the node supports extensions other than the hostname.
     pub(crate) reads_extensions: bool,
-    /// Whether the node supports the roster extension.
+    /// Whether the node supports the [`Roster`](crate::wire::Roster) extension, which carries the
+    /// last-seen times of all nodes.
     pub(crate) reads_rosters: bool,
     /// When the node was added to the table.
     pub created: Instant,
-    /// When the node was last seen to raise its configEpoch or to become a primary.
+    /// When the node was last seen to raise its configEpoch or to become a primary. For one node
+    /// timeout after that, its packets with older epochs are treated as delayed.
     pub(crate) renewed: Option<Instant>,
-    /// When a handshake with the node completed, which shows that an operator added it.
+    /// When a handshake with the node completed. `None` if the node was only learned from gossip or
+    /// nodes.conf, instead of through `CLUSTER MEET`.
     pub(crate) met: Option<Instant>,
     /// When the pending ping was sent; `None` if no ping is pending.
     pub ping_sent: Option<Instant>,
@@ -115,7 +120,8 @@ pub struct Peer {
     pub(crate) redial: Redial,
     /// The DNS lookup schedule while the node is unreachable.
     pub(crate) search: Option<Search>,
-    /// Another node whose address this peer lacks or has wrong. The next heartbeat supplies it.
+    /// A third node whose address this peer lacks or has wrong. The next heartbeat to this peer
+    /// includes a gossip entry with that address.
     pub(crate) address_hint: Option<NodeId>,
     /// The replication offset that the node last announced.
     pub repl_offset: ReplOffset,
@@ -246,8 +252,8 @@ impl Peer {
         flags
     }
 
-    /// Returns the time since the pending ping or the last received packet, whichever is later.
-    /// Returns `None` if no ping is pending.
+    /// Returns how long the node has been unresponsive: the time since the pending ping was sent,
+    /// or since the last packet arrived if that is later. Returns `None` if no ping is pending.
     pub(crate) fn silence(&self, now: Instant) -> Option<Duration> {
         let ping = now.since(self.ping_sent?);
         let data = self.data_received.map_or(Duration::MAX, |at| now.since(at));
@@ -257,7 +263,8 @@ impl Peer {
     /// Returns whether the node's process appears to have exited: for `timeout`, connections were
     /// refused and no packet arrived.
     pub(crate) fn is_gone(&self, now: Instant, timeout: Duration) -> bool {
-        // A node that still sends packets has only lost its listener.
+        // Refused connections alone prove nothing. If the node still sends packets, its process is
+        // running and has only stopped accepting connections.
         let received = self.data_received;
         received.is_none_or(|at| now.since(at) >= timeout)
             && self.refusals.persisted_for(now, timeout)
@@ -283,8 +290,9 @@ impl Peer {
     }
 }
 
-/// Compares two strings without `memcmp`. Most names are empty and so have a dangling pointer, for
-/// which the masked load in the C library's AVX-512 `memcmp` is very slow.
+/// Compares two strings byte by byte, to avoid the `memcmp` call of `==`. Most names are empty, and
+/// an empty `String` has a dangling pointer. The C library's AVX-512 `memcmp` issues a masked load
+/// from that pointer, which is very slow.
 pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
     one.len() == other.len() && one.bytes().eq(other.bytes())
 }

@@ -203,7 +203,8 @@ fn restored_peer(line: &NodeLine, tls_cluster: bool, rng: &mut Pcg64Mcg, now: No
     };
     peer.ping_sent = (line.ping_sent != UnixMillis(0)).then_some(now.instant);
     peer.pong_received = (line.pong_received != UnixMillis(0)).then_some(now.instant);
-    // A replica's line has its primary's epoch, so its own epoch is unknown.
+    // A replica's line in nodes.conf shows the configEpoch of its primary, so the replica's own
+    // epoch cannot be restored.
     if peer.is_primary() {
         peer.config_epoch = line.config_epoch;
     }

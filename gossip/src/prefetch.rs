@@ -1,4 +1,4 @@
-//! CPU cache prefetching for a batch of inputs.
+//! CPU cache prefetching for a batch of packets and connection events.
 //!
 //! Handling a packet follows a chain of dependent loads, from the link to the sender to its slots
 //! and addresses. In a large cluster each load misses the cache. A driver that has several inputs
@@ -15,24 +15,26 @@ use crate::wire::Header;
 /// A stage in the chain of dependent loads from a node ID to the node's data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Depth {
-    /// The ID's bucket in the index.
+    /// The bounds of the bucket that the node ID falls into, in the sorted ID index.
     Bucket,
-    /// The IDs in that bucket.
+    /// The node IDs in the bucket, which are compared to find the node's index.
     Ids,
-    /// The node's rows in the tables.
+    /// The node's entries in the node table or the slot table.
     Rows,
-    /// The heap data that those rows point to.
+    /// The heap data that the node's entry points to, such as its IP address string.
     Heap,
 }
 
-/// Prefetches the memory that one input will need. This affects only performance.
+/// Prefetches into the CPU cache the memory that handling one packet or connection event will need.
+/// This affects only performance.
 ///
 /// Create one for each of about 16 inputs, then call [`Self::step`] on all of them in turn, for
 /// [`Self::STEPS`] rounds.
 #[derive(Clone, Debug)]
 pub struct Prefetch<'a> {
     cluster: &'a Cluster,
-    /// The link and packet, or `None` to prefetch this node's own state.
+    /// The link and packet whose handling is being prepared. With `None`, this node's own state is
+    /// prefetched instead.
     input: Option<(LinkId, &'a [u8])>,
     link: Option<&'a Link>,
     /// The sender and its primary.
@@ -65,7 +67,8 @@ impl<'a> Prefetch<'a> {
         }
     }
 
-    /// Prefetches the next stage, using the data that the previous step prefetched.
+    /// Prefetches the next level of data. Each step reads what the previous step has prefetched in
+    /// order to find the next addresses.
     pub fn step(&mut self) {
         self.steps = self.steps.saturating_add(1);
         match self.input {
@@ -121,7 +124,7 @@ impl<'a> Prefetch<'a> {
             return;
         };
         nodes.prefetch(node, depth);
-        // A replica's heartbeat is compared with its primary's slots.
+        // A replica's heartbeat lists the slots of its primary, so prefetch the primary's slots.
         slots.prefetch(primary.as_ref().unwrap_or(node), depth);
     }
 }

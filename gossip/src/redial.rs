@@ -16,19 +16,24 @@ use crate::context::Context;
 use crate::nodes::NodeTable;
 use crate::peer::Peer;
 
-/// The cap on the backoff exponent, at which any delay has reached its maximum.
+/// The maximum number of times that the reconnect delay is doubled. By then the delay has long
+/// reached its upper limit.
 const DOUBLINGS_MAX: u32 = 16;
 
-/// The refusals needed to consider a process dead. One alone may be a listener being replaced.
+/// The number of consecutive refused connections needed to consider a peer's process dead. A single
+/// refusal may only mean that the peer is reopening its listening socket.
 const REFUSALS_MIN: u32 = 2;
 
-/// The number of unreachable peers dialed per tick while none of them answers.
+/// The number of unreachable peers that one tick may try to reconnect to, as long as no attempt
+/// succeeds.
 pub(crate) const REDIALS_PER_TICK: usize = 4;
 
-/// The extra attempts granted per success, so that a healed partition reconnects in a few ticks.
+/// Each successful reconnect allows this many extra attempts in the next tick. After a partition
+/// heals, all peers are therefore reconnected within a few ticks.
 const REDIALS_PER_SUCCESS: usize = 4;
 
-/// Peers with fewer failed attempts than this are dialed before the others.
+/// The reconnect queue dials peers with fewer failed attempts first. From this number of failures
+/// on, all peers have the same priority.
 const FAILURES_RANKED: u32 = 5;
 
 /// The reconnect backoff of one peer.
@@ -45,7 +50,7 @@ enum QueueState {
     #[default]
     Outside,
     Waiting,
-    /// The peer may be dialed without queueing.
+    /// The peer may be dialed without waiting in the [`RedialQueue`].
     Admitted,
 }
 
@@ -90,18 +95,21 @@ impl Redial {
     }
 }
 
-/// A rate limiter for dialing unreachable peers whose backoff has expired.
+/// A rate limiter for reconnecting to unreachable peers whose backoff has expired.
 ///
 /// Without it, each of 500 live nodes would dial each of 500 dead nodes three times per second.
-/// With it, a node dials a few per tick, and more only after a success. Some node still reaches a
-/// restarted peer promptly, and that peer then dials all others.
+/// With it, a node dials a few peers per tick, and more only after a success. A restarted peer is
+/// still reached promptly by some node, and then dials all other nodes itself.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RedialQueue {
-    /// Ordered by failure count, then by backoff expiry. Peers that were since reset are skipped.
+    /// The peers waiting to be dialed, ordered by their number of failed attempts and then by the
+    /// end of their backoff. An entry is skipped if its peer's backoff has been reset in the
+    /// meantime.
     waiting: BTreeSet<(u32, Option<Instant>, NodeId)>,
-    /// The attempts left in the current tick.
+    /// The number of connection attempts that the current tick may still make.
     budget: usize,
-    /// The extra attempts earned for the next tick.
+    /// The number of extra connection attempts that successful reconnects have earned for the next
+    /// tick.
     earned: usize,
 }
 
@@ -110,7 +118,8 @@ impl RedialQueue {
         self.waiting.is_empty()
     }
 
-    /// Refills the budget at the start of a tick, and schedules as many queued peers as it allows.
+    /// Resets the number of allowed connection attempts at the start of a tick, and schedules that
+    /// many of the waiting peers to be dialed.
     pub(crate) fn admit_next(&mut self, nodes: &mut NodeTable, cx: &Context) {
         let earned = core::mem::take(&mut self.earned);
         self.budget = match cx.config.timing.redial_parts {
@@ -147,7 +156,8 @@ impl RedialQueue {
         !redial.waits()
     }
 
-    /// Records a successful connection, which earns extra attempts if the peer was unreachable.
+    /// Records a successful connection. If the peer was unreachable before, the next tick may make
+    /// extra attempts to other peers.
     pub(crate) fn reached(&mut self, peer: &Peer) {
         if !peer.is_alive() || peer.redial.failures > 0 {
             self.earned += REDIALS_PER_SUCCESS;

@@ -147,7 +147,8 @@ impl Roles {
         true
     }
 
-    /// Follows the primary's primary if this node is a sub-replica. Returns whether it did.
+    /// If this node's primary has itself become a replica, makes this node replicate that node's
+    /// primary instead. Returns whether it did.
     fn follow_primarys_primary(
         &mut self,
         nodes: &mut NodeTable,
@@ -162,8 +163,9 @@ impl Roles {
         grand != me.id && self.follow(nodes, slots, cx, &grand)
     }
 
-    /// Reacts to an applied slot claim: follows the claimant if it took this shard's last slot, and
-    /// otherwise reports the slots that this node lost.
+    /// Adjusts this node's role after `claimant` has taken slots. If the claimant took this shard's
+    /// last slot, this node becomes its replica. Otherwise any slots that this node lost are
+    /// reported, so that their keys are deleted.
     pub(crate) fn react_to_claim(
         &mut self,
         nodes: &mut NodeTable,
@@ -177,8 +179,9 @@ impl Roles {
             cx.out.notice(Notice::SlotsTaken { by, count });
             cx.out.cluster_changed();
         }
-        // Sync only for unexpected changes to this shard. Other shards' changes can be relearned,
-        // and a planned migration is not synced when `CLUSTER SETSLOT` ends it either.
+        // Request an fsync of nodes.conf only if this shard unexpectedly lost or gained a slot.
+        // After a crash, changes in other shards are learned again from heartbeats. The end of a
+        // planned migration needs no fsync here, because `CLUSTER SETSLOT` does not sync it either.
         if outcome.is_unexpected {
             cx.out.save_durably();
         }
@@ -252,7 +255,7 @@ pub(crate) fn set_as_primary(
     let Some(replica) = nodes.get(id).filter(|peer| peer.is_replica()) else {
         return;
     };
-    // The FAIL flag is stale: a majority has elected the node since it was set.
+    // The promoted replica is evidently running, so a FAIL flag from before its election is stale.
     if replica.is_failed() {
         detector::mark_alive(nodes, slots, cx, id);
     }
@@ -266,10 +269,10 @@ pub(crate) fn set_as_primary(
 }
 
 /// Moves a replica that became a primary without slots, as after `CLUSTER RESET SOFT`, into a shard
-/// of its own. A shard ID in the same packet overrides this, but most servers send none to nodes
-/// that they have forgotten.
+/// of its own. If the same packet carries a shard ID, that ID replaces the one chosen here. It
+/// often does not, because most servers send no shard ID to nodes that they have forgotten.
 fn leave_shard(nodes: &mut NodeTable, id: &NodeId) {
-    // Derived from the node ID, so that all observers choose the same shard ID.
+    // Use the node ID as the new shard ID, so that all nodes choose the same one.
     if nodes.get(id).is_some_and(Peer::is_replica)
         && let Ok(shard) = ShardId::parse(id.as_bytes())
         && let Some(peer) = nodes.get_mut(id)
@@ -283,8 +286,8 @@ fn role_changed(out: &mut Outbox, id: &NodeId) {
     out.cluster_changed();
 }
 
-/// Returns whether this node's primary is FAIL and has no slots, while `claimant` is in the same
-/// shard and has slots.
+/// Returns whether this replica missed a failover in its shard: its primary is FAIL and has no
+/// slots, while `claimant` is in the same shard and has slots.
 fn is_left_behind(nodes: &NodeTable, slots: &SlotTable, claimant: &NodeId) -> bool {
     let me = nodes.me();
     let former = me.primary.and_then(|primary| nodes.get(&primary));

@@ -1,10 +1,15 @@
-//! Rosters: a heartbeat extension with last-seen times, which replaces most pings.
+//! The roster protocol: a heartbeat extension that reports when each node was last seen, and so
+//! replaces most pings.
 //!
-//! As in Redis, a node is pinged when its last pong is older than half the node timeout. Here a
-//! heartbeat received by another node counts too, if the sender's revision is unchanged
-//! ([`crate::last_seen`]). A stable cluster therefore sends few pings, while a node whose state
-//! changed is still pinged by all others within half the node timeout. Nodes in the same shard are
-//! always pinged directly, because their offsets change constantly.
+//! As in Redis, a node pings a peer whose last pong is older than half the node timeout. With
+//! rosters, a heartbeat that any other node has received from the peer counts like a pong
+//! ([`crate::last_seen`]). A stable cluster therefore sends few pings.
+//!
+//! Each node has a *revision*, a counter that it increments when its announced state changes. A
+//! relayed last-seen time counts only if it has the revision that the receiver already knows. A
+//! node whose state changed is therefore still pinged by all others within half the node timeout.
+//! Nodes in the same shard are always pinged directly, because their replication offsets change
+//! constantly.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -22,39 +27,48 @@ use crate::wire::{
     Abilities, ClusterTag, Extension, Header, IpText, NO_REVISION, NodeFlags, Roster,
 };
 
-/// An upper bound on the number of bits in the node count, and so on [`exchanges`].
+/// The number of roster arrival times to keep. This is an upper bound on [`exchanges`], which is
+/// about log2 of the number of nodes.
 const DIGITS_MAX: usize = 16;
 
-/// The extra gossip rounds needed to spread an update from most nodes to all nodes.
+/// The number of gossip rounds that an update needs to reach the last few nodes, after it has
+/// reached most of them.
 const LAST_ROUNDS: usize = 2;
 
-/// The maximum number of long rosters with rows per tick; several times the steady-state rate. In a
-/// burst, such as startup or a failover, nodes see each other directly and rows would be half of
-/// all traffic.
+/// In a large cluster, the maximum number of heartbeats per tick that carry the last-seen times of
+/// all nodes. This is several times the steady-state rate. During a burst of heartbeats, as at
+/// startup or in a failover, nodes see each other directly anyway, and the times would make up half
+/// of all traffic.
 const FULL_PER_TICK: u32 = 16;
 
-/// The node count from which a roster counts as long.
+/// The number of nodes from which a cluster counts as large, and heartbeats are shortened during
+/// bursts of traffic.
 pub(crate) const LONG: usize = 100;
 
-/// The revision of this node's announced state, and statistics about received rosters.
+/// This node's state for the [`Roster`] heartbeat extension: its own revision (state version), and
+/// statistics about the rosters that it has received.
 #[derive(Clone, Debug)]
 pub(crate) struct Rosters {
     revision: u16,
     announced: Option<Announced>,
-    /// When a received roster last had a different membership.
+    /// When a peer's roster last showed that the peer knows a different set of nodes than this
+    /// node.
     differed: Option<Instant>,
-    /// The times at which the most recent rosters were merged, oldest first.
+    /// When the last-seen times of the most recently received rosters were merged, oldest first.
     merge_times: VecDeque<Instant>,
-    /// A decaying maximum of recent ping round-trip times.
+    /// The largest recent ping round-trip time. The value decays by 1/16 with each new sample.
     round_trip: Duration,
-    /// The interval between random pings, in ticks.
+    /// The number of ticks between two periodic pings to a randomly chosen peer.
     ping_ticks: u64,
-    /// The end of the current rate-limit window, and the number of full rosters sent in it.
+    /// The end of the current rate-limit period, and the number of rosters with last-seen times
+    /// that were sent in it.
     counted: (Instant, u32),
 }
 
 impl Rosters {
-    /// Creates the state. `revision` should be random, so that a restart does not reuse revisions.
+    /// Creates the state. `revision` is the initial version number of this node's announced state.
+    /// It should be random, so that peers do not mistake the state after a restart for an earlier
+    /// one.
     pub(crate) const fn new(revision: u16) -> Self {
         Self {
             revision,
@@ -67,7 +81,8 @@ impl Rosters {
         }
     }
 
-    /// Appends a roster to `extensions`, with a new revision if the announced state changed.
+    /// Appends a [`Roster`] of last-seen times to a heartbeat's `extensions`. First increments this
+    /// node's revision if the heartbeat announces a different state than the previous one.
     pub(crate) fn add(
         &mut self,
         nodes: &mut NodeTable,
@@ -90,7 +105,8 @@ impl Rosters {
         extensions.push(Extension::Roster(self.next_roster(nodes, cx)));
     }
 
-    /// Returns a full roster, or a bare one if the rate limit for long rosters is reached.
+    /// Returns a [`Roster`] with the last-seen times of all nodes. In a large cluster, omits the
+    /// times if this tick has already sent [`FULL_PER_TICK`] rosters with them.
     fn next_roster(&mut self, nodes: &NodeTable, cx: &Context) -> Roster {
         let (now, revision) = (cx.now.instant, self.revision.to_be_bytes());
         let (until, count) = &mut self.counted;
@@ -107,12 +123,14 @@ impl Rosters {
     }
 
     pub(crate) fn note_round_trip(&mut self, config: &Config, took: Duration) {
-        // Cap the sample: a late answer to a lost ping does not reflect the network latency.
+        // Cap the measured round-trip time, because a pong that arrives long after a lost ping does
+        // not reflect the network latency.
         let took = took.min(config.ping_interval() / 4);
         self.round_trip = took.max(self.round_trip * 15 / 16);
     }
 
-    /// Processes a received roster: records the sender as seen and merges the rows.
+    /// Processes a received [`Roster`]: records that its sender was just seen, and merges the
+    /// last-seen times that it reports for the other nodes.
     pub(crate) fn receive(
         &mut self,
         nodes: &mut NodeTable,
@@ -137,8 +155,9 @@ impl Rosters {
         if last_seen.is_bare(roster) {
             return;
         }
-        // Use a lower bound on the send time. A later estimate would shrink ages on every hop, and
-        // keep a dead node alive forever.
+        // The ages in the roster are relative to when it was sent, so assume that it was sent a
+        // full round trip ago. Assuming a later time would make a last-seen time more recent with
+        // every node that relays it, and a dead node could appear alive forever.
         let sent = Instant::ORIGIN + now.since(Instant::ORIGIN + self.round_trip);
         if !last_seen.merge(roster, sent) {
             self.differed = Some(now);
@@ -150,9 +169,12 @@ impl Rosters {
         self.merge_times.push_back(now);
     }
 
-    /// Returns whether no node has seen `peer` within the silence limit. This requires a ping
-    /// unanswered for half the node timeout, and enough rosters merged during that wait to have
-    /// reported any sighting.
+    /// Returns whether no node in the cluster has seen `peer` for [`Self::silence_limit`], which
+    /// allows flagging it PFAIL early.
+    ///
+    /// This node's own ping must have been unanswered for half the node timeout. It must also have
+    /// received enough rosters during that time to have learned if any other node had seen the
+    /// peer.
     pub(crate) fn is_unseen_by_all(&self, nodes: &NodeTable, cx: &Context, peer: &Peer) -> bool {
         let silence = proven_silence(nodes, cx, peer);
         let last = nodes.last_pong(peer, &cx.config);
@@ -166,18 +188,22 @@ impl Rosters {
         cx.since(last) > self.silence_limit(&cx.config) && merged >= exchanges(nodes, &cx.config)
     }
 
-    /// Returns the silence limit: the node timeout plus one random-ping interval, since a live node
-    /// need not send sooner. One tick is subtracted, as it has almost always also answered a ping.
+    /// Returns how long a peer must be unseen by all nodes before it is flagged PFAIL.
+    ///
+    /// This is the node timeout plus the interval between random pings, because a healthy node may
+    /// send nothing for that interval. One tick is subtracted, because such a node has almost
+    /// always also answered a ping in between.
     pub(crate) fn silence_limit(&self, config: &Config) -> Duration {
         let ticks = self.ping_ticks.saturating_sub(1);
         let ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
         config.node_timeout + config.timing.tick.saturating_mul(ticks)
     }
 
-    /// Returns whether all recent rosters matched the local membership, so all nodes are known.
+    /// Returns whether every recently received roster came from a peer that knows the same set of
+    /// nodes as this node. If so, there are no new nodes to spread through gossip entries.
     pub(crate) fn tables_agree(&self, cx: &Context) -> bool {
-        // Wait for at least one random-ping interval, even if the node timeout is very short,
-        // because a mismatch shows only once per heartbeat.
+        // Look back for at least the interval between random pings, even if the node timeout is
+        // very short. A differing node table is noticed only when a heartbeat arrives.
         let timing = &cx.config.timing;
         let ticks = u32::try_from(timing.random_ping_ticks).unwrap_or(u32::MAX);
         let lately = timing.tick.saturating_mul(ticks);
@@ -189,8 +215,8 @@ impl Rosters {
         self.ping_ticks
     }
 
-    /// Recomputes the random-ping interval, so that last-seen times reach all nodes before direct
-    /// pings become due.
+    /// Recomputes the interval between random pings. It must be short enough for a last-seen time
+    /// to spread to all nodes before they would ping that node directly.
     pub(crate) fn update_ping_ticks(&mut self, nodes: &NodeTable, config: &Config) {
         let usual = config.timing.random_ping_ticks;
         let rounds = config.timing.tick.as_micros() * rounds(nodes, config) as u128;
@@ -200,16 +226,17 @@ impl Rosters {
     }
 }
 
-/// Returns how long a ping has been unanswered, if that exceeds half the node timeout and rosters
-/// cover the peer.
+/// Returns how long `peer` has been unresponsive, if a ping to it has been unanswered for over half
+/// the node timeout. Returns `None` for peers to which the roster extension does not apply.
 pub(crate) fn proven_silence(nodes: &NodeTable, cx: &Context, peer: &Peer) -> Option<Duration> {
     let silence = peer.silence(cx.now.instant)?;
     let is_long = silence > cx.config.node_timeout / 2;
     (is_long && nodes.is_covered_by_rosters(peer, &cx.config)).then_some(silence)
 }
 
-/// Returns whether the local tables match the role and slots in `header`. Until they do, the sender
-/// must be pinged directly, because a rejected claim may become valid later.
+/// Returns whether this node's tables agree with the role and slots that the sender announces in
+/// `header`. Until they do, this node must keep pinging the sender directly, because a slot claim
+/// that it rejects now may become valid later.
 fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     let Some(peer) = nodes.get(&header.sender) else {
         return false;
@@ -217,8 +244,8 @@ fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     peer.primary == header.primary && slots.slots_of(&peer.shard_primary()) == *header.slots
 }
 
-/// Returns the number of exchanges that spread an update to all nodes: the bit length of the number
-/// of nodes with roster support. Returns 0 if rosters are disabled.
+/// Returns the estimated number of roster exchanges that spread an update to all nodes: floor(log2
+/// n) + 1, where n nodes support the roster extension. Returns 0 if `cluster-rosters` is off.
 fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     if !config.rosters {
         return 0;
@@ -227,14 +254,17 @@ fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     digits.map_or(0, |digits| digits as usize + 1)
 }
 
-/// Returns the number of ping rounds that spread an update to all nodes. A round is two exchanges
-/// per node: one ping sent, one received. A node that is still missed pings directly.
+/// Returns the estimated number of random-ping intervals that spread an update to all nodes. In one
+/// interval, a node takes part in two exchanges on average: it sends one ping and receives one. A
+/// node that the update has not reached by then falls back to a direct ping.
 fn rounds(nodes: &NodeTable, config: &Config) -> usize {
     let exchanges = exchanges(nodes, config);
     exchanges.min(exchanges.div_ceil(2) + LAST_ROUNDS)
 }
 
-/// The announced state that the revision covers. Constantly changing fields are excluded.
+/// The state that this node announces in its heartbeats. Any change increments the node's revision,
+/// which makes all peers ping it directly. Fields that change constantly, such as the replication
+/// offset, are excluded.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Announced {
     sender: NodeId,
@@ -247,7 +277,7 @@ struct Announced {
     flags: NodeFlags,
     cluster: ClusterTag,
     abilities: Abilities,
-    /// Usually only the shard ID.
+    /// The heartbeat's extensions. Usually there is only the shard ID, which is stored inline.
     extensions: SmallVec<[Extension; 1]>,
 }
 
@@ -285,7 +315,7 @@ mod tests {
     use super::*;
     use crate::{Cluster, Gossip};
 
-    /// Returns one node's view of a cluster of `count` nodes that all support rosters.
+    /// Returns one node's view of a cluster of `count` nodes that all support the roster extension.
     fn cluster_of(count: usize) -> Cluster {
         let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
         let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
@@ -309,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn rosters_are_bare_only_in_bursts_in_large_clusters() {
+    fn heartbeats_omit_last_seen_times_only_during_bursts_in_large_clusters() {
         for (count, with_ages) in [(LONG - 1, 50), (LONG, FULL_PER_TICK as usize)] {
             let mut cluster = cluster_of(count);
             let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);

@@ -4,13 +4,13 @@
 use shoal_slots::{Slot, SlotSet};
 use smallvec::SmallVec;
 
-/// Inclusive slot ranges, ascending and never adjacent. Up to four are stored inline, which saves a
-/// pointer dereference per heartbeat.
+/// A node's slots as inclusive ranges (runs), ascending and never adjacent. Up to four ranges are
+/// stored inline, which saves a pointer dereference per heartbeat.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Runs(SmallVec<[(u16, u16); 4]>);
 
 impl Runs {
-    /// Returns the index of the run that contains `slot`, or of the first run after it.
+    /// Returns the index of the slot range that contains `slot`, or of the first range after it.
     fn at(&self, slot: u16) -> usize {
         self.0.partition_point(|(_, last)| *last < slot)
     }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_match_bitmap_under_random_updates() {
+    fn slot_ranges_match_slot_bitmap_after_random_inserts_and_removes() {
         let mut rng = Pcg64Mcg::seed_from_u64(3);
         let (mut runs, mut set) = (Runs::default(), SlotSet::new());
         for _ in 0..20_000 {

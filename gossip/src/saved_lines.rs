@@ -18,13 +18,15 @@ use crate::peer::Peer;
 use crate::persist;
 use crate::wire::Dialect;
 
-/// The number of lines per page, which bounds the text moved when a line changes length.
+/// The number of nodes.conf lines per cached chunk (page). When a line changes its length, only the
+/// rest of its page has to be moved.
 const PAGE_LINES: usize = 32;
 
-/// The lines of all other nodes as of the last save.
+/// The formatted nodes.conf lines of all nodes other than this one, as of the last save.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SavedLines {
-    /// One line per node table index. The lines of this node and of nodes in handshake are empty.
+    /// The cached lines in node table order, in chunks of [`PAGE_LINES`]. The lines of this node
+    /// and of nodes in handshake are empty.
     pages: Vec<Page>,
     /// The configEpoch of each node as of the last save.
     epochs: Vec<Epoch>,
@@ -64,7 +66,8 @@ impl SavedLines {
             has_foreign_data: cluster.roles.has_foreign_data(),
         };
         let pages = self.pages.iter().map(|page| &page.text);
-        // Cloning an `Arc` is atomic, which would serialize the cache misses without a prefetch.
+        // Prefetch the reference counts before cloning the `Arc`s. Each clone is an atomic
+        // operation, so the CPU would otherwise wait for one cache miss after another.
         pages.clone().map(Arc::as_ptr).for_each(prefetch);
         let mut parts = Vec::with_capacity(self.pages.len() + 2);
         parts.push(lines.of(nodes.me()).to_string().into());
@@ -73,7 +76,8 @@ impl SavedLines {
         NodesConfText::new(parts)
     }
 
-    /// Adds to `dirty` the replicas of nodes whose configEpoch changed, as their lines show it too.
+    /// Adds to `dirty` the replicas of nodes whose configEpoch changed, because a replica's line in
+    /// nodes.conf shows its primary's configEpoch.
     fn with_replicas(&mut self, nodes: &NodeTable, mut dirty: Vec<usize>) -> Vec<usize> {
         let mut replicas = Vec::new();
         for (index, peer) in dirty
@@ -94,7 +98,8 @@ impl SavedLines {
 /// The lines of up to [`PAGE_LINES`] adjacent nodes.
 #[derive(Clone, Debug, Default)]
 struct Page {
-    /// Shared with previously returned texts, and copied on write.
+    /// The concatenated lines. The string is shared with the results of earlier saves, and is
+    /// copied before a change if one of them is still in use.
     text: Arc<String>,
     /// The end offset of each line in `text`.
     ends: Vec<usize>,
@@ -121,7 +126,8 @@ impl Page {
     }
 }
 
-/// Formats single lines without building a slot bitmap for each.
+/// Formats the nodes.conf lines of nodes one at a time. Reuses its buffers, and reads slot ranges
+/// directly instead of building a 2 KiB slot bitmap for each node.
 struct Lines<'a> {
     cluster: &'a Cluster,
     line: NodeLine,
@@ -144,7 +150,8 @@ impl<'a> Lines<'a> {
     }
 }
 
-/// Compares two files, ignoring the ping time, pong time and link state, which may be stale.
+/// Compares two nodes.conf texts. Ignores each node's ping time, pong time and link state, which
+/// may be stale in a cached line.
 pub(crate) fn equal_ignoring_link_fields(one: &str, other: &str) -> bool {
     fn lasting(line: &str) -> impl Iterator<Item = &str> {
         let is_vars = line.starts_with("vars ");

@@ -18,12 +18,13 @@ use crate::links::LinkTable;
 use crate::nodes::NodeTable;
 use crate::peer::Address;
 
-/// The lookup schedule for one unreachable node.
+/// The DNS lookup schedule for one unreachable node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Search {
-    /// The time of the next lookup.
+    /// The time of the next DNS lookup.
     next: Instant,
-    /// The delay after the next lookup. It doubles each time, as the node may never return.
+    /// The delay between the next DNS lookup and the one after it. The delay doubles each time,
+    /// because the node may never return.
     pause: Duration,
 }
 
@@ -33,15 +34,16 @@ impl Search {
     }
 }
 
-/// A rate limit on seed lookups, shared by all unreachable nodes.
+/// A rate limit on DNS lookups of the names in `cluster-seeds`, shared by all unreachable nodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Seeds {
-    /// The earliest time for the next seed lookup.
+    /// The earliest time at which the names in `cluster-seeds` may be resolved again.
     asked_until: Option<Instant>,
 }
 
 impl Seeds {
-    /// Requests lookups of a node's hostname and the seeds if it has been unreachable for a while.
+    /// Requests DNS lookups of a node's announced hostname and of the names in `cluster-seeds`, if
+    /// the node has been unreachable for a while.
     pub(crate) fn search_for(
         &mut self,
         nodes: &mut NodeTable,

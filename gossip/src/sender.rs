@@ -28,7 +28,8 @@ struct SentVoteRequest {
 /// Sends packets, each built from the cluster state at the time of sending.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sender {
-    /// Suppresses all packets while the data plane is stuck, so that peers consider this node down.
+    /// Whether to suppress all outgoing packets. Set while this node cannot execute client
+    /// commands, so that its peers consider it down.
     silent: bool,
     request: Option<SentVoteRequest>,
 }
@@ -38,8 +39,10 @@ impl Sender {
         self.silent
     }
 
-    /// Stops or resumes sending, and returns whether sending resumed. On resuming, sends a PONG on
-    /// each peer's inbound link, because a peer sends no new PING while one is unanswered.
+    /// Stops or resumes sending packets, and returns whether sending resumed.
+    ///
+    /// On resuming, sends a PONG on each peer's inbound link. The peers are still waiting for
+    /// replies to the pings that went unanswered, and send no new PING until they get one.
     pub(crate) fn set_silent(&mut self, cluster: &mut Cluster, silent: bool) -> bool {
         let was_silent = core::mem::replace(&mut self.silent, silent);
         if !was_silent || silent {
@@ -74,8 +77,9 @@ impl Sender {
         let peer = receiver.and_then(|receiver| cluster.nodes.get(&receiver));
         let reads_extensions = all_extensions || peer.is_some_and(|peer| peer.reads_extensions);
         let reads_rosters = peer.is_some_and(|peer| peer.reads_rosters);
-        // Keep sending MEET until the peer connects back. It may have restarted or failed to
-        // connect before it added this node.
+        // Keep sending MEET instead of PING until the peer opens its own connection to this node.
+        // Until then the peer may not have added this node, for example because it restarted during
+        // the handshake.
         let is_unmet = !link.is_inbound() && peer.is_some_and(|peer| peer.send_meet);
         let mut mflags = MessageFlags::empty();
         mflags.set(
@@ -146,8 +150,9 @@ impl Sender {
         }
     }
 
-    /// Sends a packet on the outbound link, or on the inbound link if the former is not
-    /// established. A restarted node can request votes before its peers have reconnected to it.
+    /// Sends a packet on the outbound link to `node`, or on the inbound link if no outbound link is
+    /// established. The fallback lets a voter answer a restarted candidate before it has
+    /// reconnected to it.
     pub(crate) fn send_to(&self, cluster: &mut Cluster, node: &NodeId, body: Body) {
         let links = cluster.nodes.known(node).map(|peer| peer.links());
         let mut links = links.into_iter().flatten();
@@ -164,7 +169,8 @@ impl Sender {
         }
     }
 
-    /// Sends this node's PFAIL reports to a few voters immediately.
+    /// Immediately sends this node's PFAIL reports to a few primaries, so that they can reach the
+    /// quorum for FAIL sooner.
     pub(crate) fn report_suspects(&self, cluster: &mut Cluster) {
         let (nodes, slots) = (&cluster.nodes, &cluster.slots);
         for link in cluster.detector.take_report_links(nodes, slots) {
@@ -202,8 +208,9 @@ impl Sender {
         self.request = Some(SentVoteRequest { at, epoch, mflags });
     }
 
-    /// Repeats a current vote request on a newly established link, because a restarted node may
-    /// start an election before it is connected. This is safe, as no voter votes twice in an epoch.
+    /// Repeats this node's vote request on a newly established link if its election is still
+    /// running. A restarted replica may start an election before it is connected to all voters.
+    /// Repeating the request is safe, because no voter votes twice in an epoch.
     pub(crate) fn resend_vote_request(&self, cluster: &mut Cluster, link: LinkId) {
         let is_replica = cluster.nodes.me().is_replica();
         let current = cluster.epochs.current();
@@ -221,7 +228,7 @@ impl Sender {
         use core::hash::Hash;
         let Self { silent, request } = self;
         silent.hash(state);
-        // A request from an older epoch is never repeated, so it does not affect behavior.
+        // A vote request from an older epoch is never sent again, so leave it out of the hash.
         let request = request.map(|request| request.epoch);
         request.filter(|epoch| *epoch == current).hash(state);
     }

@@ -1,10 +1,11 @@
 //! Slot ownership: an owner index for each of the 16384 slots, and each owner's slot ranges.
 //!
-//! A claim wins a slot if the claimant has a greater configEpoch than the owner, if the slot is
-//! unassigned, or if the owner has stopped claiming it.
+//! A node *claims* the slots that it lists in its heartbeats. A claim wins a slot if the claimant
+//! has a greater configEpoch than the owner, if the slot is unassigned, or if the owner has stopped
+//! claiming it.
 //!
 //! A heartbeat that changes nothing costs one comparison of 2048 bytes. Reassigning a slot updates
-//! one index and two runs.
+//! one index, and the slot ranges of the old and the new owner.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -26,7 +27,7 @@ use crate::prefetch::Depth;
 use crate::runs::Runs;
 use crate::wire::{Header, Update};
 
-/// The owner index of an unassigned slot.
+/// The value in `SlotTable::by_slot` for a slot that has no owner.
 const FREE: u16 = u16::MAX;
 
 #[derive(Clone, Debug)]
@@ -34,7 +35,7 @@ struct Owner {
     id: NodeId,
     digest: u64,
     slots: Runs,
-    /// The XOR of [`Self::digest_with`] over the owner's slots.
+    /// A hash of this owner's set of slots: the XOR of [`Self::digest_with`] over all of them.
     held: u64,
     count: usize,
 }
@@ -50,7 +51,7 @@ impl Owner {
     }
 }
 
-/// The effects of applying a slot claim.
+/// The effects of applying the set of slots that another node claims in a heartbeat or an UPDATE.
 pub(crate) struct ClaimOutcome {
     /// The number of slots in the claim.
     pub(crate) claimed: usize,
@@ -60,11 +61,13 @@ pub(crate) struct ClaimOutcome {
     pub(crate) mine: SlotSet,
     /// The number of slots taken from the primary of this node's shard.
     pub(crate) from_my_shard: usize,
-    /// Whether this node's shard lost or gained a slot that was not being migrated that way.
+    /// Whether this node's shard gained or lost a slot other than through a slot migration that was
+    /// in progress.
     pub(crate) is_unexpected: bool,
     /// The primary of this node's shard, which may be this node.
     pub(crate) shard_primary: NodeId,
-    /// Whether the claim has slots already migrated here, so a greater epoch must override it.
+    /// Whether the claimant still lists a slot that was recently migrated to this node. This node
+    /// keeps the slot, and must take a greater configEpoch so that the other nodes agree.
     pub(crate) is_outdated: bool,
 }
 
@@ -80,19 +83,21 @@ pub(crate) enum Change {
 #[derive(Clone, Debug)]
 pub(crate) struct SlotTable {
     by_slot: Vec<u16>,
-    /// Owners by index; `None` is a vacant entry.
+    /// The nodes that own slots, indexed by the values in `by_slot`. `None` is a vacant entry.
     owners: Vec<Option<Owner>>,
     /// The indices of the vacant entries in `owners`.
     vacant: Vec<u16>,
     owner_ids: Ids,
     /// The index in `owners` for each ID in `owner_ids`.
     indices: Vec<u16>,
-    /// The cached owner index of this shard's primary, whose slots are in every outgoing packet.
+    /// The cached index in `owners` of this shard's primary. Every outgoing packet lists that
+    /// node's slots, so they are looked up often.
     ours: u16,
     assigned: usize,
     /// The XOR of the hashes of all (slot, owner) pairs, which can be updated incrementally.
     digest: u64,
-    /// Slots that their owner has stopped claiming. They stay assigned, but any claim wins them.
+    /// Slots that their owner no longer lists in its heartbeats. They stay assigned to it, but any
+    /// other node may take them regardless of its configEpoch.
     unclaimed: Box<SlotSet>,
     /// Whether `unclaimed` may be nonempty.
     any_unclaimed: bool,
@@ -192,8 +197,8 @@ impl SlotTable {
         self.give_all(nodes, [slot], id);
     }
 
-    /// Assigns slots to a node. A primary that gets its first slot becomes a target for replica
-    /// migration if any primary has replicas.
+    /// Assigns slots to a node. As in Redis, a primary that gets its first slot becomes a valid
+    /// target for replica migration, provided that some primary in the cluster has replicas.
     pub(crate) fn give_all(
         &mut self,
         nodes: &mut NodeTable,
@@ -340,8 +345,9 @@ impl SlotTable {
         index
     }
 
-    /// Returns whether the slots in a heartbeat equal the recorded slots of the sender or its
-    /// primary. If a primary's slots match, they are no longer considered unclaimed.
+    /// Returns whether the slots in a heartbeat equal the slots that this table has for the sender,
+    /// or for its primary if it is a replica. If so and the sender is a primary, its slots are
+    /// removed from the `unclaimed` set.
     pub(crate) fn confirm(&mut self, nodes: &NodeTable, header: &Header) -> bool {
         let Some(peer) = nodes.get(&header.sender) else {
             return true;
@@ -404,7 +410,8 @@ impl SlotTable {
             outcome.count += 1;
             self.give(nodes, slot, claimant);
             self.open.follow_owner(nodes, slot, claimant);
-            // If the previous owner lost its last slot, the claimant may be its successor.
+            // If the claimant took the previous owner's last slot, this may be a failover.
+            // Migrations from or to the previous owner then continue with the claimant.
             if let Some(owner) = owner.filter(|owner| !self.has_slots(owner)) {
                 self.open.replace(nodes, &owner, claimant);
             }
@@ -418,8 +425,9 @@ impl SlotTable {
         theirs.unwrap_or_default() < epoch || self.unclaimed.contains(slot)
     }
 
-    /// Returns an UPDATE for the first slot in `header` whose owner has a greater configEpoch. Any
-    /// further conflicts are corrected after the sender's next heartbeat.
+    /// Returns an UPDATE message that corrects the sender, if `header` claims a slot whose owner
+    /// has a greater configEpoch. The message covers only the owner of the first such slot. Other
+    /// conflicts are corrected after the sender's next heartbeat.
     pub(crate) fn correction(&self, nodes: &NodeTable, header: &Header) -> Option<Update> {
         let foreign = header.slots.difference(&self.slots_of(&header.sender));
         let owner = foreign.iter().find_map(|slot| {
@@ -489,7 +497,8 @@ impl SlotTable {
         foreign.map_or(Ok(()), |slot| Err(ImportError::NotOfSource(slot)))
     }
 
-    /// Takes the slots that the former primary was about to take, after this replica's promotion.
+    /// After this replica's promotion, takes the slots that its former primary was about to take
+    /// with `CLUSTER SETSLOT NODE`.
     pub(crate) fn take_promised(&mut self, nodes: &mut NodeTable) {
         let me = nodes.me().id;
         for slot in self.open.take_promised() {
@@ -500,15 +509,18 @@ impl SlotTable {
         self.open.keep_migrating(&mine);
     }
 
-    /// Takes importing slots that have been unclaimed for a node timeout, once every other primary
-    /// has had a chance to claim them. Otherwise source and target would redirect clients to each
-    /// other forever. Returns whether any slot was taken.
+    /// Takes ownership of the importing slots that no node has claimed for a node timeout. Returns
+    /// whether any slot was taken.
+    ///
+    /// This completes a migration in which only the source received `CLUSTER SETSLOT NODE`.
+    /// Otherwise source and target would redirect clients to each other forever. A slot is taken
+    /// only after every other live primary has sent a packet without claiming it.
     pub(crate) fn take_released(&mut self, nodes: &mut NodeTable, cx: &mut Context) -> bool {
         if self.open.importing().is_empty() || !nodes.me().is_primary() {
             return false;
         }
         let (now, timeout) = (cx.now.instant, cx.config.node_timeout);
-        // The owner either gave up the slot or was removed.
+        // A slot is free if its owner has stopped claiming it or was removed from the node table.
         let is_free = |slot: &Slot| self.unclaimed.contains(*slot) || self.owner(*slot).is_none();
         let imports = self.open.importing().keys().copied();
         let free: Vec<Slot> = imports.filter(is_free).collect();
@@ -529,7 +541,8 @@ impl SlotTable {
         !ready.is_empty()
     }
 
-    /// Asserts that the indices, runs and counts agree. Skips that scan if no slot changed owner.
+    /// Asserts that the per-slot owners, the slot ranges and the counts are consistent. Skips the
+    /// full scan if no slot changed owner since the last call.
     pub(crate) fn check(&mut self, nodes: &NodeTable) {
         self.open.check(nodes);
         if !core::mem::take(&mut self.unchecked) {
@@ -603,7 +616,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_with_the_same_owners_have_the_same_digest() {
+    fn slot_tables_with_the_same_owners_have_the_same_hash() {
         let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         let (mut one, mut other) = (SlotTable::new(), SlotTable::new());
         for n in 0..100 {
@@ -620,7 +633,7 @@ mod tests {
     }
 
     #[test]
-    fn cached_owner_index_is_ignored_after_reuse() {
+    fn slot_lookup_ignores_cached_owner_index_after_another_node_reuses_it() {
         let mut table = SlotTable::new();
         let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         table.give(nodes, slot(1), &a);

@@ -1,4 +1,5 @@
-//! The per-node work of a tick: connecting, pinging and detecting timeouts.
+//! The per-node work of the periodic tick (`clusterCron` in Redis): connecting, pinging and
+//! detecting timeouts.
 //!
 //! A tick checks only the nodes whose timers are due ([`crate::node_timers`]), so an idle tick is
 //! cheap for any cluster size.
@@ -15,7 +16,8 @@ use crate::notice::Notice;
 use crate::peer::Peer;
 use crate::rosters::proven_silence;
 
-/// Added to each deadline, because timeouts trigger only when an age is strictly above its limit.
+/// Added to each timer deadline. A timeout expires only when the elapsed time is strictly greater
+/// than its limit, so a check exactly at the deadline would be too early.
 const EPSILON: Duration = Duration::from_micros(1);
 
 /// The maximum number of connections opened per tick. This spreads out the load when a large
@@ -27,12 +29,14 @@ const DIALS_MAX: usize = 100;
 pub(crate) enum Action {
     Nothing,
     Ping(LinkId),
-    /// A ping is due, but the node is not connected yet or has no address. The timeout starts now.
+    /// A ping is due but cannot be sent, because the node is not connected or has no address. Start
+    /// the node timeout as if the ping had been sent.
     StartTimeout,
     Suspect,
     /// Flag the node PFAIL because its port keeps refusing connections.
     SuspectRefused,
-    /// The node is in PFAIL and has no address, so it may have to be marked FAIL without reports.
+    /// The node is PFAIL and has no address. Check whether to flag it FAIL, which for such a node
+    /// does not depend on failure reports.
     CheckLost,
 }
 
@@ -40,7 +44,8 @@ pub(crate) enum Action {
 /// per-tick limit are scheduled for later ticks.
 pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick: Instant) {
     let me = cluster.my_id();
-    // Start after this node's own ID, so that all nodes do not dial the same peers first.
+    // If not all nodes can be dialed in this tick, start with the IDs after this node's own.
+    // Otherwise every node would dial the same peers first.
     let first = if due.len() > DIALS_MAX {
         due.partition_point(|id| *id < me)
     } else {
@@ -58,7 +63,8 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
         }
     }
     if wanted.len() > DIALS_MAX {
-        // Dial the longest-waiting node first, as a node is suspected only after being dialed.
+        // Dial the nodes that have waited longest first. A dead node's timeout starts only when it
+        // is first dialed, so postponing a node repeatedly would delay its PFAIL flag.
         wanted.sort_by_key(|(since, _)| *since);
     }
     let Cluster {
@@ -75,8 +81,9 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
     }
 }
 
-/// Returns whether a node should be dialed. First closes its overfull links, expires its handshake
-/// and schedules DNS lookups, as needed.
+/// Returns whether a connection to the node should be opened now. Before that, closes the node's
+/// links that exceed the send buffer limit, removes the node if its handshake has timed out, and
+/// requests DNS lookups if it is unreachable.
 fn needs_connection(cluster: &mut Cluster, id: &NodeId) -> bool {
     free_overfull_links(cluster, id);
     let Cluster {
@@ -180,8 +187,9 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
     }
 }
 
-/// Returns whether to reconnect because a ping is unanswered for half the node timeout; only the
-/// connection may be dead. If the peer still sends on its own link, the full timeout applies.
+/// Returns whether the outbound link should be closed and reopened, because the connection may be
+/// broken although the peer is alive. That is assumed when a ping is unanswered for half the node
+/// timeout, or for the full timeout if the peer still sends packets on its own connection.
 fn has_dead_link(cluster: &Cluster, peer: &Peer) -> bool {
     let cx = &cluster.cx;
     let timeout = cx.config.node_timeout;
@@ -193,8 +201,8 @@ fn has_dead_link(cluster: &Cluster, peer: &Peer) -> bool {
     is_old && (is_silent || is_unanswered)
 }
 
-/// Reschedules a node after a check. An idle node needs no timer while rosters report it as seen,
-/// and neither does an unreachable node while it waits in the redial queue.
+/// Sets the time of a node's next check. Two kinds of nodes get no timer: a healthy node that other
+/// nodes keep reporting as seen, and an unreachable node that is waiting in the reconnect queue.
 pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;
@@ -207,9 +215,11 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     }
 }
 
-/// Marks a node idle after its PONG if possible, which cancels the now useless ping timer.
+/// Cancels a node's ping timeout timer after its PONG has arrived, if the node needs no further
+/// checks for as long as other nodes report it as seen.
 pub(crate) fn end_wait(cluster: &mut Cluster, id: &NodeId) {
-    // A node with a DNS lookup schedule needs one more tick to clear it.
+    // Keep the timer of a node that has DNS lookups scheduled. One more check is needed to cancel
+    // those lookups.
     let peer = cluster.nodes.get(id).filter(|peer| peer.search.is_none());
     if peer.is_some_and(|peer| may_idle(cluster, peer)) {
         cluster.nodes.set_idle(id, cluster.cx.now.instant);
@@ -225,8 +235,9 @@ fn may_idle(cluster: &Cluster, peer: &Peer) -> bool {
             .is_covered_by_rosters(peer, &cluster.cx.config)
 }
 
-/// Returns the earliest time at which a node may need work, allowing for a PONG in the meantime
-/// that makes another ping due.
+/// Returns the earliest time at which a tick may have work to do for a node. The result is at most
+/// one ping interval away, because a PONG may arrive at any moment and make the next ping due one
+/// interval later.
 fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let Cluster {
         cx, nodes, links, ..
@@ -249,7 +260,8 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         && proven_silence(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
-        // PFAIL is set up to one tick after the timeout, and `CheckLost` needs a later tick.
+        // Check a node without an address two ticks after its timeout. It is flagged PFAIL up to
+        // one tick after the timeout, and only a later tick can flag it FAIL.
         (!peer.has_address()).then(|| peer.address_lost_at + timeout + config.timing.tick * 2),
         peer.redial.not_before(),
         peer.search.map(|search| search.next()),
@@ -257,7 +269,8 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         waits.map(|since| since + half),
         waits.map(|since| since + timeout),
         last.map(|at| at + silence_limit),
-        // The next roster may complete the evidence for PFAIL, so check again on the next tick.
+        // The peer can be flagged PFAIL as soon as enough rosters (last-seen reports from other
+        // nodes) confirm its silence. One may arrive at any time, so check on every tick.
         others_decide.then(|| now + config.timing.tick / 2),
         waits.is_none().then(|| pong + interval),
         gone.map(|(since, limit)| since.max(peer.data_received.unwrap_or(since)) + limit),
@@ -363,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn many_dead_nodes_are_all_suspected_and_redialed_at_limited_rate() {
+    fn many_dead_nodes_are_all_flagged_pfail_and_redialed_at_limited_rate() {
         let (mut gossip, mut now) = with_dead_peers(200);
         let mut dialed = dial_for(&mut gossip, &mut now, 6000, |_| false);
         assert_eq!(dialed.len(), 60 * REDIALS_PER_TICK);
@@ -379,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn packet_from_node_bypasses_redial_queue() {
+    fn unreachable_node_that_sends_a_packet_is_redialed_without_rate_limit() {
         let (mut gossip, mut now) = with_dead_peers(200);
         let waiting = gossip.nodes().filter(|peer| peer.redial.waits());
         let waiting: Vec<_> = waiting
@@ -403,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn tick_checks_few_nodes_in_large_cluster() {
+    fn periodic_tick_does_not_check_every_node_in_large_cluster() {
         let mut now = Now::default();
         let count = 500;
         let mut gossip = with_peers(count, Config::new(1, 2));

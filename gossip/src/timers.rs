@@ -1,8 +1,9 @@
-//! The timing parameters and the tick schedule.
+//! The timing parameters, and the schedule of the periodic tick.
 //!
-//! Redis runs its periodic work every 100 ms, and peers can observe that rhythm: a handshake starts
-//! within a tick, and a random ping is sent every tenth tick. The only deadline is therefore the
-//! next tick, and all other timeouts are ages compared with the current time.
+//! Redis runs its periodic cluster work every 100 ms, and peers can observe that: a handshake
+//! starts within one tick, and a random peer is pinged on every tenth tick. Shoal keeps this
+//! schedule. Timeouts therefore have no timers of their own, and are checked on ticks by comparing
+//! an elapsed time with its limit.
 
 use core::time::Duration;
 
@@ -15,11 +16,14 @@ use shoal_slots::Instant;
 pub struct Timing {
     /// The period of the cron tick.
     pub tick: Duration,
-    /// The number of ticks between random pings. `Config::rosters` may shorten the interval.
+    /// The number of ticks between two pings to a randomly chosen peer. With
+    /// [`Config::rosters`](crate::Config::rosters) and a short node timeout, the interval may be
+    /// shorter.
     pub random_ping_ticks: u64,
     /// The number of peers sampled for a random ping; the one with the oldest pong is pinged.
     pub random_ping_draws: u32,
-    /// `cluster-ping-interval`: the pong age that triggers a ping; `None` is half the node timeout.
+    /// `cluster-ping-interval`: a peer is pinged when its last pong is older than this. `None`
+    /// means half the node timeout.
     pub ping_interval: Option<Duration>,
     /// The divisor of the node timeout that gives the maximum reconnect backoff; 4 means a quarter.
     /// Zero disables the backoff and the redial queue, so peers are dialed on every tick.
@@ -33,10 +37,11 @@ pub struct Timing {
     pub report_validity_timeouts: u32,
     /// How long a primary with slots stays FAIL even if it is reachable again, in node timeouts.
     pub fail_undo_timeouts: u32,
-    /// The lower bound of the rejoin delay: the node timeout for which a primary waits before
-    /// serving after it was in a minority partition.
+    /// The lower bound of the rejoin delay. After a minority partition, a primary waits for one
+    /// node timeout, clamped to these bounds, before it serves clients again.
     pub rejoin_delay_min: Duration,
-    /// The upper bound of the rejoin delay.
+    /// The upper bound of the time that a primary waits after a minority partition before it serves
+    /// clients again.
     pub rejoin_delay_max: Duration,
     /// The delay after startup before a primary accepts commands.
     pub writable_delay: Duration,
@@ -76,12 +81,13 @@ pub(crate) struct Ticker {
     next: Instant,
     /// The number of elapsed periods, including skipped ticks.
     count: u64,
-    /// The value of `count` at the previous tick.
+    /// The value of `count` at the previous tick that was not skipped.
     before: u64,
 }
 
 impl Ticker {
-    /// Starts the count at `phase`, so that nodes that start together ping on different ticks.
+    /// Creates a schedule whose tick count starts at `phase`. Work that runs on every nth tick then
+    /// falls on different ticks for nodes that start at the same time.
     pub(crate) fn new(now: Instant, phase: u16) -> Self {
         Self {
             next: now,
@@ -103,7 +109,8 @@ impl Ticker {
         self.next + period.saturating_mul(left)
     }
 
-    /// Returns whether a tick is due, and advances the schedule if so. Missed ticks merge into one.
+    /// Returns whether a tick is due, and advances the schedule if so. If several periods have
+    /// passed, only one tick is due.
     pub(crate) fn due(&mut self, now: Instant, period: Duration) -> bool {
         if now < self.next {
             return false;
@@ -118,7 +125,8 @@ impl Ticker {
         true
     }
 
-    /// Returns whether the latest tick reached or passed a multiple of `ticks`.
+    /// Returns whether work that runs once per `ticks` ticks is due, because the tick count has
+    /// reached or passed a multiple of `ticks` since the previous tick.
     pub(crate) const fn every(&self, ticks: u64) -> bool {
         ticks != 0 && self.count / ticks > self.before / ticks
     }
@@ -129,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn late_call_ticks_once_and_early_call_does_not_tick() {
+    fn ticker_fires_once_when_polled_late_and_not_at_all_when_polled_early() {
         let period = Duration::from_millis(100);
         let at = Instant::from_micros;
         let mut ticker = Ticker::new(Instant::ORIGIN, 0);
@@ -144,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn next_of_predicts_every_tenth_tick() {
+    fn ticker_predicts_time_of_every_tenth_tick() {
         let period = Duration::from_millis(100);
         let mut ticker = Ticker::new(Instant::ORIGIN, 0);
         for _ in 0..3 {

@@ -29,12 +29,15 @@ pub struct Coordinator {
     migration: Migration,
     pub(crate) options: Options,
     data: DataStatus,
-    /// Time of the last liveness report from the data plane.
+    /// When the data plane (the part of the node that executes client commands) last reported that
+    /// it is responsive.
     data_alive_at: Instant,
     loading: bool,
-    /// The primary in the last [`Output::Replicate`], while this node is a replica.
+    /// The primary that the last [`Output::Replicate`] told the driver to replicate from. `None`
+    /// while this node is a primary.
     replicated: Option<Source>,
-    /// Whether the cluster view has changed since the last replica migration check.
+    /// Whether the nodes or slot owners have changed since this replica last checked if it should
+    /// migrate to an orphaned primary.
     view_changed: bool,
     outputs: VecDeque<Output>,
     pub(crate) now: Now,
@@ -87,7 +90,8 @@ impl Coordinator {
         self.gossip.text_to_save(dialect)
     }
 
-    /// Like [`Self::text_to_save`], but returns the text in parts. See [`Gossip::parts_to_save`].
+    /// Like [`Self::text_to_save`], but returns nodes.conf as shared chunks instead of copying it
+    /// into one string. See [`Gossip::parts_to_save`].
     #[must_use]
     pub fn parts_to_save(&mut self, dialect: Dialect) -> NodesConfText {
         self.gossip.parts_to_save(dialect)
@@ -221,8 +225,9 @@ impl Coordinator {
                 }
                 Some(shoal_gossip::Output::Event(event)) => event.dispatch(&mut Handler(self)),
                 None => {
-                    // Run before the failover actions. If a failover ends a write pause, the paused
-                    // writes must resume only after this node has become a replica.
+                    // Start replicating from a new primary before running the failover actions. One
+                    // of them may resume the writes that a manual failover paused, and that must
+                    // happen only after this node has become a replica.
                     self.follow_primary();
                     if self.outputs.is_empty() && !self.dispatch_action() {
                         return None;
@@ -271,22 +276,26 @@ impl Coordinator {
         self.gossip.set_silent(self.is_stuck());
     }
 
-    /// Returns `true` if the data plane is unresponsive or still loading. Such a node neither votes
-    /// nor runs for election, because it sends nothing on the cluster bus.
+    /// Returns `true` if this node cannot execute client commands, because its data plane is
+    /// unresponsive or is still loading the dataset. Such a node sends nothing on the cluster bus,
+    /// so it neither votes nor runs for election.
     fn is_stuck(&self) -> bool {
         let mut timeout = self.gossip.config().node_timeout;
         if self.manual.awaits_pause() {
-            // A manual failover is waiting for the write pause, so give up on this primary sooner.
+            // A manual failover is waiting for this primary to pause writes. If the data plane does
+            // not respond, declare it stuck sooner than usual.
             timeout /= 4;
         }
-        // A timeout shorter than a few report intervals would cause false positives.
+        // The data plane reports only once per `data_turn`. Allow three such intervals, so that a
+        // very short node timeout does not make a healthy data plane appear stuck.
         let timeout = timeout.max(3 * self.options.data_turn);
         self.loading || self.now.instant - self.data_alive_at > timeout
     }
 
     fn handle_data_status(&mut self, status: DataStatus) {
         self.data = status;
-        // After a change of primary, the data plane may still report on the previous one.
+        // Just after this replica switches primaries, a replication status may still describe the
+        // link to the previous primary.
         let is_current = status.primary.is_some() && status.primary == self.gossip.myself().primary;
         if is_current && matches!(status.link, PrimaryLink::Up { .. }) {
             self.gossip.set_data_copied();
@@ -296,7 +305,8 @@ impl Coordinator {
         self.poll_election();
     }
 
-    /// Returns this node's replication offset, or zero if its data came from another shard.
+    /// Returns this node's replication offset. Returns zero if this replica has moved to another
+    /// shard and still holds the old shard's data.
     fn offset(&self) -> ReplOffset {
         if self.gossip.has_foreign_data() {
             ReplOffset(0)
@@ -305,8 +315,9 @@ impl Coordinator {
         }
     }
 
-    /// Reports the processed offset to the manual failover. Skips a replica that has never synced,
-    /// because its offset of zero would match that of a primary with an empty stream.
+    /// Passes this replica's replication offset to the manual failover, which waits for it to reach
+    /// the primary's. Does nothing if the replica has never synced: its offset of zero would look
+    /// caught up with a primary whose offset is also zero.
     fn report_progress(&mut self) {
         if !matches!(self.data.link, PrimaryLink::Never) {
             self.manual.processed(self.data.offset);
@@ -352,9 +363,11 @@ impl Coordinator {
         }
     }
 
-    /// Emits [`Output::StopReplicating`] if needed. Promotion precedes the view that routes writes
-    /// to this node, and demotion follows the view that routes them away, so that clients never get
-    /// READONLY errors.
+    /// Emits [`Output::StopReplicating`] if this node was replicating.
+    ///
+    /// A promoted replica stops replicating before the [`Output::View`] that routes writes to it. A
+    /// demoted primary starts replicating only after the view that routes writes away. With this
+    /// order, clients never get READONLY errors.
     fn stop_replicating(&mut self) {
         if self.replicated.take().is_some() {
             self.outputs.push_back(Output::StopReplicating);
@@ -367,7 +380,8 @@ impl Coordinator {
             action.dispatch(&mut Handler(self));
         } else if let Some(action) = self.voter.poll_action() {
             match action {
-                // `send_vote` queues the save ahead of the vote, so the epoch reaches disk first.
+                // Confirm the save right away. `send_vote` queues an fsync of nodes.conf ahead of
+                // the vote packet, so the epoch still reaches the disk before the vote is sent.
                 VoterAction::Persist { epoch } => self.voter.persisted(epoch),
                 VoterAction::SendVote { to, epoch } => {
                     self.notify(Notice::Voted { to, epoch });
@@ -389,8 +403,9 @@ impl Coordinator {
         let before = self.election.last_refusal();
         let mut facts = self.election_facts();
         if facts.primary_failed {
-            // Include PFAIL primaries, which are about to be flagged FAIL, so that shards that fail
-            // together are staggered from the first election on.
+            // When several primaries fail together, their replicas stagger their elections so that
+            // they do not compete for votes. Count PFAIL primaries too, because they are about to
+            // be flagged FAIL.
             facts.failed_primaries.extend(self.gossip.unwell_voters());
         }
         self.election.handle_timeout(self.now, &facts);
@@ -408,8 +423,9 @@ impl Coordinator {
         facts::election(&self.gossip, self.data.link, self.offset(), manual)
     }
 
-    /// Migrates this replica to an orphaned primary if it is the chosen one. While there are no
-    /// orphans, only a view change can alter the result.
+    /// Moves this replica to an orphaned primary (one without working replicas), if replica
+    /// migration selects it. While no primary is orphaned, the check runs only after the nodes or
+    /// slots have changed.
     fn migrate_if_due(&mut self) {
         let changed = core::mem::take(&mut self.view_changed);
         if self.gossip.my_role() == Role::Primary || !(changed || self.migration.sees_orphans()) {
@@ -429,7 +445,8 @@ impl Coordinator {
     }
 
     fn take_over(&mut self, epoch: Epoch) {
-        // The first PONGs are part of the manual failover, so end it only after the broadcast.
+        // The PONGs that announce the promotion belong to the manual failover, if one is in
+        // progress. End the manual failover only after `promote_self` has broadcast them.
         self.gossip.promote_self(self.now, epoch);
         self.notify(Notice::TookOver { epoch });
         self.outputs.push_back(Output::NameSlots);
@@ -437,8 +454,8 @@ impl Coordinator {
         self.manual.end(ManualEnd::Done);
     }
 
-    /// Takes over from a primary that is shutting down. Its request was the last command in the
-    /// replication stream, so a forced failover loses no writes.
+    /// Starts a forced failover because the primary is shutting down and asked this replica to take
+    /// over. That request was the last command in the replication stream, so no writes are lost.
     fn take_over_on_shutdown(&mut self) {
         let facts = facts::manual(&self.gossip);
         let accepted = self.manual.request(self.now, ManualKind::Force, &facts);
@@ -449,7 +466,8 @@ impl Coordinator {
     }
 }
 
-/// Handles events and actions. A separate type keeps these trait methods out of the public API.
+/// Implements the callback traits of the membership and failover state machines for a
+/// [`Coordinator`]. A separate type keeps those trait methods out of the public API.
 struct Handler<'a>(&'a mut Coordinator);
 
 impl EventHandler for Handler<'_> {
@@ -490,7 +508,8 @@ impl EventHandler for Handler<'_> {
         self.0.notify(Notice::NodeRecovered(node));
     }
 
-    // The node table already reflects these changes and is read on demand.
+    // These three events need no action, because roles, members and addresses are read from the
+    // node table whenever they are needed.
     fn role_changed(&mut self, _: NodeId) {}
     fn node_removed(&mut self, _: NodeId) {}
     fn primary_address_changed(&mut self) {}
@@ -525,7 +544,8 @@ impl EventHandler for Handler<'_> {
             config_epoch: request.config_epoch,
             force: request.force,
         };
-        // Vote requests also reach non-voters, whose refusals are not worth logging.
+        // Vote requests are broadcast to all nodes. Do not log a denied vote if the only reason is
+        // that this node is not a primary with slots.
         let considered = node.voter.consider(node.now, &asked, &facts);
         let refusal = considered.err();
         if let Some(why) = refusal.filter(|why| *why != VoteRefusal::NotVoting) {
@@ -627,7 +647,8 @@ impl ManualHandler for Handler<'_> {
         self.0.outputs.push_back(Output::PauseWrites { until });
     }
 
-    /// Only the first call matters, because `Gossip` repeats the ping on every tick.
+    /// Starts sending the final replication offset to the replica that requested a manual failover.
+    /// Later calls do nothing, because `Gossip` then pings that replica on every tick.
     fn ping_replica(&mut self, _: NodeId) {
         if !self.0.gossip.is_paused() {
             self.0.gossip.set_paused(true);

@@ -15,13 +15,14 @@ impl Coordinator {
         self.gossip.forget_chance();
     }
 
-    /// Expires the wait for a reply from `node`, as if the node timeout had elapsed.
+    /// Flags `node` PFAIL, as if it had been unresponsive for the node timeout.
     pub fn wait_is_over(&mut self, now: Now, node: &NodeId) {
         self.now = now;
         self.gossip.wait_is_over(now, node);
     }
 
-    /// Expires the election delay or the retry delay.
+    /// Lets this replica start an election now, as if its election delay or retry delay had
+    /// elapsed.
     pub fn delay_is_over(&mut self, now: Now) {
         self.now = now;
         let timing = self.options.timing;

@@ -9,8 +9,9 @@ use shoal_replication::{
 };
 use shoal_slots::{ClusterState, NodeId, ReplOffset};
 
-/// Builds the inputs of an election. `manual` is whether a manual failover may start. The caller
-/// fills in `failed_primaries`, which can be long and only matters to a scheduled candidate.
+/// Collects the cluster state that a replica's election depends on. `manual` is whether a manual
+/// failover may start. `failed_primaries` is left empty for the caller to fill in, because the list
+/// can be long and is needed only when this replica's primary has failed.
 pub(crate) fn election(
     gossip: &Gossip,
     link: PrimaryLink,

@@ -22,7 +22,8 @@ pub struct Options {
     pub migration_barrier: usize,
     /// `tls-replication`: replicas dial the TLS port of their primary.
     pub tls_replication: bool,
-    /// Interval between the data plane's liveness reports ([`Input::DataTurned`]).
+    /// The interval at which the data plane, which executes client commands, reports that it is
+    /// responsive ([`Input::DataTurned`]).
     pub data_turn: Duration,
 }
 
@@ -42,7 +43,7 @@ impl Options {
 /// This node's replication progress. The offset is sent in heartbeats and ranks candidates.
 #[derive(Clone, Copy, Debug)]
 pub struct DataStatus {
-    /// The primary that the data plane replicates from, if any.
+    /// The primary that this node currently replicates from, if any.
     pub primary: Option<NodeId>,
     /// Bytes of the replication stream that were produced (by a primary) or applied (by a replica).
     pub offset: ReplOffset,
@@ -81,12 +82,13 @@ pub enum Input<'a> {
     Options(Box<Config>, Options),
     /// The replication offset or the state of the replication link changed.
     Data(DataStatus),
-    /// The data plane was responsive at this time. After a node timeout without this report, the
-    /// node stops sending on the cluster bus, so that it is failed over like a hung redis-server.
+    /// The data plane, which executes client commands, was responsive at this time. After a node
+    /// timeout without this report, the node stops sending on the cluster bus, so that it is failed
+    /// over like a hung Redis server.
     DataTurned(Instant),
     /// The dataset is loading at startup. The node sends no packets until [`Input::Loaded`].
     Loading,
-    /// The dataset is loaded and has keys in these slots.
+    /// The dataset has finished loading, and has keys in these slots.
     Loaded(&'a SlotSet),
     /// Whether this node has lost the keys of its slots. While `true`, it serves no requests and a
     /// replica may take over.
@@ -94,7 +96,8 @@ pub enum Input<'a> {
     /// Writes are paused, as [`Output::PauseWrites`](crate::Output::PauseWrites) requested, with
     /// the replication stream at this offset.
     WritesPaused(ReplOffset),
-    /// The primary is shutting down and asked this replica to take over. Its stream has ended.
+    /// The primary is shutting down and has asked this replica to take over. That request was the
+    /// last command in its replication stream.
     PrimaryEnds,
     /// The primary replicated a `CLUSTER SETSLOT` that it is about to execute.
     PrimarySetsSlot {
@@ -103,7 +106,8 @@ pub enum Input<'a> {
         /// The subcommand, as the primary received it.
         action: SetSlot<'a>,
     },
-    /// A full resync replaced the dataset. The primary will resend its open slots.
+    /// A full resync replaced this replica's dataset. The replica discards its migrating and
+    /// importing slots, which the primary then sends again.
     Copied,
     /// A client of this node published a message.
     Publish {
@@ -193,7 +197,7 @@ pub enum Order<'a> {
     },
 }
 
-/// The result of a successful [`Order`].
+/// The result of a successful administrative [`Order`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Answer {
     /// The command succeeded.

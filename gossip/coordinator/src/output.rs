@@ -36,7 +36,8 @@ pub enum Output {
         /// Whether the file must be synced to disk before any later output is executed.
         fsync: bool,
     },
-    /// The slot map has changed. Install the new cluster view.
+    /// The nodes or slot owners have changed. Rebuild the routing table for client commands from
+    /// [`Cluster::view`](shoal_gossip::Cluster::view).
     View,
     /// Start replicating from this primary. Emitted again if its address changes.
     Replicate {
@@ -53,9 +54,9 @@ pub enum Output {
     DropAll,
     /// These slots belong to another node: delete their keys.
     DropSlots(Box<SlotSet>),
-    /// This node was promoted. Report the slots that have keys with
-    /// [`Input::Loaded`](crate::Input::Loaded), because the old primary may have been importing or
-    /// giving away slots.
+    /// This replica was promoted. Report which slots have keys, using
+    /// [`Input::Loaded`](crate::Input::Loaded). If the old primary was migrating slots, the dataset
+    /// may have keys in slots that this node does not own.
     NameSlots,
     /// Pause client writes, then report the final offset with
     /// [`Input::WritesPaused`](crate::Input::WritesPaused).
@@ -65,7 +66,8 @@ pub enum Output {
     },
     /// Resume the paused writes.
     ResumeWrites,
-    /// Report [`Input::Data`](crate::Input::Data) as soon as this offset has been applied.
+    /// A manual failover is waiting for this replica to catch up. Report
+    /// [`Input::Data`](crate::Input::Data) as soon as the replication offset reaches this value.
     AwaitOffset(ReplOffset),
     /// Deliver a Pub/Sub message to this node's subscribers.
     Deliver {
@@ -101,7 +103,7 @@ pub enum Notice {
         /// The primary.
         primary: NodeId,
     },
-    /// This replica is migrating to an orphaned primary.
+    /// This replica is migrating to an orphaned primary (one without working replicas).
     Migrates {
         /// The primary.
         to: NodeId,
@@ -154,7 +156,7 @@ pub enum Notice {
     ManualIgnored {
         /// The sender of the request.
         by: NodeId,
-        /// The reason for ignoring it.
+        /// The reason why the manual failover request was ignored.
         why: PauseRefusal,
     },
     /// A manual failover timed out.

@@ -6,9 +6,9 @@ use crate::member::Order;
 use crate::nodes::{A, B, C, D, E};
 use crate::scenario::{Limits, Scenario};
 
-/// The slot that is migrated: the first slot of A.
+/// The slot that the migration scenarios move: the first slot of primary A.
 const SLOT: u16 = 0;
-/// A slot of B.
+/// A slot of primary B, for the scenario with two concurrent migrations.
 const OTHER_SLOT: u16 = 6000;
 
 impl Scenario {
@@ -31,7 +31,8 @@ impl Scenario {
         }
     }
 
-    /// Returns a scenario in which A has crashed and its replicas run up to `tries` elections.
+    /// Returns a scenario in which primary A has crashed and its replicas run up to `tries`
+    /// elections.
     #[must_use]
     pub fn election(tries: u8) -> Self {
         let mut scenario = Self::new("election");
@@ -41,7 +42,8 @@ impl Scenario {
         scenario
     }
 
-    /// Like [`Self::election`], but A may restart at any time with its stale state.
+    /// Returns a scenario in which primary A has crashed and its replicas run up to `tries`
+    /// elections. A may restart at any time with its outdated nodes.conf.
     #[must_use]
     pub fn return_of_the_primary(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -51,7 +53,8 @@ impl Scenario {
         scenario
     }
 
-    /// Like [`Self::election`], but A is running and the other nodes only suspect it.
+    /// Returns a scenario in which primary A keeps running, but the other nodes may time out on it.
+    /// Its replicas run up to `tries` elections.
     #[must_use]
     pub fn partition(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -60,7 +63,8 @@ impl Scenario {
         scenario
     }
 
-    /// Like [`Self::election`], but voter B may crash and restart up to `crashes` times.
+    /// Returns a scenario in which primary A has crashed and its replicas run up to `tries`
+    /// elections. Primary B, which votes in them, may crash and restart up to `crashes` times.
     #[must_use]
     pub fn forgetful_voter(tries: u8, crashes: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -71,7 +75,8 @@ impl Scenario {
         scenario
     }
 
-    /// Like [`Self::election`], but an operator also assigns one of A's slots to B.
+    /// Returns a scenario in which primary A has crashed and its replicas run up to `tries`
+    /// elections. Meanwhile an operator assigns one of A's slots to primary B.
     #[must_use]
     pub fn slot_of_the_dead(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -81,7 +86,8 @@ impl Scenario {
         scenario
     }
 
-    /// Returns a scenario with `CLUSTER FAILOVER` on D and then, optionally, on E.
+    /// Returns a scenario with `CLUSTER FAILOVER` on replica D and then, optionally, on replica E
+    /// of the same primary.
     #[must_use]
     pub fn manual_failover(first: ManualKind, second: Option<ManualKind>) -> Self {
         let mut scenario = Self::new("manual failover");
@@ -91,7 +97,8 @@ impl Scenario {
         scenario
     }
 
-    /// Returns a scenario in which both replicas use `TAKEOVER` and can pick the same epoch.
+    /// Returns a scenario in which two replicas of one primary both run
+    /// `CLUSTER FAILOVER TAKEOVER`, and so can pick the same config epoch.
     #[must_use]
     pub fn epoch_collision() -> Self {
         use ManualKind::Takeover;
@@ -114,7 +121,7 @@ impl Scenario {
         scenario
     }
 
-    /// Like [`Self::slot_migration`], but A and B may crash and restart.
+    /// Like [`Self::slot_migration`], but the source and the target may crash and restart.
     #[must_use]
     pub fn slot_migration_with_crashes(crashes: u8) -> Self {
         let mut scenario = Self::slot_migration();
@@ -124,7 +131,7 @@ impl Scenario {
         scenario
     }
 
-    /// Like [`Self::slot_migration`], but A may be flagged FAIL during the migration.
+    /// Like [`Self::slot_migration`], but the source may be flagged FAIL during the migration.
     #[must_use]
     pub fn slot_migration_with_failure(tries: u8) -> Self {
         let mut scenario = Self::slot_migration();
@@ -134,7 +141,8 @@ impl Scenario {
         scenario
     }
 
-    /// Like [`Self::slot_migration`], but with a manual failover to D during the migration.
+    /// Like [`Self::slot_migration`], but with a manual failover in the source shard during the
+    /// migration.
     #[must_use]
     pub fn slot_migration_with_failover() -> Self {
         let mut scenario = Self::slot_migration();
@@ -145,7 +153,8 @@ impl Scenario {
         scenario
     }
 
-    /// Returns a scenario in which B migrates one slot to C while it imports another from A.
+    /// Returns a scenario in which primary B migrates one slot to primary C while it imports
+    /// another from primary A.
     #[must_use]
     pub fn two_slot_migrations() -> Self {
         let mut scenario = Self::new("two slot migrations");

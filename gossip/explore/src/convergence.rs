@@ -15,12 +15,13 @@ const ROUNDS_MAX: usize = 30;
 
 type Members = [MemberId; SIZE];
 
-/// The states already known to converge.
+/// The cluster states from which all nodes are already known to reach agreement on the slot owners.
 #[derive(Default)]
 pub(crate) struct Convergent(HashSet<Members, FixedState>);
 
 impl Convergent {
-    /// Checks that all nodes eventually agree on slot ownership, after restarting those that can.
+    /// Checks that all nodes eventually agree on slot ownership if no more faults occur. First
+    /// restarts the crashed nodes that the scenario allows to restart.
     pub(crate) fn check(
         &mut self,
         world: &mut World,

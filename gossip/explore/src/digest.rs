@@ -1,4 +1,5 @@
-//! A 128-bit hash of a node's relevant state.
+//! A 128-bit hash of the node state that affects behavior. The model checker treats nodes with
+//! equal hashes as the same state.
 
 use core::fmt::{self, Write};
 use core::hash::{BuildHasher, Hash, Hasher};

@@ -25,7 +25,8 @@ pub(crate) struct Summary {
     /// A hash of this node's slot map.
     table: u64,
     covered: bool,
-    /// The violation to report if the cluster converges with the node in this state.
+    /// The error to report if the cluster stops changing while the node is in this state. Such a
+    /// state is allowed only temporarily.
     final_violation: Option<String>,
     /// This node's slot map as text.
     pub(crate) owners: String,
@@ -69,8 +70,11 @@ impl Summary {
     }
 }
 
-/// Checks that no two nodes were elected in the same epoch. If `unique_epochs` is set, also checks
-/// that no two nodes serve a slot with the same epoch. An epoch bump without votes can break that.
+/// Checks that no two nodes were elected in the same epoch.
+///
+/// If `unique_epochs` is set, also checks that no two nodes serve the same slot with the same
+/// config epoch. That holds only if all epochs come from elections, because two nodes can bump
+/// their epochs to the same value without a vote.
 pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Result<(), String> {
     for (index, one) in members.iter().enumerate() {
         for other in members.iter().skip(index + 1) {
@@ -104,7 +108,10 @@ pub(crate) fn ranges(slots: &SlotSet) -> String {
     slots.ranges().map(text).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the violation, if any, that this node's state would be in a converged cluster.
+/// Checks the conditions that a node must meet once the cluster has stopped changing, and returns
+/// an error message if one fails. Its shard must own slots, it must own the slots that were
+/// migrated to it, and no owner with an older epoch may have taken slots that it won in an
+/// election.
 fn final_violation(who: Who, gossip: &Gossip, record: &Record) -> Option<String> {
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);

@@ -13,7 +13,8 @@ use crate::record::{Outcome, Record};
 
 /// The replication offset of every node. It is constant because the model has no writes.
 const OFFSET: ReplOffset = ReplOffset(1);
-/// A duration that never elapses, because the search triggers timeouts itself.
+/// A duration that never elapses in the model. The model checker triggers timeouts explicitly
+/// instead of advancing the clock.
 const NEVER: Duration = Duration::from_secs(3600);
 
 /// An event at one node.
@@ -35,7 +36,7 @@ pub(crate) enum Event<'a> {
     Crash,
     /// The process restarts.
     Start {
-        /// Whether saves without fsync reached the disk.
+        /// Whether the writes to nodes.conf that were not followed by an fsync survived the crash.
         newest: bool,
     },
     /// This peer has restarted, so the links to it are reopened.
@@ -74,7 +75,8 @@ pub(crate) struct Process {
 }
 
 fn timing() -> Timing {
-    // A zero node timeout disables the pause between votes, so only epochs prevent double voting.
+    // Voters normally wait two node timeouts between votes for the same shard. A zero timeout
+    // removes that wait, so the search checks that epochs alone prevent double voting.
     let mut timing = Timing::redis(Duration::ZERO);
     timing.election_delay = NEVER;
     timing.election_jitter = Duration::ZERO;
@@ -165,7 +167,7 @@ impl Process {
         self.node.gossip().current_epoch()
     }
 
-    /// Passes an input that is expected not to fail to the coordinator.
+    /// Passes an input to the coordinator, and asserts that it is accepted.
     fn report(&mut self, input: Input<'_>) {
         let taken = self.node.handle(self.now, input);
         debug_assert!(taken.is_ok(), "{taken:?}");
@@ -179,7 +181,8 @@ impl Process {
         }
     }
 
-    /// Reports a completed sync, because replication is instantaneous in the model.
+    /// Reports to the coordinator that this replica is in sync with its primary. Replication takes
+    /// no time in the model.
     fn complete_sync(&mut self) {
         let status = DataStatus {
             primary: self.node.gossip().myself().primary,
@@ -191,7 +194,8 @@ impl Process {
         self.report(Input::Data(status));
     }
 
-    /// Closes the links to `peers`, accepts new inbound links, and ticks to reopen outbound links.
+    /// Reconnects to `peers`: closes the existing links, accepts a new inbound link from each, and
+    /// runs ticks until the node has requested new outbound links.
     fn redial(&mut self, peers: &[Who]) {
         for who in peers {
             let (outbound, inbound) = core::mem::take(&mut self.links[who.index()]);
@@ -241,7 +245,8 @@ impl Process {
                 Output::PauseWrites { .. } => self.report(Input::WritesPaused(OFFSET)),
                 Output::DropSlots(slots) => outcome.note(|| format!("loses {} slots", slots.len())),
                 Output::Notice(notice) => self.take_notice(&notice, record, outcome),
-                // The model has no clients or keys.
+                // These outputs need no handling, because the model has no sockets, clients or
+                // keys.
                 Output::Close { .. }
                 | Output::LookUp(_)
                 | Output::View

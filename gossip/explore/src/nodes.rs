@@ -1,4 +1,5 @@
-//! The modeled cluster and its initial nodes.conf files: three primaries, and two replicas of A.
+//! The modeled cluster and its initial nodes.conf files. It has three primaries, named A, B and C,
+//! and two replicas of A, named D and E.
 
 use core::fmt;
 use core::time::Duration;
@@ -19,13 +20,13 @@ pub struct Who(pub(crate) u8);
 
 /// The primary that has two replicas.
 pub const A: Who = Who(0);
-/// Another primary.
+/// The second primary, which has no replicas.
 pub const B: Who = Who(1);
-/// The third primary.
+/// The third primary, which has no replicas.
 pub const C: Who = Who(2);
-/// A replica of A.
+/// The first replica of primary [`A`].
 pub const D: Who = Who(3);
-/// The other replica of A.
+/// The second replica of primary [`A`].
 pub const E: Who = Who(4);
 
 impl Who {
@@ -65,7 +66,8 @@ impl fmt::Display for Who {
     }
 }
 
-/// Returns a configuration whose timers never expire, because the search triggers timeouts itself.
+/// Returns a node configuration whose timeouts never expire. The model checker triggers timeouts
+/// explicitly instead.
 pub(crate) fn config(who: Who) -> Config {
     let mut config = Config::new(PORT + u16::from(who.0), BUS + u16::from(who.0));
     config.node_timeout = Duration::from_secs(3600);
@@ -75,7 +77,8 @@ pub(crate) fn config(who: Who) -> Config {
     timing.rejoin_delay_max = Duration::ZERO;
     config.timing = timing;
     config.announce.ip = Some(who.ip());
-    // Rosters suppress pings, but the model allows any ping at any time.
+    // The roster extension only reduces the number of pings. Disable it, because the model already
+    // lets any heartbeat arrive at any time or never.
     config.rosters = false;
     config
 }
@@ -106,7 +109,8 @@ fn line(who: Who, myself: bool) -> NodeLine {
     };
     line.flags.set(NodeFlags::MYSELF, myself);
     line.primary = primary.map(Who::id);
-    // A has the highest epoch, so a node that takes a slot from A must bump its own.
+    // Give primary A the highest config epoch, so that a node that takes one of A's slots needs a
+    // new epoch to keep it.
     line.config_epoch = Epoch(u64::from(3 - head.0));
     if primary.is_none() {
         let third = |slot: &Slot| slot.index() * 3 / 16384 == who.index();

@@ -30,7 +30,8 @@ impl Outcome {
         self.notes.push(message());
     }
 
-    /// Records a sent packet. Skips heartbeats, which the search can deliver at any time.
+    /// Records a sent packet, unless it is a heartbeat. Heartbeats need not be stored, because the
+    /// search lets any node receive another node's current heartbeat at any time.
     pub(crate) fn send(&mut self, to: Who, packet: Bytes) {
         if !is_heartbeat(&packet) {
             self.sent.push((to, packet));
@@ -89,7 +90,8 @@ pub(crate) struct Record {
     pub(crate) elected: BTreeSet<Epoch>,
     /// The epoch and slots of the last election that this node won.
     pub(crate) won: Option<(Epoch, SlotSet)>,
-    /// Whether `TAKEOVER` left this node without slots, because its view of its primary had none.
+    /// Whether `CLUSTER FAILOVER TAKEOVER` made this node a primary without slots. That happens if
+    /// its own slot table showed no slots for its primary at the time.
     pub(crate) empty: bool,
     /// The slots that an operator migrated to this node, including their keys.
     pub(crate) moved_here: BTreeSet<Slot>,

@@ -10,9 +10,9 @@ pub struct Scenario {
     pub name: &'static str,
     /// The operator's commands and their targets. They run in this order, at any time.
     pub orders: Vec<(Who, Order)>,
-    /// The nodes that others may time out on, whether or not they are running.
+    /// The nodes that other nodes may flag PFAIL at any time, whether or not they are really down.
     pub doubted: Vec<Who>,
-    /// Whether every node knows of the failure of the `dead` nodes in the initial state.
+    /// Whether the search starts with the `dead` nodes already flagged FAIL by all other nodes.
     pub known: bool,
     /// The nodes that may crash and restart.
     pub mortal: Vec<Who>,
@@ -20,7 +20,7 @@ pub struct Scenario {
     pub dead: Vec<Who>,
     /// The bounds that keep the search finite.
     pub limits: Limits,
-    /// Has no effect, because safety rules cannot be disabled.
+    /// Has no effect; kept for compatibility. The protocol's safety rules cannot be disabled.
     pub rules: shoal_slots::Rules,
 }
 

@@ -26,7 +26,8 @@ pub struct Report {
     pub events: usize,
     /// The number of distinct single-node states.
     pub members: usize,
-    /// The number of node transitions executed. All others came from the cache.
+    /// The number of single-node transitions that ran on the real state machine. All other
+    /// transitions were answered from the cache of earlier results.
     pub steps: usize,
     /// The largest number of events between the initial state and a reached state.
     pub depth: usize,
@@ -101,7 +102,8 @@ impl Scenario {
         }
     }
 
-    /// Returns `true` if no operator command takes an epoch without an election.
+    /// Returns `true` if every new config epoch in the scenario comes from an election.
+    /// `CLUSTER SETSLOT` and `CLUSTER FAILOVER TAKEOVER` take epochs without one.
     fn has_unique_epochs(&self) -> bool {
         use shoal_replication::ManualKind::Takeover;
         let elects = |order: &Order| matches!(order, Order::Failover(kind) if *kind != Takeover);

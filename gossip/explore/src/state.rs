@@ -27,7 +27,7 @@ pub(crate) enum Action {
         from: Who,
         to: Who,
     },
-    /// The node timeout for `about` expires at `who`.
+    /// Node `node` times out on node `about`, and flags it PFAIL.
     PeerTimeout {
         who: Who,
         about: Who,
@@ -37,7 +37,7 @@ pub(crate) enum Action {
     /// The operator sends the next command.
     Order,
     Crash(Who),
-    /// A node restarts. `newest` is whether its unsynced saves survived.
+    /// A node restarts. `newest` is whether its nodes.conf writes without fsync survived the crash.
     Start {
         who: Who,
         newest: bool,
@@ -61,7 +61,7 @@ impl State {
         };
         state.members = crate::convergence::converge(world, state.members);
         for who in &scenario.dead {
-            // A crash cannot violate an invariant.
+            // Ignore the result, because a crash alone cannot violate an invariant.
             let _ = state.apply(world, *who, Key::Crash);
         }
         if scenario.known {
@@ -74,7 +74,7 @@ impl State {
     fn propagate_failures(&mut self, world: &mut World, scenario: &Scenario) {
         for about in &scenario.dead {
             for who in world.living(&self.members) {
-                // No invariant can fail yet, because no epoch or vote has been issued.
+                // Ignore the result. No invariant can fail yet, because no election has started.
                 let _ = self.apply(world, who, Key::PeerTimeout(*about));
             }
         }
@@ -157,8 +157,12 @@ impl State {
         (self != before).then_some((self, violation))
     }
 
-    /// Eagerly sends the responses that change no node's state, such as the UPDATE for a stale
-    /// claim. An extra packet never disables a transition, so states without it need no search.
+    /// Adds to the packets in flight every reply that a node would send without changing its own
+    /// state, such as an UPDATE that answers a stale slot claim.
+    ///
+    /// This shrinks the search. A packet in flight may never arrive, so a state with the extra
+    /// packet can do everything that the state without it can, and only the former needs to be
+    /// explored.
     fn send_responses(&mut self, world: &mut World, changed: Who) -> Result<(), String> {
         let mut due = Vec::new();
         for other in world.living(&self.members) {
@@ -202,7 +206,8 @@ impl State {
             .map_or(Ok(()), |violation| Err(violation.to_string()))
     }
 
-    /// Runs the next operator command. A primary's replicas apply it before the primary does.
+    /// Runs the next operator command. If the target is a primary, its replicas apply the command
+    /// first, as they do with `CLUSTER SETSLOT` on a real node.
     fn run_next_order(&mut self, world: &mut World) -> Result<(), String> {
         let number = self.orders;
         let Some((who, _)) = world.orders().get(usize::from(number)).copied() else {

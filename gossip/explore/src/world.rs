@@ -1,7 +1,8 @@
 //! Interned node states and packets, and the cache of node transitions.
 //!
-//! A cluster has far more states than its nodes do, so each node transition runs once on the real
-//! state machine and is then memoized.
+//! The states of the whole cluster are combinations of far fewer single-node states. Each
+//! single-node transition therefore runs only once on the real state machine, and its result is
+//! cached.
 
 use std::rc::Rc;
 
@@ -28,7 +29,7 @@ type Map<K, V> = HashMap<K, V, FixedState>;
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) enum Key {
     Packet(PacketId),
-    /// A heartbeat from a node in this state.
+    /// The node receives the current heartbeat of a sender that is in the given state.
     Heartbeat(MemberId),
     PeerTimeout(Who),
     Delay,
@@ -67,7 +68,8 @@ pub(crate) struct World {
     steps: Map<(MemberId, Key), Step>,
     heartbeats: Map<(MemberId, Who), Bytes>,
     orders: Vec<(Who, Order)>,
-    /// Node states that were deduplicated because their digest was already known.
+    /// The node states that were discarded because a state with the same hash was already interned.
+    /// A test checks that both behave identically.
     #[cfg(test)]
     duplicates: Vec<(MemberId, Member)>,
 }
@@ -154,7 +156,8 @@ impl World {
         id
     }
 
-    /// Returns the result of applying `key` to a node, from the cache if possible.
+    /// Returns the result of applying the event `key` to the node state `id`, from the cache if
+    /// possible.
     pub(crate) fn step(&mut self, id: MemberId, key: Key) -> Step {
         if let Some(step) = self.steps.get(&(id, key)) {
             return step.clone();
@@ -175,7 +178,8 @@ impl World {
         step
     }
 
-    /// Applies `key` on the real state machine, bypassing the cache.
+    /// Applies the event `key` to a copy of the node state `id` by running the real state machine,
+    /// bypassing the cache.
     pub(crate) fn execute(&mut self, id: MemberId, key: Key) -> (Member, Outcome) {
         self.execute_on(self.member(id).clone(), key)
     }
@@ -253,7 +257,8 @@ mod tests {
             };
             for action in state.actions(&world, scenario) {
                 let after = state.after(&mut world, action);
-                // A few paths suffice as long as they are deep.
+                // Cap the number of states. The test needs varied node states, not an exhaustive
+                // search.
                 let new = after.filter(|(state, _)| !states.contains(state));
                 states.extend(new.map(|(state, _)| state).filter(|_| states.len() < 4000));
             }
@@ -261,8 +266,8 @@ mod tests {
         world
     }
 
-    /// The cache shares transitions among nodes with equal digests, which is sound only if the
-    /// digest covers all relevant state.
+    /// The transition cache treats node states with equal hashes as one state. That is correct only
+    /// if the hash covers everything that affects a node's behavior.
     #[test]
     fn equal_digests_imply_equal_transitions() {
         for scenario in [

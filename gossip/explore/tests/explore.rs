@@ -5,7 +5,8 @@
 
 use shoal_explore::{ManualKind, Report, Scenario};
 
-/// Default state limit. Every known mutation is detected within it; longer runs can raise it.
+/// The default number of states after which a search stops. This is enough to detect every bug that
+/// the patches in `fuzz/mutants` introduce. `SHOAL_EXPLORE_STATES` overrides it.
 const DEFAULT_STATE_LIMIT: usize = 20_000;
 
 /// Searches up to the default state limit, or `SHOAL_EXPLORE_STATES` if set.
@@ -19,46 +20,46 @@ fn search(mut scenario: Scenario) -> Report {
     report
 }
 
-fn holds_everywhere(scenario: Scenario) {
+fn assert_holds_exhaustively(scenario: Scenario) {
     let report = scenario.search();
     eprint!("{report}");
     assert!(report.fault.is_none() && report.complete, "{report}");
 }
 
-fn holds(scenario: Scenario) {
+fn assert_holds(scenario: Scenario) {
     let report = search(scenario);
     assert!(report.fault.is_none(), "{report}");
 }
 
 #[test]
 fn election_has_one_winner() {
-    holds_everywhere(Scenario::election(1));
+    assert_holds_exhaustively(Scenario::election(1));
 }
 
 #[test]
 fn two_elections_have_one_winner_per_epoch() {
-    holds(Scenario::election(2));
+    assert_holds(Scenario::election(2));
 }
 
 #[test]
 fn partitioned_primary_yields_to_elected_replica() {
-    holds(Scenario::partition(1));
+    assert_holds(Scenario::partition(1));
 }
 
 #[test]
 fn restarted_primary_becomes_replica_after_failover() {
-    holds(Scenario::return_of_the_primary(1));
+    assert_holds(Scenario::return_of_the_primary(1));
 }
 
 #[test]
 fn restarted_voter_votes_once_per_epoch() {
-    holds(Scenario::forgetful_voter(2, 1));
+    assert_holds(Scenario::forgetful_voter(2, 1));
 }
 
 #[test]
-fn manual_failover_preserves_invariants() {
-    holds(Scenario::manual_failover(ManualKind::Plain, None));
-    holds(Scenario::manual_failover(
+fn manual_failover_has_one_winner_per_epoch_in_any_event_order() {
+    assert_holds(Scenario::manual_failover(ManualKind::Plain, None));
+    assert_holds(Scenario::manual_failover(
         ManualKind::Plain,
         Some(ManualKind::Force),
     ));
@@ -66,23 +67,23 @@ fn manual_failover_preserves_invariants() {
 
 #[test]
 fn epoch_collision_leaves_one_primary() {
-    holds(Scenario::epoch_collision());
+    assert_holds(Scenario::epoch_collision());
 }
 
 #[test]
 fn slot_migration_completes_despite_crashes() {
-    holds_everywhere(Scenario::slot_migration());
-    holds(Scenario::slot_migration_with_crashes(1));
+    assert_holds_exhaustively(Scenario::slot_migration());
+    assert_holds(Scenario::slot_migration_with_crashes(1));
 }
 
 #[test]
 fn slot_migration_completes_when_source_fails() {
-    holds(Scenario::slot_of_the_dead(1));
-    holds(Scenario::slot_migration_with_failure(1));
+    assert_holds(Scenario::slot_of_the_dead(1));
+    assert_holds(Scenario::slot_migration_with_failure(1));
 }
 
 #[test]
 fn migrated_slot_survives_concurrent_epoch_bumps() {
-    holds(Scenario::slot_migration_with_failover());
-    holds(Scenario::two_slot_migrations());
+    assert_holds(Scenario::slot_migration_with_failover());
+    assert_holds(Scenario::two_slot_migrations());
 }

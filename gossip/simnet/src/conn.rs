@@ -42,9 +42,10 @@ pub(crate) struct Side<P> {
     pub(crate) open: bool,
     /// Whether this end closed the connection, in which case it gets no close notification.
     pub(crate) closed: bool,
-    /// In-flight payloads for this end. Only for streams; other messages are held in their events.
+    /// The payloads in flight to this end, in order. Used only by [`Transport::Stream`]; with
+    /// [`Transport::Messages`], each payload is stored in its own queued event.
     pub(crate) incoming: VecDeque<P>,
-    /// Earliest arrival time for the next in-order delivery.
+    /// The earliest time at which the next payload may arrive without overtaking an earlier one.
     pub(crate) not_before: Instant,
 }
 
@@ -96,8 +97,8 @@ impl<P> Conn<P> {
         }
     }
 
-    /// Returns the endpoint at `host`. For a loopback connection, that is the dialer until it
-    /// closes.
+    /// Returns the end of the connection that is at `host`. If a host has connected to itself,
+    /// returns the dialing end until that end is closed, and then the listening end.
     pub(crate) fn end_at(&self, host: HostId) -> Option<End> {
         if self.dialer.host == host && (!self.dialer.closed || self.listener.host != host) {
             Some(End::Dialer)

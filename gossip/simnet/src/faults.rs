@@ -43,7 +43,8 @@ impl Faults {
     }
 
     pub(crate) fn draw(percent: u8, rng: &mut impl Rng) -> bool {
-        // Draw even at 0%, so that enabling a fault does not shift later random numbers.
+        // Consume a random number even if the probability is 0%, so that changing a fault's
+        // probability does not change the random numbers used for everything else.
         rng.next_u32() % 100 < u32::from(percent)
     }
 }

@@ -15,7 +15,7 @@ use crate::links::Links;
 use crate::queue::EventQueue;
 use crate::table::ConnTable;
 
-/// Number of events ahead for which connection state is prefetched.
+/// How many events ahead in the queue the connection state is prefetched into the CPU cache.
 const PREFETCH_AHEAD: usize = 16;
 
 /// A network event for one host.
@@ -149,8 +149,8 @@ impl<P> Network<P> {
         &mut self.faults
     }
 
-    /// Rounds future arrival times up to multiples of `grain`, and groups each instant's arrivals
-    /// by host.
+    /// Rounds future arrival times up to multiples of `granularity`, and delivers the arrivals of
+    /// each instant grouped by host.
     ///
     /// This speeds up networks with hundreds of hosts, because a host's state stays in the CPU
     /// cache between its arrivals. In exchange, fewer event orders are tested.
@@ -463,7 +463,8 @@ impl<P> Network<P> {
             return None;
         }
         let side = entry.side(to);
-        // Notify the dialer even if the response to its connection request is still in flight.
+        // Report the close to the dialing host even if its end is not open yet, because the
+        // acceptance of its connection request is still in flight.
         let notify = side.open || (to == End::Dialer && !side.closed);
         let host = side.host;
         self.conns.remove(conn);

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn granularity_groups_events_by_host() {
+    fn coarse_time_granularity_rounds_times_up_and_groups_events_by_host() {
         assert_eq!(order(10), [(10, 'b'), (10, 'a'), (10, 'c'), (20, 'd')]);
     }
 }

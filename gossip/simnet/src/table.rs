@@ -9,9 +9,11 @@ use crate::host::HostId;
 
 #[derive(Debug)]
 pub(crate) struct ConnTable<P> {
-    /// Indexed by ID. A closed connection leaves a pointer-sized `None`.
+    /// The connections, indexed by ID. They are boxed, so that the `None` left by a closed
+    /// connection takes only the size of a pointer.
     conns: Vec<Option<Box<Conn<P>>>>,
-    /// Each host's connections. Stale IDs are removed only when a list reaches its capacity.
+    /// The connections of each host. The IDs of closed connections are removed lazily, when a list
+    /// would otherwise have to grow.
     of_host: BTreeMap<HostId, Vec<ConnId>>,
     count: usize,
 }
@@ -35,7 +37,7 @@ impl<P> ConnTable<P> {
                 list.retain(|id| index(*id).is_some_and(|index| self.conns[index].is_some()));
                 list.reserve(list.len());
             }
-            // A host may dial itself.
+            // If a host connects to itself, list the connection only once.
             if list.last() != Some(&id) {
                 list.push(id);
             }

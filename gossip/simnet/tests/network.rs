@@ -51,7 +51,7 @@ fn payloads(seen: &[(Instant, Arrival<u32>)]) -> Vec<u32> {
 }
 
 #[test]
-fn lossy_stream_delivers_once_and_in_order() {
+fn stream_transport_delivers_once_and_in_order_despite_packet_loss() {
     for seed in 0..50 {
         let mut net = Network::new(seed, lossy());
         let conn = connect(&mut net, Transport::Stream);
@@ -67,7 +67,7 @@ fn lossy_stream_delivers_once_and_in_order() {
 }
 
 #[test]
-fn lossy_message_transport_drops_and_reorders() {
+fn message_transport_with_packet_loss_drops_and_reorders_messages() {
     let mut net = Network::new(7, lossy());
     let conn = connect(&mut net, Transport::Messages);
     for n in 0..1000 {
@@ -79,7 +79,7 @@ fn lossy_message_transport_drops_and_reorders() {
 }
 
 #[test]
-fn partition_delays_streams_and_drops_messages() {
+fn partition_delays_data_on_stream_transport_and_drops_it_on_message_transport() {
     for (transport, expected) in [
         (Transport::Stream, vec![1, 2, 3]),
         (Transport::Messages, vec![3]),
@@ -115,7 +115,7 @@ fn dial_fails_fast_on_closed_port_and_times_out_in_partition() {
 }
 
 #[test]
-fn crash_closes_connections_and_refuses_new_ones() {
+fn crashed_host_closes_its_connections_and_refuses_new_ones() {
     let mut net = Network::new(1, Faults::default());
     let conn = connect(&mut net, Transport::Stream);
     net.send(seconds(2), conn, B, 9);
@@ -135,7 +135,7 @@ fn crash_closes_connections_and_refuses_new_ones() {
 }
 
 #[test]
-fn same_seed_reproduces_run() {
+fn same_random_seed_produces_same_network_events() {
     let run = |seed| {
         let mut net = Network::new(seed, lossy());
         let conn = connect(&mut net, Transport::Messages);
@@ -149,7 +149,7 @@ fn same_seed_reproduces_run() {
 }
 
 #[test]
-fn slow_down_delays_one_direction_until_healed() {
+fn extra_latency_delays_only_one_direction_until_it_is_removed() {
     let mut net = Network::new(3, Faults::default());
     let conn = connect(&mut net, Transport::Messages);
     net.slow_down(A, B, Duration::from_secs(1));

@@ -53,13 +53,13 @@ pub enum NodesConfErrorKind {
     /// Two lines have the `myself` flag.
     #[error("a second `myself`; the first is in line {first}")]
     SecondMyself {
-        /// The number of the first such line.
+        /// The number of the first line with the `myself` flag.
         first: usize,
     },
     /// Two lines have the same node ID.
     #[error("the node of line {first} again")]
     SecondLine {
-        /// The number of the first such line.
+        /// The number of the first line with this node ID.
         first: usize,
     },
     /// A node line has fewer than eight fields.

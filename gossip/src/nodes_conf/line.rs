@@ -143,7 +143,8 @@ fn parse_flags(token: Token<'_>) -> Result<NodeFlags, NodesConfError> {
     Ok(flags)
 }
 
-/// Parses `7`, `7-9`, `[7->-id]` or `[7-<-id]`.
+/// Parses a slot (`7`), a slot range (`7-9`), a migrating slot (`[7->-id]`) or an importing slot
+/// (`[7-<-id]`).
 fn parse_slot_token(token: Token<'_>, node: &mut NodeLine) -> Result<(), NodesConfError> {
     if token.text.starts_with('[') {
         let mark = parse_mark(token.text).ok_or_else(|| token.error(Kind::BadSlot))?;

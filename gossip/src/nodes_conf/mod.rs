@@ -47,8 +47,9 @@ pub struct NodesConf {
     pub current_epoch: Epoch,
     /// The epoch in which this node last voted.
     pub last_vote_epoch: Epoch,
-    /// Whether this replica has moved to another shard and still holds the old shard's data. A
-    /// Shoal extension that is written only if set; Redis and Valkey skip unknown variables.
+    /// Whether this replica has moved to another shard and still holds the old shard's data. This
+    /// is a Shoal-specific variable in the `vars` line, written only if set. Redis and Valkey skip
+    /// unknown variables.
     pub has_foreign_data: bool,
 }
 

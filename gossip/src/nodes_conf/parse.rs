@@ -10,7 +10,8 @@ use super::tokens::{Token, tokens};
 use super::{NodeLine, NodesConf, Vars};
 use crate::wire::NodeFlags;
 
-/// The line length for estimating the node count. Most lines are longer; few are under half of it.
+/// A line length in bytes, used to estimate the number of nodes from the file size. Most lines are
+/// longer, so the estimate is usually an upper bound, and few are shorter than half of this.
 const USUAL_LINE_LEN: usize = 128;
 
 impl NodesConf {
@@ -72,7 +73,8 @@ struct Reader {
 impl Reader {
     fn read(text: &str) -> Result<Self, NodesConfError> {
         let mut reader = Self::default();
-        // A `NodeLine` is over 2 KiB, so avoid copying them as the vector grows.
+        // Reserve space up front. A `NodeLine` is over 2 KiB, so growing the vector would be
+        // costly.
         reader.nodes.reserve(text.len() / USUAL_LINE_LEN);
         for (index, line) in text.lines().enumerate() {
             reader.read_line(line, index + 1)?;

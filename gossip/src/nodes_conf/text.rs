@@ -4,8 +4,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// The complete text of nodes.conf. Unchanged chunks are shared with the previous save, so a vote
-/// in a large cluster copies only the few chunks that changed.
+/// The complete text of nodes.conf, in chunks. Unchanged chunks are shared with the previous save.
+/// Saving the file before a failover vote therefore copies little data, even in a large cluster.
 #[derive(Clone, Debug, Default)]
 pub struct NodesConfText(Vec<Arc<String>>);
 

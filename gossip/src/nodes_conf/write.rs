@@ -90,7 +90,8 @@ fn runs_of(node: &NodeLine) -> impl Iterator<Item = (u16, u16)> {
     ranges.map(|range| (range.start().get(), range.end().get()))
 }
 
-/// Formats node lines without `core::fmt`, which would be slower than the disk in a large cluster.
+/// Formats node lines by appending bytes directly. In a large cluster, formatting with `core::fmt`
+/// would take longer than writing the file to disk.
 pub(crate) struct Writer {
     form: LineForm,
     text: Vec<u8>,
@@ -102,7 +103,8 @@ impl Writer {
         Self { form, text }
     }
 
-    /// Appends a line, taking the slots from `runs` instead of from `node`.
+    /// Appends the line of a node. Its slots are taken from `runs`, which yields inclusive slot
+    /// ranges, instead of from `node.slots`.
     pub(crate) fn line(&mut self, node: &NodeLine, runs: impl Iterator<Item = (u16, u16)>) {
         self.word("", node.id.as_bytes());
         self.word(" ", node.ip.as_str());
@@ -158,7 +160,8 @@ impl Writer {
         text.unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
     }
 
-    /// Writes the hostname and auxiliary fields. If fields follow, an empty name keeps its comma.
+    /// Writes `,hostname` and the auxiliary fields. If the hostname is empty, its comma is written
+    /// only when auxiliary fields follow.
     fn names(&mut self, node: &NodeLine) {
         let start = self.text.len();
         self.word(",", node.hostname.as_ref().map_or("", Name::as_str));
@@ -196,7 +199,7 @@ impl Writer {
         }
     }
 
-    // Inlining makes most lengths compile-time constants.
+    // Most arguments are string literals, so inlining makes their lengths compile-time constants.
     #[inline(always)]
     fn word(&mut self, before: &str, word: impl AsRef<[u8]>) {
         self.text.extend_from_slice(before.as_bytes());

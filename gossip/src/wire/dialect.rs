@@ -21,12 +21,14 @@ pub enum Dialect {
     Redis72,
     /// Redis 8: like 7.2, and extension type 4 carries an internal secret.
     Redis8,
-    /// Valkey 8: like 7.2, plus light messages and client addresses in extension types 4 and 5.
+    /// Valkey 8: like 7.2, plus Pub/Sub messages with a short ("light") header, and client
+    /// addresses in extension types 4 and 5.
     Valkey8,
 }
 
 impl Dialect {
-    /// Returns whether messages may use the 16-byte light header.
+    /// Returns whether Pub/Sub messages may use Valkey's 16-byte light header instead of the full
+    /// one.
     #[must_use]
     pub const fn light_messages(self) -> bool {
         matches!(self, Self::Valkey8)

@@ -51,10 +51,10 @@ pub enum PacketError {
         /// The actual length.
         got: usize,
     },
-    /// The message type does not allow a light header.
+    /// The message has Valkey's light header, which only Pub/Sub messages may use.
     #[error("light message of type {kind}")]
     LightKind {
-        /// The message type without the light bit.
+        /// The message type, without the bit that marks a light header.
         kind: u16,
     },
     /// A node or shard ID has characters other than 0-9 and a-z.
@@ -63,13 +63,15 @@ pub enum PacketError {
         /// The byte offset of the ID.
         at: usize,
     },
-    /// A text field has invalid bytes. No longer returned: only the field is ignored.
+    /// A text field has invalid bytes. The parser no longer returns this error; it ignores the
+    /// field and accepts the packet.
     #[error("malformed text at offset {at}")]
     BadText {
         /// The byte offset of the text.
         at: usize,
     },
-    /// A text field is not NUL-terminated. No longer returned: only the field is ignored.
+    /// A text field is not NUL-terminated. The parser no longer returns this error; it ignores the
+    /// field and accepts the packet.
     #[error("text at offset {at} is not terminated")]
     Unterminated {
         /// The byte offset of the text.
@@ -99,7 +101,8 @@ pub enum PacketError {
         /// The number of bytes from `at` to the end of the packet.
         left: usize,
     },
-    /// An extension's length is invalid for its type. No longer returned: the extension is ignored.
+    /// An extension's length is invalid for its type. The parser no longer returns this error; it
+    /// ignores the extension and accepts the packet.
     #[error("extension of type {kind} at offset {at} has {length} bytes")]
     ExtensionSize {
         /// The byte offset of the extension.

@@ -30,7 +30,8 @@ const _: () = {
     assert!(RESERVED.end() == HEAD_LEN);
 };
 
-/// The type number of Shoal's roster extension, far from those that Redis assigns in sequence.
+/// The extension type number of Shoal's [`Roster`]. Redis numbers its extensions from 0 upward, so
+/// this large value avoids a collision.
 pub(crate) const ROSTER: u16 = 0x5348;
 
 /// The type of an extension, independent of its number in a dialect.
@@ -80,8 +81,9 @@ pub enum Extension {
     ClientIpv6(Name),
     /// The last-seen time of each node (Shoal only).
     Roster(Roster),
-    /// An extension of an unknown type or with invalid data, such as a name in another encoding or
-    /// a malformed ID that an honest peer relays. The rest of the packet is still valid.
+    /// An extension of an unknown type, or of a known type with invalid data. Even a well-behaved
+    /// peer can send invalid data, such as a name that is not UTF-8 or a malformed ID that it only
+    /// relays. The rest of the packet is still valid.
     Unknown {
         /// The type number.
         kind: u16,

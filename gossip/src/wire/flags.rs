@@ -21,7 +21,7 @@ bitflags! {
         const HANDSHAKE = 32;
         /// No address is known (`noaddr`).
         const NOADDR = 64;
-        /// The node is to be sent MEET instead of PING.
+        /// A handshake with the node must start with MEET instead of PING.
         const MEET = 128;
         /// A primary that is a valid target for replica migration.
         const MIGRATE_TO = 256;
@@ -29,7 +29,7 @@ bitflags! {
         const NOFAILOVER = 512;
         /// Supports extensions. Set only in gossip entries, never in the sender's own header.
         const EXTENSIONS = 1024;
-        /// Supports light messages.
+        /// Supports Valkey's light header, a 16-byte header for Pub/Sub messages.
         const LIGHT_HEADER = 2048;
         /// Bits defined by newer servers.
         const _ = !0;
@@ -94,7 +94,8 @@ bitflags! {
     pub struct Abilities: u8 {
         /// Supports the [`Roster`](super::Roster) extension.
         const ROSTER = 1;
-        /// Supports MACs that cover the receiver ID. Set only while `cluster-auth` is enabled.
+        /// Supports packet MACs that include the receiver's node ID. Set only while `cluster-auth`
+        /// is enabled.
         const NAMED_SEALS = 2;
         /// Supports [`Extension`](super::Extension)s other than the hostname. Other servers show
         /// this by sending such an extension, or by setting EXT_DATA without any extension.

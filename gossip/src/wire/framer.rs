@@ -11,7 +11,8 @@ use super::message::is_light;
 /// The number of bytes needed to read the length field.
 const LENGTH_END: usize = 8;
 
-/// The number of bytes needed to read the type field, which marks a light header.
+/// The number of bytes needed to read the type field, whose top bit shows whether the message has
+/// Valkey's short (light) header.
 const KIND_END: usize = 14;
 
 /// Returns the length of the message at the start of `prefix`, or `None` if more bytes are needed.
@@ -76,7 +77,8 @@ impl Framer {
         }
     }
 
-    /// Creates a framer that rejects messages over `max` bytes, as for links of unknown peers.
+    /// Creates a framer that rejects messages over `max` bytes. Use a low limit for connections
+    /// from unknown peers.
     #[must_use]
     pub const fn with_max(dialect: Dialect, max: usize) -> Self {
         Self { dialect, max }

@@ -1,4 +1,4 @@
-//! The 2256-byte header of every message that is not light.
+//! The 2256-byte header that starts every message, except for Valkey's light Pub/Sub messages.
 
 use alloc::boxed::Box;
 
@@ -77,8 +77,8 @@ const _: () = {
     assert!(MFLAGS_RESERVED.end() == HEADER_LEN);
 };
 
-/// The sender's state, as carried by every full message. The length, type and count fields are
-/// omitted, because they are derived from the body.
+/// The sender's state, as carried in the header of every message other than a light one. The
+/// length, type and count fields are omitted, because they are derived from the body.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Header {
     /// Client port: the TLS port in a TLS cluster, else the plain one.
@@ -107,9 +107,10 @@ pub struct Header {
     pub state: ClusterState,
     /// The message flags.
     pub mflags: MessageFlags,
-    /// The hash of the sender's `cluster-name`. Zero if unset, and from Redis and Valkey.
+    /// The hash of the sender's `cluster-name`. Zero if the name is unset, or if the sender is
+    /// Redis or Valkey.
     pub cluster: ClusterTag,
-    /// The sender's Shoal-specific capabilities. Empty from Redis and Valkey.
+    /// The sender's Shoal-specific capabilities. Empty if the sender is Redis or Valkey.
     pub abilities: Abilities,
 }
 

@@ -4,7 +4,8 @@ use core::ops::Range;
 
 use bytes::Bytes;
 
-/// The bytes of a packet. Payloads are sliced from a shared buffer, but copied from a plain slice.
+/// The bytes of a packet to parse. If they are in a shared `Bytes` buffer, parsed payloads refer to
+/// that buffer. Otherwise payloads are copied.
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a> {
     bytes: &'a [u8],
@@ -30,7 +31,8 @@ impl<'a> Input<'a> {
         self.bytes
     }
 
-    /// Returns `range` as owned bytes; empty if it is out of bounds, which callers rule out.
+    /// Returns the bytes in `range` as `Bytes`. Callers check the bounds first; an out-of-bounds
+    /// range yields an empty result.
     pub(crate) fn take(&self, range: Range<usize>) -> Bytes {
         let Some(part) = self.bytes.get(range) else {
             return Bytes::new();

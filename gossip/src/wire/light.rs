@@ -13,7 +13,7 @@ use super::publish::Publication;
 /// The length of the light header in bytes.
 pub const LIGHT_HEADER_LEN: usize = 16;
 
-/// Marks a light message in the type field.
+/// The bit in the type field that marks a message with the 16-byte light header.
 pub(crate) const LIGHT_BIT: u16 = 0x8000;
 
 type At<const AT: usize, const LEN: usize> = Field<AT, LEN, LIGHT_HEADER_LEN>;

@@ -12,14 +12,16 @@ use super::header::{AUTH_MAC, AUTH_NONCE, HEADER_LEN};
 /// A random number that one side draws per connection. Zero means not yet drawn or received.
 pub(crate) type Nonce = u64;
 
-/// The MAC inputs other than the packet. They bind it to one position on one connection.
+/// The values that a packet's MAC covers in addition to the packet itself. They make the MAC valid
+/// only for one direction and one sequence number on one connection, which prevents replays.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct MacContext {
     /// Whether the sender opened the connection.
     pub(crate) from_opener: bool,
     /// The sender's nonce.
     pub(crate) sender: Nonce,
-    /// The receiver's nonce, or zero if not yet received. It proves that this is not a replay.
+    /// The receiver's nonce, or zero if the sender has not received it yet. A MAC that covers this
+    /// nonce cannot be a replay from an earlier connection.
     pub(crate) receiver: Nonce,
     /// The receiver's ID, once the sender knows it.
     pub(crate) receiver_id: Option<NodeId>,

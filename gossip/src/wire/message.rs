@@ -16,9 +16,9 @@ const KIND_AT: core::ops::Range<usize> = 12..14;
 /// A cluster bus message.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Message {
-    /// A message with the full header.
+    /// A message with the full 2256-byte header.
     Full(Box<Packet>),
-    /// A message with the light header.
+    /// A Pub/Sub message with Valkey's 16-byte light header.
     Light(LightMessage),
 }
 

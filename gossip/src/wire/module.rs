@@ -23,7 +23,8 @@ const _: () = {
 /// The body of a MODULE message.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct ModuleMessage {
-    /// The module ID, kept as bytes because it is the only field in the sender's byte order.
+    /// The module ID. It is kept as raw bytes because Redis writes it in the sender's native byte
+    /// order, unlike all other fields.
     pub module_id: [u8; 8],
     /// The message type, defined by the module.
     pub kind: u8,

@@ -1,4 +1,4 @@
-//! A full message: header and body.
+//! A cluster bus message with the full 2256-byte header, and the body of each message type.
 
 use alloc::boxed::Box;
 
@@ -40,7 +40,7 @@ pub mod kind {
     pub const PUBLISH_SHARD: u16 = 10;
 }
 
-/// A full message.
+/// A cluster bus message with the full 2256-byte header.
 ///
 /// ```
 /// use shoal_gossip::wire::{Body, Dialect, Packet, PacketError};
@@ -55,7 +55,7 @@ pub struct Packet {
     pub body: Body,
 }
 
-/// The type and contents of a full message.
+/// The type and contents of a [`Packet`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Body {

@@ -1,11 +1,13 @@
-//! The roster extension: the last-seen time and revision of each node, in three bytes per node.
+//! The roster extension: a Shoal-specific heartbeat extension that reports when each node was last
+//! seen, in three bytes per node.
 //!
-//! Redis spreads last-seen times in 104-byte gossip entries for a tenth of the nodes per heartbeat.
-//! If both sides have the same node table, the IDs and addresses can be omitted. The extension is
-//! specific to Shoal, and is sent only to nodes that announce
-//! [`Abilities::ROSTER`](super::Abilities::ROSTER).
+//! Redis spreads last-seen times in 104-byte gossip entries, which cover a tenth of the nodes per
+//! heartbeat. If both sides know the same nodes, the IDs and addresses can be omitted. A roster has
+//! only a one-byte age and a two-byte [`Revision`] for each node, in ID order. It is sent only to
+//! nodes that announce [`Abilities::ROSTER`](super::Abilities::ROSTER).
 //!
-//! A *bare* roster has no rows, only the membership digest and the sender's revision.
+//! A *bare* roster has no per-node data, only a hash of the known node IDs and the sender's
+//! revision.
 
 use alloc::vec::Vec;
 
@@ -13,24 +15,27 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::field::Field;
 
-/// A counter that changes with a node's announced state. Compared only for equality.
+/// The version number of a node's announced state. The node increments it when its role, slots,
+/// address or similar state changes. Revisions are compared only for equality.
 pub(crate) type Revision = [u8; 2];
 
-/// The revision of a node whose state is unknown or that does not support rosters.
+/// The [`Revision`] (state version) of a node whose state is unknown or that does not support the
+/// roster extension.
 pub(crate) const NO_REVISION: Revision = [0; 2];
 
-/// The age of a node that was never seen, or too long ago to encode.
+/// The age byte for a node that was never seen, or was last seen too long ago to encode.
 pub(crate) const TOO_OLD: u8 = u8::MAX;
 
-/// The unit of ages, stored as an exponent: one unit is 2^n milliseconds.
+/// The time unit in which a roster encodes how long ago each node was seen. Stored as an exponent:
+/// one unit is 2^n milliseconds.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Unit(u8);
 
 impl Unit {
-    /// The largest exponent, which can express ages of over four hours.
+    /// The largest exponent. With a unit of 2^16 ms, one byte can express ages of over four hours.
     const MAX: u8 = 16;
 
-    /// Returns the smallest unit that can express an age of `millis`.
+    /// Returns the smallest unit in which an age of `millis` milliseconds fits in one byte.
     pub(crate) const fn for_ages_up_to(millis: u32) -> Self {
         let mut unit = 0;
         while unit < Self::MAX && millis >> unit >= TOO_OLD as u32 {
@@ -62,13 +67,15 @@ const _: () = {
 /// The last-seen time of each node in the sender's node table.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Roster {
-    /// A digest of the sender's node IDs. The rows are usable only by a node with the same digest.
+    /// A hash of the node IDs that the sender knows. The roster lists no IDs, so only a receiver
+    /// with the same hash can match its entries to nodes.
     pub members: u64,
-    /// The sender's own revision.
+    /// The version number of the sender's own announced state.
     pub(crate) revision: Revision,
     pub(crate) unit: Unit,
     count: u32,
-    /// The age of each node in ID order, followed by the revision of each node.
+    /// One byte per node with the time since it was last seen, followed by two bytes per node with
+    /// its [`Revision`]. Both lists are in node ID order.
     columns: Bytes,
 }
 
@@ -109,12 +116,13 @@ impl Roster {
         })
     }
 
-    /// Returns the age of each node's last-seen time, in units and in ID order.
+    /// Returns how long ago each node was last seen, in multiples of `unit` and in node ID order.
     pub(crate) fn ages(&self) -> &[u8] {
         self.columns.get(..self.count as usize).unwrap_or_default()
     }
 
-    /// Returns the revision that the sender knows for each node.
+    /// Returns the [`Revision`] (state version) that the sender knows for each node, in node ID
+    /// order.
     pub(crate) fn revisions(&self) -> &[Revision] {
         let column = self.columns.get(self.count as usize..).unwrap_or_default();
         column.as_chunks().0
@@ -142,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn roster_round_trips_and_malformed_data_is_rejected() {
+    fn roster_extension_round_trips_and_malformed_data_is_rejected() {
         let (unit, revisions) = (Unit::for_ages_up_to(3000), [[1, 2], [3, 4], NO_REVISION]);
         let roster = Roster::new(77, [1, 2], unit, [0, 9, TOO_OLD], &revisions);
         let mut data = BytesMut::new();
@@ -163,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn unit_is_smallest_that_fits_longest_age() {
+    fn time_unit_is_smallest_in_which_longest_age_fits_one_byte() {
         for (longest, unit) in [
             (0, 0),
             (254, 0),

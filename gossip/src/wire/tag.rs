@@ -1,8 +1,8 @@
 //! The hash of `cluster-name` in the packet header.
 //!
-//! The tag is stored in bytes that Redis and Valkey leave zero and never read, so it can be sent to
-//! any peer from the first packet on. An extension could be sent only after MEET, which is too
-//! late, and those servers log every unknown extension.
+//! The hash is stored in header bytes that Redis and Valkey leave zero and never read, so it can be
+//! sent to any peer from the first packet on. An extension would not work. It could be sent only
+//! after the MEET that the name must be checked for, and those servers log every unknown extension.
 
 use sha2::{Digest, Sha256};
 

@@ -19,7 +19,7 @@ fn cluster() -> Cluster {
 
 /// Asserts that `call` fails on node `n` with the error `text` and leaves nodes.conf unchanged.
 #[track_caller]
-fn refused<E: ToString>(
+fn assert_rejected<E: ToString>(
     cluster: &mut Cluster,
     n: usize,
     text: &str,
@@ -48,7 +48,7 @@ fn meet_rejects_invalid_addresses() {
         ("::1::2", 6379, None),
     ] {
         let text = format!("Invalid node address specified: {host}:{port}");
-        refused(&mut c, 0, &text, |g, now| g.meet(now, host, port, bus));
+        assert_rejected(&mut c, 0, &text, |g, now| g.meet(now, host, port, bus));
     }
     c.call(0, |g, now| g.meet(now, "::0001", 6379, Some(7)))
         .unwrap();
@@ -63,20 +63,20 @@ fn meet_rejects_invalid_addresses() {
 fn forget_rejects_unknown_node_self_and_own_primary() {
     let mut c = cluster();
     let (me, primary) = (c.id(2).to_string(), c.id(0).to_string());
-    refused(
+    assert_rejected(
         &mut c,
         2,
         &format!("Unknown node {UNKNOWN_ID}"),
         |g, now| g.forget(now, UNKNOWN_ID),
     );
-    refused(&mut c, 2, "Unknown node x", |g, now| g.forget(now, "x"));
-    refused(
+    assert_rejected(&mut c, 2, "Unknown node x", |g, now| g.forget(now, "x"));
+    assert_rejected(
         &mut c,
         2,
         "I tried hard but I can't forget myself...",
         |g, now| g.forget(now, &me),
     );
-    refused(&mut c, 2, "Can't forget my master!", |g, now| {
+    assert_rejected(&mut c, 2, "Can't forget my master!", |g, now| {
         g.forget(now, &primary)
     });
     let other = c.id(3).to_string();
@@ -85,35 +85,35 @@ fn forget_rejects_unknown_node_self_and_own_primary() {
 }
 
 #[test]
-fn slot_commands_reject_invalid_requests() {
+fn addslots_delslots_and_flushslots_reject_invalid_requests() {
     let mut c = cluster();
-    refused(&mut c, 0, "Slot 0 is already busy", |g, now| {
+    assert_rejected(&mut c, 0, "Slot 0 is already busy", |g, now| {
         g.add_slots(now, &[slot(0)])
     });
     c.call(0, |g, now| g.del_slots(now, &[slot(0), slot(1)]))
         .unwrap();
-    refused(&mut c, 0, "Slot 0 is already unassigned", |g, now| {
+    assert_rejected(&mut c, 0, "Slot 0 is already unassigned", |g, now| {
         g.del_slots(now, &[slot(5), slot(0)])
     });
-    refused(&mut c, 0, "Slot 5 specified multiple times", |g, now| {
+    assert_rejected(&mut c, 0, "Slot 5 specified multiple times", |g, now| {
         g.del_slots(now, &[slot(5), slot(5)])
     });
-    refused(&mut c, 0, "Slot 1 specified multiple times", |g, now| {
+    assert_rejected(&mut c, 0, "Slot 1 specified multiple times", |g, now| {
         g.add_slots(now, &[slot(1), slot(1)])
     });
     c.call(0, |g, now| g.add_slots(now, &[slot(1), slot(0)]))
         .unwrap();
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "DB must be empty to perform CLUSTER FLUSHSLOTS.",
         |g, now| g.flush_slots(now, 1),
     );
-    refused(&mut c, 2, "Slot 0 is already busy", |g, now| {
+    assert_rejected(&mut c, 2, "Slot 0 is already busy", |g, now| {
         g.add_slots(now, &[slot(0)])
     });
     c.call(2, |g, now| g.del_slots(now, &[slot(0)])).unwrap();
-    refused(
+    assert_rejected(
         &mut c,
         2,
         "Please use ADDSLOTS only with masters.",
@@ -132,43 +132,43 @@ fn setslot_rejects_invalid_requests_and_saves_migrating_state() {
         c.id(2).to_string(),
     );
     let set = |action| move |g: &mut Gossip, now: Now| g.set_slot(now, slot(0), action);
-    refused(
+    assert_rejected(
         &mut c,
         2,
         "Please use SETSLOT only with masters.",
         set(SetSlot::Stable),
     );
-    refused(
+    assert_rejected(
         &mut c,
         1,
         "I'm not the owner of hash slot 0",
         set(SetSlot::Migrating(&a)),
     );
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "I'm already the owner of hash slot 0",
         set(SetSlot::Importing(&b)),
     );
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "I don't know about node x",
         set(SetSlot::Migrating("x")),
     );
-    refused(
+    assert_rejected(
         &mut c,
         1,
         &format!("I don't know about node {UNKNOWN_ID}"),
         set(SetSlot::Importing(UNKNOWN_ID)),
     );
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "Target node is not a master",
         set(SetSlot::Migrating(&replica)),
     );
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "Unknown node x",
@@ -177,7 +177,7 @@ fn setslot_rejects_invalid_requests_and_saves_migrating_state() {
             keys_here: 0,
         }),
     );
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "Target node is not a master",
@@ -186,7 +186,7 @@ fn setslot_rejects_invalid_requests_and_saves_migrating_state() {
             keys_here: 0,
         }),
     );
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "Can't assign hashslot 0 to a different node while I still hold keys for this hash slot.",
@@ -202,26 +202,26 @@ fn setslot_rejects_invalid_requests_and_saves_migrating_state() {
 }
 
 #[test]
-fn replicate_rejects_invalid_targets_and_moves_replica() {
+fn replicate_rejects_invalid_targets_and_switches_replica_to_valid_primary() {
     let mut c = cluster();
     let (a, b, replica) = (
         c.id(0).to_string(),
         c.id(1).to_string(),
         c.id(2).to_string(),
     );
-    refused(&mut c, 2, "Unknown node x", |g, now| {
+    assert_rejected(&mut c, 2, "Unknown node x", |g, now| {
         g.replicate(now, "x", false)
     });
-    refused(&mut c, 2, "Can't replicate myself", |g, now| {
+    assert_rejected(&mut c, 2, "Can't replicate myself", |g, now| {
         g.replicate(now, &replica, false)
     });
-    refused(
+    assert_rejected(
         &mut c,
         3,
         "I can only replicate a master, not a replica.",
         |g, now| g.replicate(now, &replica, false),
     );
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "To set a master the node must be empty and without assigned slots.",
@@ -250,18 +250,18 @@ fn replicate_rejects_invalid_targets_and_moves_replica() {
 }
 
 #[test]
-fn reset_and_set_config_epoch_check_preconditions() {
+fn reset_rejects_primary_with_keys_and_set_config_epoch_requires_new_node() {
     let mut c = cluster();
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "CLUSTER RESET can't be called with master nodes containing keys",
         |g, now| g.reset(now, true, true),
     );
-    refused(&mut c, 0, "Invalid config epoch specified: -1", |g, now| {
+    assert_rejected(&mut c, 0, "Invalid config epoch specified: -1", |g, now| {
         g.set_config_epoch(now, -1)
     });
-    refused(
+    assert_rejected(
         &mut c,
         0,
         "The user can assign a config epoch only when the node does not know any other node.",
@@ -272,7 +272,7 @@ fn reset_and_set_config_epoch_check_preconditions() {
     assert!(c.nodes[2].happened(|event| *event == Event::BecomePrimary));
     assert!(c.gossip(2).myself().is_primary());
     c.call(2, |g, now| g.set_config_epoch(now, 7)).unwrap();
-    refused(
+    assert_rejected(
         &mut c,
         2,
         "Node config epoch is already non-zero",

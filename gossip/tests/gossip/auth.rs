@@ -67,7 +67,7 @@ fn node_with_wrong_or_no_secret_cannot_join() {
 }
 
 #[test]
-fn prefer_mode_admits_nodes_with_any_or_no_secret() {
+fn cluster_auth_prefer_admits_nodes_with_any_or_no_secret() {
     let mut cluster = cluster_of(vec![
         config(),
         with(ClusterAuth::Prefer, &["s"]),
@@ -79,7 +79,7 @@ fn prefer_mode_admits_nodes_with_any_or_no_secret() {
 
 /// No node may be flagged PFAIL while authentication is enabled or the secret is rotated.
 #[test]
-fn rolling_activation_and_secret_rotation_cause_no_pfail() {
+fn enabling_auth_and_rotating_secret_node_by_node_cause_no_pfail() {
     let mut cluster = cluster_of(vec![config(); 4]);
     cluster.run_until("formed", Cluster::is_formed);
     let steps = [
@@ -100,10 +100,11 @@ fn rolling_activation_and_secret_rotation_cause_no_pfail() {
     }
 }
 
-/// A relay at a dead member's address forwards connections, unmodified, to another node. The relay
-/// must not be recorded as that node's address, or clients would be redirected to it.
+/// A TCP relay listens at a dead member's address and forwards connections, unmodified, to another
+/// node. The relay's address must not be recorded as that node's address, or clients would be
+/// redirected to the relay.
 #[test]
-fn relay_address_is_never_recorded_for_a_member() {
+fn address_of_tcp_relay_is_never_recorded_as_member_address() {
     for seed in 0..10 {
         // The relay forwards to another member, or to the dead member restarted at a new address.
         for moved in [false, true] {
@@ -158,10 +159,12 @@ fn state(gossip: &Gossip) -> String {
 /// One packet from an attacker who has recorded all packets to a node and can connect to it.
 #[derive(Clone, Debug)]
 struct Attempt {
-    /// The recorded packet to start from. If `repeated` is set, it is replayed unmodified.
+    /// Selects the recorded packet to modify. If `repeated` is set, the packet is replayed
+    /// unmodified.
     packet: prop::sample::Index,
     repeated: bool,
-    /// This and the next three fields are the modifications to the packet.
+    /// The forged epoch. The next three fields are the forged packet type, and the position and
+    /// value of one overwritten byte.
     epoch: u64,
     kind: u16,
     at: prop::sample::Index,
@@ -266,7 +269,9 @@ fn replayed_or_forged_packets_change_no_state() {
             while let Some(output) = gossip.poll_output() {
                 let harmless = match &output {
                     Output::Event(event) => matches!(event, Event::Notice(_)),
-                    // A replayed first packet is answered with a PONG.
+                    // The only allowed packet is a PONG on the attacker's link. A node answers the
+                    // first PING of a connection with its nonce, because it cannot detect a replay
+                    // yet.
                     Output::Transmit(transmit) => transmit.link == link && transmit.packet[12..14] == [0, 1],
                 };
                 prop_assert!(harmless, "{:?}", output);

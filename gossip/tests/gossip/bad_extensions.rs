@@ -59,7 +59,7 @@ fn row_03_invalid_extension_length_is_rejected() {
 
 /// A node whose name is in Latin-1 or contains a tab must still be able to join.
 #[test]
-fn row_04_invalid_extension_data_does_not_reject_packet() {
+fn row_04_extension_with_invalid_data_parses_as_unknown_and_packet_is_accepted() {
     let (shard, human) = (extension(3, &[b'5'; 40]), b"Z\xfcrich\0\0");
     let long = [&[b'a'; 65519][..], b"\0"].concat();
     let bad: [(u16, &[u8]); 14] = [
@@ -95,7 +95,7 @@ fn row_04_invalid_extension_data_does_not_reject_packet() {
 }
 
 #[test]
-fn row_04_names_end_at_first_nul() {
+fn row_04_hostname_and_nodename_extensions_end_at_first_nul() {
     let bytes = ping_with_raw_extension(&extension(0, b"ab\0cd\0\0\0"));
     let packet = Packet::parse(&bytes, Dialect::Redis70).unwrap();
     let expected = [Extension::Hostname(Name::host("ab").unwrap())];
@@ -136,7 +136,8 @@ fn row_05_extensions_without_ext_data_flag_are_rejected() {
         refused(&bytes),
         PacketError::UnflaggedExtensions { count: 1 }
     );
-    // The count is rejected even if the length matches a packet without extensions.
+    // A nonzero extension count without the EXT_DATA flag is rejected, even if the packet's length
+    // is right for a packet without extensions.
     let mut bytes = ping(Vec::new(), Vec::new());
     bytes[2253] = 0;
     assert!(Packet::parse(&bytes, Dialect::Redis70).is_ok());
@@ -148,12 +149,13 @@ fn row_05_extensions_without_ext_data_flag_are_rejected() {
 }
 
 #[test]
-fn row_06_codec_accepts_any_forgotten_node_ids() {
+fn row_06_forgotten_node_extensions_with_own_or_duplicate_id_round_trip() {
     let forgotten = |node| Extension::ForgottenNode {
         node,
         ttl_secs: u64::MAX,
     };
-    // The codec accepts the sender's own ID and duplicates; the state machine filters them.
+    // The parser accepts FORGOTTEN_NODE extensions that name the sender or repeat an ID. Ignoring
+    // those is left to the state machine.
     let bytes = ping(
         Vec::new(),
         vec![forgotten(id('a')), forgotten(id('b')), forgotten(id('b'))],
@@ -164,7 +166,7 @@ fn row_06_codec_accepts_any_forgotten_node_ids() {
 }
 
 #[test]
-fn row_06_malformed_relayed_id_does_not_reject_packet() {
+fn row_06_malformed_id_in_gossip_entry_or_extension_does_not_reject_packet() {
     let bytes = ping_with_raw_extension(&extension(2, &[b'!'; 48]));
     let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();
     assert!(matches!(
@@ -185,7 +187,7 @@ fn row_06_malformed_relayed_id_does_not_reject_packet() {
 }
 
 #[test]
-fn row_09_extension_type_4_is_internal_secret_only_in_redis_8() {
+fn row_09_extension_type_4_parses_as_internal_secret_only_in_redis_8_protocol() {
     let bytes = ping_with_raw_extension(&extension(4, &[0xee; 40]));
     let of = |dialect| {
         Packet::parse(&bytes, dialect)

@@ -81,7 +81,7 @@ fn row_02_overflowing_module_length_is_rejected() {
 }
 
 #[test]
-fn row_07_light_header_is_accepted_only_for_valkey_publish() {
+fn row_07_valkey_light_header_is_accepted_only_for_pubsub_messages_from_valkey() {
     for kind in (0..12).chain([0x7fff]) {
         for total in (LIGHT_HEADER_LEN..HEADER_LEN).step_by(8) {
             let mut bytes = vec![0; total];
@@ -141,7 +141,7 @@ fn row_08_wrong_body_length_is_rejected_for_each_type() {
 }
 
 #[test]
-fn row_08_unknown_type_of_any_length_parses_as_header_only() {
+fn row_08_packet_of_unknown_type_parses_with_body_of_any_length_ignored() {
     for extra in [0, 1, 40, 5000] {
         for kind in [11, 99, 0x7fff, 0x8004, 0xffff] {
             let mut bytes = packet(Body::AuthAck);
@@ -184,7 +184,7 @@ fn row_12_bad_signature_version_or_length_is_rejected() {
 }
 
 #[test]
-fn row_12_framer_limits_length_and_does_not_preallocate() {
+fn row_12_framer_rejects_out_of_range_length_and_does_not_preallocate() {
     let framer = Framer::with_max(Dialect::Redis72, 4352);
     let mut input = BytesMut::with_capacity(64);
     input.extend_from_slice(b"RCmb\xff\xff\xff\xff");
@@ -263,7 +263,7 @@ fn row_12_extreme_header_values_round_trip() {
 }
 
 #[test]
-fn oversized_heartbeat_is_truncated_to_valid_packet() {
+fn heartbeat_with_too_many_entries_or_huge_extension_encodes_to_valid_packet() {
     let many = vec![entry('b'); 70_000];
     let bytes = ping(many, Vec::new());
     let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();
@@ -277,7 +277,7 @@ fn oversized_heartbeat_is_truncated_to_valid_packet() {
 
 proptest! {
     #[test]
-    fn damaged_packets_never_panic(
+    fn parsing_corrupted_packets_never_panics(
         kind in 0u16..12,
         gossip in 0usize..4,
         damage in proptest::collection::vec((0usize..3000, any::<u8>()), 0..12),

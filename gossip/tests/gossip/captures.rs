@@ -63,7 +63,7 @@ fn captured_packets_round_trip() {
 }
 
 #[test]
-fn captured_full_packets_round_trip_in_every_dialect() {
+fn captured_full_header_packets_round_trip_in_redis_and_valkey_protocol_variants() {
     for (name, _, bytes, expected) in captures() {
         if expected["light"] == true {
             continue;

@@ -8,7 +8,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 #[test]
-fn random_operations_preserve_invariants() {
+fn random_packets_and_commands_never_panic_or_corrupt_node_state() {
     for seed in 0..500 {
         let mut data = vec![0; 4000];
         Pcg64Mcg::seed_from_u64(seed).fill_bytes(&mut data);

@@ -84,7 +84,7 @@ fn different_cluster_name_is_refused_and_logged_on_both_sides() {
 }
 
 #[test]
-fn same_cluster_name_allows_merge() {
+fn meet_merges_two_clusters_with_same_cluster_name() {
     let mut cluster = two_clusters(1, ["blue", "blue"]);
     cluster.meet(1, 4);
     cluster.run_until("one cluster", |c| {

@@ -38,7 +38,7 @@ fn isolated_node_is_flagged_fail_by_all_others() {
 }
 
 #[test]
-fn packet_loss_causes_no_false_fail() {
+fn five_percent_packet_loss_gets_no_node_flagged_fail() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 6, lossy(5));
         cluster.run_for(Duration::from_secs(120));
@@ -52,7 +52,7 @@ fn packet_loss_causes_no_false_fail() {
 }
 
 #[test]
-fn killed_node_fails_only_after_node_timeout_by_default() {
+fn killed_node_is_flagged_fail_only_after_node_timeout_by_default() {
     let mut cluster = Cluster::of_primaries(5, 4, Faults::default());
     cluster.kill(0);
     let took = cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));
@@ -60,7 +60,7 @@ fn killed_node_fails_only_after_node_timeout_by_default() {
 }
 
 #[test]
-fn killed_node_fails_early_with_refused_timeout() {
+fn node_refusing_connections_is_flagged_fail_after_cluster_refused_timeout() {
     let timeout = Duration::from_millis(300);
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, Faults::default());
@@ -77,7 +77,7 @@ fn killed_node_fails_early_with_refused_timeout() {
 }
 
 #[test]
-fn restart_within_refused_timeout_causes_no_fail() {
+fn node_that_restarts_within_cluster_refused_timeout_is_not_flagged_fail() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(5));
         for node in &mut cluster.nodes {
@@ -111,7 +111,7 @@ fn fail_flag_reaches_primaries_and_replicas_immediately() {
 }
 
 #[test]
-fn fail_flag_clears_after_two_timeouts_for_primary_and_promptly_for_replica() {
+fn fail_flag_clears_after_two_node_timeouts_for_primary_and_sooner_for_replica() {
     let mut cluster = Cluster::with_replicas(3, 3, Faults::default());
     for (n, least) in [(0, 2 * T), (4, Duration::ZERO)] {
         cluster.isolate(n);
@@ -126,7 +126,7 @@ fn fail_flag_clears_after_two_timeouts_for_primary_and_promptly_for_replica() {
 }
 
 #[test]
-fn sole_voter_flags_fail_without_other_reports() {
+fn only_primary_with_slots_flags_dead_node_fail_without_other_reports() {
     let mut cluster = Cluster::of_primaries(1, 1, Faults::default());
     let replica = cluster.add_node(common::config());
     cluster.meet(replica, 0);
@@ -157,10 +157,11 @@ fn failure_reports_are_counted_and_expire() {
     assert_eq!(count(&mut cluster), 0);
 }
 
-/// Compares the median and worst time to cluster-wide FAIL over 20 seeds, in milliseconds, with a
-/// baseline. A difference is visible to users, so review it before updating the baseline.
+/// Compares the median and worst time until all nodes flag an isolated node FAIL, over 20 seeds,
+/// with the milliseconds recorded in `time_to_fail.txt`. Users would notice a change in these
+/// times, so review any difference before updating the file.
 #[test]
-fn time_to_fail_matches_baseline() {
+fn time_until_all_nodes_flag_isolated_node_fail_matches_recorded_values() {
     let mut table = String::new();
     for size in [3, 5, 10] {
         for loss in [0, 5, 20] {
@@ -204,7 +205,8 @@ fn dead_node_is_redialed_with_backoff_and_jitter() {
     cluster.run_for(10 * T);
     let times: Vec<_> = (1..5).map(|n| dial_times(&cluster, n, 0, start)).collect();
     for times in &times {
-        // The backoff levels off between an eighth and a quarter of the node timeout.
+        // The reconnect delay levels off between an eighth and a quarter of the node timeout, so
+        // ten node timeouts contain about 40 to 80 attempts.
         assert!((40..=90).contains(&times.len()), "{times:?}");
     }
     assert!(times.windows(2).all(|pair| pair[0] != pair[1]));
@@ -214,7 +216,7 @@ fn dead_node_is_redialed_with_backoff_and_jitter() {
 }
 
 #[test]
-fn saved_nodes_conf_tracks_link_state() {
+fn saved_nodes_conf_shows_peer_as_disconnected_only_while_it_is_down() {
     let mut cluster = Cluster::of_primaries(9, 3, Faults::default());
     let disconnected = |cluster: &mut Cluster| {
         let text = cluster.nodes[1].gossip.text_to_save(Dialect::Redis72);
@@ -231,8 +233,8 @@ fn saved_nodes_conf_tracks_link_state() {
     assert_eq!(disconnected(&mut cluster), 0);
 }
 
-/// Otherwise its replicas would start an election immediately, and peers would report the cluster
-/// as down.
+/// If a promoted replica kept its old FAIL flag, its own replicas would start an election
+/// immediately, and its peers would report the cluster as down.
 #[test]
 fn failed_replica_loses_fail_flag_when_promoted() {
     for seed in 0..20 {

@@ -10,7 +10,7 @@ use shoal_slots::Epoch;
 use crate::common::{Cluster, lossy};
 
 #[test]
-fn epoch_collisions_resolve_and_greatest_id_keeps_its_epoch() {
+fn config_epoch_collisions_resolve_and_node_with_greatest_id_keeps_its_epoch() {
     for seed in 0..50 {
         let mut cluster = Cluster::unconnected(seed, 5, lossy(2));
         cluster.transport = Transport::Stream;
@@ -52,7 +52,7 @@ fn bumpepoch_takes_new_epoch_unless_already_greatest() {
 }
 
 #[test]
-fn new_epoch_is_synced_before_vote_request_is_sent() {
+fn new_epoch_is_fsynced_to_nodes_conf_before_vote_request_is_sent() {
     use shoal_gossip::{Event, Output};
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let now = cluster.clock();
@@ -78,7 +78,7 @@ fn new_epoch_is_synced_before_vote_request_is_sent() {
 }
 
 #[test]
-fn vote_is_synced_before_it_is_sent() {
+fn failover_vote_is_fsynced_to_nodes_conf_before_it_is_sent() {
     use shoal_gossip::{Event, Output};
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let (now, to) = (cluster.clock(), cluster.id(1));
@@ -96,7 +96,7 @@ fn vote_is_synced_before_it_is_sent() {
 }
 
 #[test]
-fn vote_for_restarted_candidate_uses_inbound_link() {
+fn failover_vote_is_sent_on_inbound_link_when_outbound_link_is_missing() {
     let mut cluster = Cluster::of_primaries(3, 3, Faults::default());
     let (voter, candidate) = (cluster.id(2), cluster.id(1));
     cluster.kill(1);

@@ -21,7 +21,7 @@ fn dropping_meet_packets_prevents_joining() {
 }
 
 #[test]
-fn killed_links_are_reopened() {
+fn links_closed_by_debug_clusterlink_kill_are_reopened() {
     for (direction, left) in [
         (LinkDirection::To, 1),
         (LinkDirection::From, 1),
@@ -44,7 +44,7 @@ fn killed_links_are_reopened() {
 }
 
 #[test]
-fn killing_links_of_unknown_node_fails() {
+fn debug_clusterlink_kill_of_unknown_node_returns_error() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     for name in ["nobody", "5555555555555555555555555555555555555555"] {
         let cut = cluster.call(0, |gossip, now| {

@@ -31,7 +31,8 @@ fn six_nodes_form_a_cluster_from_five_meets() {
     }
 }
 
-/// Third-party test suites use timeouts this low. Discovery must not depend on the node timeout.
+/// Third-party test suites set the node timeout as low as 1 ms. Nodes must still discover each
+/// other with such a timeout.
 #[test]
 fn nodes_meet_with_one_millisecond_node_timeout() {
     for seed in 0..50 {
@@ -72,7 +73,7 @@ fn cluster_forms_despite_packet_loss() {
 }
 
 #[test]
-fn unanswered_handshake_expires() {
+fn unanswered_meet_times_out_and_removes_handshake_node() {
     let mut cluster = Cluster::unconnected(1, 1, Faults::default());
     cluster
         .call(0, |g, now| g.meet(now, "10.0.9.9", 6379, None))
@@ -104,7 +105,7 @@ fn repeated_meet_adds_no_duplicate_node() {
 }
 
 #[test]
-fn own_address_is_learned_from_meet_and_first_ping() {
+fn node_learns_own_ip_from_incoming_meet_or_first_ping() {
     let mut cluster = Cluster::unconnected(1, 2, Faults::default());
     assert_eq!(cluster.gossip(1).myself().address.ip, "");
     cluster.meet(0, 1);
@@ -138,7 +139,7 @@ fn restarted_node_is_found_at_new_address() {
 }
 
 #[test]
-fn nodes_meet_over_lossy_stream_transport() {
+fn nodes_discover_each_other_over_tcp_with_packet_loss() {
     let mut cluster = Cluster::unconnected(3, 5, lossy(5));
     cluster.transport = Transport::Stream;
     for n in 1..5 {
@@ -148,7 +149,7 @@ fn nodes_meet_over_lossy_stream_transport() {
 }
 
 #[test]
-fn same_seed_produces_same_events() {
+fn same_random_seed_produces_same_cluster_events() {
     let run = |seed| {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(5));
         cluster.elections = true;
@@ -163,7 +164,7 @@ fn same_seed_produces_same_events() {
 }
 
 #[test]
-fn second_inbound_link_from_node_closes_first() {
+fn second_inbound_link_from_same_node_closes_the_first_link() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
     // Deliver a packet from node 1 on a new inbound connection.
     let before = cluster
@@ -204,7 +205,7 @@ fn packet_of(gossip: &mut Gossip, now: Now) -> Vec<u8> {
 }
 
 #[test]
-fn inbound_links_are_limited() {
+fn inbound_connection_over_the_limit_is_closed() {
     let mut config = config();
     config.limits.inbound_links_max = 2;
     let now = Now {
@@ -230,8 +231,9 @@ fn inbound_links_are_limited() {
     );
 }
 
-/// Runs a node whose outbound link leads back to itself or, if `copy` is set, to a clone with the
-/// same ID. Returns the `ReachedMyself` and `OwnIdSeen` events of the receiver.
+/// Runs a node whose outbound link leads back to itself or, if `copy` is set, to a second node with
+/// the same ID. Returns the `ReachedMyself` and `OwnIdSeen` events of the node that receives the
+/// packets.
 fn dial_self(config: Config, copy: bool, known: bool) -> Vec<Event> {
     let (mut now, ip) = (Now::default(), "10.0.0.1".to_owned());
     let other = "5".repeat(40);
@@ -299,7 +301,7 @@ fn dial_self(config: Config, copy: bool, known: bool) -> Vec<Event> {
 }
 
 #[test]
-fn connection_to_self_is_distinguished_from_duplicate_id() {
+fn connection_to_self_and_peer_with_same_node_id_are_reported_differently() {
     let mut with_auth = config();
     with_auth.auth.mode = ClusterAuth::Require;
     with_auth.auth.secrets = vec![b"sixteen letters.".to_vec()];
@@ -349,7 +351,7 @@ fn own_address_is_relearned_after_announce_ip_is_unset() {
 
 /// Redis 7.0 supports only the hostname extension, and logs every other one that it receives.
 #[test]
-fn peer_without_extension_support_gets_only_hostname() {
+fn peer_that_supports_only_hostname_extension_is_sent_no_other_extension() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
     cluster.nodes[0].gossip.config_mut().announce.hostname = "zero".into();
     let now = cluster.clock();
@@ -384,7 +386,8 @@ fn peer_without_extension_support_gets_only_hostname() {
     }
 }
 
-/// The restarted node has lost the handshake, and a PING would not make it add the sender.
+/// A node that restarts during a handshake has forgotten the sender. A PING would not make it add
+/// the sender again, so the sender must repeat the MEET.
 #[test]
 fn meet_is_repeated_after_peer_restarts_during_handshake() {
     for seed in 0..20 {
@@ -401,7 +404,7 @@ fn meet_is_repeated_after_peer_restarts_during_handshake() {
 
 /// Without `cluster-link-sendbuf-limit`, output for a peer that does not read would grow forever.
 #[test]
-fn link_over_send_buffer_limit_is_reopened() {
+fn link_over_send_buffer_limit_is_closed_and_reopened() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
     let other = cluster.id(1);
     let link = |cluster: &Cluster| {

@@ -1,5 +1,5 @@
-//! Well-formed packets from a hostile or broken peer. The `row_NN` prefixes refer to the same list
-//! of bad inputs as in the codec tests, which cover malformed bytes.
+//! Well-formed packets with harmful contents, as a hostile or broken peer could send. Malformed
+//! bytes are covered by `bad_packets.rs` and `bad_extensions.rs`.
 
 use shoal_gossip::wire::{
     Body, Extension, Framer, GossipEntry, Header, Heartbeat, IpText, NodeFlags, Packet, Update,
@@ -52,8 +52,8 @@ fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
 }
 
 #[test]
-fn replaced_primary_cannot_keep_slots_using_successor_epoch() {
-    let mut cluster = three(1);
+fn demoted_primary_sending_its_successors_config_epoch_does_not_keep_slots() {
+    let mut cluster = three_primaries(1);
     let (mut replaced, mut successor) = (header(&cluster, 1), header(&cluster, 2));
     let (id, slot) = (successor.sender, replaced.slots.first().unwrap());
     replaced.primary = Some(id);
@@ -61,15 +61,16 @@ fn replaced_primary_cannot_keep_slots_using_successor_epoch() {
     for header in [&mut replaced, &mut successor] {
         (header.current_epoch, header.config_epoch) = (Epoch(50), Epoch(50));
     }
-    // FAIL is not a heartbeat, so the role in its header is not applied.
+    // The replaced primary sends its successor's epoch in a FAIL message. That is not a heartbeat,
+    // so the receiver does not learn from it that the sender is now a replica.
     deliver(&mut cluster, replaced, Body::Fail(unknown_id()));
     deliver(&mut cluster, successor, ping());
     assert_eq!(cluster.gossip(0).slot_owner(slot), Some(id));
 }
 
 #[test]
-fn prefetch_accepts_any_bytes_and_changes_no_state() {
-    let mut cluster = three(1);
+fn cpu_cache_prefetch_accepts_any_packet_bytes_and_changes_no_state() {
+    let mut cluster = three_primaries(1);
     let honest = Packet {
         header: header(&cluster, 1),
         body: ping(),
@@ -85,7 +86,7 @@ fn prefetch_accepts_any_bytes_and_changes_no_state() {
     for packet in [&honest[..], &strange, &honest[..100], &[0xff; 3000], &[]] {
         fetches.extend([known, LINK].map(|link| Prefetch::link(gossip, link, packet)));
     }
-    // Extra steps are harmless.
+    // Calling `step` more often than `Prefetch::STEPS` must be harmless.
     for _ in 0..300 {
         fetches.iter_mut().for_each(Prefetch::step);
     }
@@ -102,7 +103,7 @@ fn events(outputs: &[Output]) -> Vec<&Event> {
     events.collect()
 }
 
-fn three(seed: u64) -> Cluster {
+fn three_primaries(seed: u64) -> Cluster {
     Cluster::of_primaries(seed, 3, Faults::default())
 }
 
@@ -114,8 +115,8 @@ fn forget(node: NodeId) -> Extension {
 }
 
 #[test]
-fn row_06_forgotten_node_naming_sender_self_or_unknown_is_ignored() {
-    let mut cluster = three(1);
+fn row_06_forgotten_node_extension_for_sender_receiver_or_unknown_node_is_ignored() {
+    let mut cluster = three_primaries(1);
     let (me, sender) = (cluster.id(0), cluster.id(1));
     let extensions = [me, sender, unknown_id(), unknown_id()]
         .map(forget)
@@ -139,8 +140,8 @@ fn row_06_forgotten_node_naming_sender_self_or_unknown_is_ignored() {
 }
 
 #[test]
-fn row_06_duplicate_forgotten_node_removes_node_once() {
-    let mut cluster = three(1);
+fn row_06_repeated_forgotten_node_extension_removes_node_once() {
+    let mut cluster = three_primaries(1);
     let extensions = vec![forget(cluster.id(2)); 3];
     let heartbeat = Heartbeat {
         extensions,
@@ -161,7 +162,7 @@ fn row_06_duplicate_forgotten_node_removes_node_once() {
 
 #[test]
 fn row_09_unknown_sender_gets_pong_but_changes_no_state() {
-    let mut cluster = three(1);
+    let mut cluster = three_primaries(1);
     let before = (cluster.gossip(0).nodes_conf(), cluster.gossip(0).view());
     for body in [
         ping(),
@@ -197,7 +198,7 @@ fn row_09_unknown_sender_gets_pong_but_changes_no_state() {
 }
 
 #[test]
-fn row_10_replayed_claim_of_old_primary_regains_no_slots() {
+fn row_10_replayed_heartbeat_from_before_failover_returns_no_slots_to_old_primary() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (old, new) = (cluster.id(1), cluster.id(4));
     let replayed = header(&cluster, 1);
@@ -217,8 +218,8 @@ fn row_10_replayed_claim_of_old_primary_regains_no_slots() {
 }
 
 #[test]
-fn row_11_unexpected_message_on_any_link_is_tolerated() {
-    let mut cluster = three(1);
+fn row_11_unexpected_packets_on_outbound_or_unknown_link_leave_cluster_healthy() {
+    let mut cluster = three_primaries(1);
     let id = cluster.id(1);
     let outbound = cluster.gossip(0).node(&id).unwrap().outbound.unwrap();
     let now = cluster.clock();
@@ -242,7 +243,7 @@ fn row_11_unexpected_message_on_any_link_is_tolerated() {
 
 #[test]
 fn row_12_packet_with_own_id_is_ignored_and_reported_once_per_link() {
-    let mut cluster = three(1);
+    let mut cluster = three_primaries(1);
     let before = cluster.gossip(0).nodes_conf();
     let mut forged = header(&cluster, 1);
     forged.sender = cluster.id(0);
@@ -264,9 +265,9 @@ fn row_12_packet_with_own_id_is_ignored_and_reported_once_per_link() {
 }
 
 #[test]
-fn row_12_packet_with_implausible_epoch_is_ignored() {
+fn row_12_packet_with_epoch_near_u64_max_is_ignored() {
     for epochs in [(Epoch(u64::MAX), Epoch(1)), (Epoch(9), Epoch(u64::MAX - 1))] {
-        let mut cluster = three(1);
+        let mut cluster = three_primaries(1);
         let mut forged = header(&cluster, 1);
         (forged.current_epoch, forged.config_epoch) = epochs;
         forged.slots = SlotSet::full().into();
@@ -276,7 +277,8 @@ fn row_12_packet_with_implausible_epoch_is_ignored() {
         assert!(events(&outputs).iter().any(noticed));
         assert_eq!(cluster.gossip(0).current_epoch(), Epoch(3));
         assert_eq!(cluster.gossip(0).slot_count_of(&cluster.id(0)), 5461);
-        // An UPDATE can carry an implausible epoch for another node.
+        // An UPDATE message with a valid header must also be ignored if the epoch in its body is
+        // implausibly high.
         let update = Update {
             config_epoch: epochs.0.max(epochs.1),
             node: cluster.id(2),
@@ -289,8 +291,8 @@ fn row_12_packet_with_implausible_epoch_is_ignored() {
 }
 
 #[test]
-fn row_12_replica_slot_claims_and_replication_cycles_are_harmless() {
-    let mut cluster = three(1);
+fn row_12_forged_replica_slot_claims_and_replication_cycles_leave_cluster_ok() {
+    let mut cluster = three_primaries(1);
     let (me, a, b) = (cluster.id(0), cluster.id(1), cluster.id(2));
     let mut forged = header(&cluster, 1);
     forged.primary = Some(a);
@@ -319,7 +321,7 @@ fn row_12_replica_slot_claims_and_replication_cycles_are_harmless() {
 
 #[test]
 fn row_12_address_with_bus_port_zero_is_ignored() {
-    let mut cluster = three(1);
+    let mut cluster = three_primaries(1);
     let id = cluster.id(1);
     let mut forged = header(&cluster, 1);
     forged.cport = 0;
@@ -333,8 +335,8 @@ fn row_12_address_with_bus_port_zero_is_ignored() {
 }
 
 #[test]
-fn row_12_contradictory_gossip_flags_yield_failed_replica() {
-    let mut cluster = three(1);
+fn row_12_gossip_entry_with_contradictory_flags_adds_node_as_failed_replica() {
+    let mut cluster = three_primaries(1);
     let entry = GossipEntry {
         node: unknown_id(),
         ping_sent: 0,
@@ -358,7 +360,7 @@ fn row_12_contradictory_gossip_flags_yield_failed_replica() {
 
 #[test]
 fn fail_message_about_receiver_is_ignored() {
-    let mut cluster = three(1);
+    let mut cluster = three_primaries(1);
     let me = cluster.id(0);
     let honest = header(&cluster, 1);
     deliver(&mut cluster, honest, Body::Fail(me));
@@ -366,8 +368,8 @@ fn fail_message_about_receiver_is_ignored() {
 }
 
 #[test]
-fn meet_flood_respects_handshake_limit() {
-    let mut cluster = three(1);
+fn meet_flood_starts_no_more_handshakes_than_the_limit() {
+    let mut cluster = three_primaries(1);
     cluster.nodes[0].gossip.config_mut().limits.handshakes_max = 10;
     let now = cluster.clock();
     for n in 0..500u64 {
@@ -389,10 +391,11 @@ fn meet_flood_respects_handshake_limit() {
     assert_eq!(cluster.gossip(0).nodes().len(), 3);
 }
 
-/// The length field arrives before the sender is known, and the whole packet must be buffered.
+/// A packet is buffered completely before it can be validated, so the size limit must depend on
+/// which node the link is already known to belong to.
 #[test]
 fn large_packets_are_allowed_only_on_inbound_links_of_members() {
-    let mut cluster = three(1);
+    let mut cluster = three_primaries(1);
     let (other, mut unknown) = (cluster.id(1), header(&cluster, 1));
     unknown.sender = unknown_id();
     deliver(&mut cluster, unknown, ping());
@@ -400,7 +403,8 @@ fn large_packets_are_allowed_only_on_inbound_links_of_members() {
     let member = header(&cluster, 1);
     deliver(&mut cluster, member.clone(), ping());
     assert_eq!(cluster.gossip(0).packet_max(LINK), Framer::DEFAULT_MAX);
-    // An outbound link keeps the low limit, because another host may have the member's address.
+    // An outbound link keeps the low size limit, because a different host may have taken over the
+    // member's address.
     let outbound = cluster.gossip(0).node(&other).unwrap().outbound.unwrap();
     assert_eq!(
         cluster.gossip(0).packet_max(outbound),
@@ -413,8 +417,8 @@ fn large_packets_are_allowed_only_on_inbound_links_of_members() {
 }
 
 #[test]
-fn claim_for_highest_slot_is_applied() {
-    let mut cluster = three(1);
+fn heartbeat_claiming_slot_16383_with_greater_epoch_takes_the_slot() {
+    let mut cluster = three_primaries(1);
     let last = Slot::new(16383).unwrap();
     let mut claim = header(&cluster, 1);
     claim.slots.insert(last);
@@ -425,8 +429,9 @@ fn claim_for_highest_slot_is_applied() {
 }
 
 #[test]
-fn vote_request_with_stale_config_epoch_gets_update() {
-    // The primary took a new epoch just before it died, and only the voters learned of it.
+fn vote_request_with_stale_config_epoch_is_answered_with_update_message() {
+    // The candidate's primary took a new config epoch just before it died. The other primaries
+    // learned of that epoch, but the candidate did not.
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let primary = cluster.id(1);
     let mut request = header(&cluster, 4);
@@ -449,7 +454,7 @@ fn vote_request_with_stale_config_epoch_gets_update() {
 }
 
 #[test]
-fn vote_request_and_mfstart_update_senders_primary() {
+fn vote_request_or_mfstart_updates_which_primary_the_sender_replicates() {
     // The replica has just switched to another primary, and node 0 does not know that yet.
     for request in [Body::AuthRequest, Body::MfStart] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());

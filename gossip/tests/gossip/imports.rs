@@ -13,7 +13,7 @@ fn some_slots() -> SlotSet {
 }
 
 #[test]
-fn atomic_import_takes_all_slots_and_reaches_all_nodes() {
+fn committed_atomic_import_moves_all_slots_to_target_in_every_nodes_table() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 3, Faults::default());
         let (source, slots) = (cluster.id(1), some_slots());
@@ -37,7 +37,7 @@ fn atomic_import_takes_all_slots_and_reaches_all_nodes() {
 }
 
 #[test]
-fn atomic_import_fails_unless_prepared_and_owned_by_source() {
+fn atomic_import_fails_if_not_begun_or_if_source_does_not_own_the_slots() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (source, slots) = (cluster.id(1), some_slots());
     let first = slots.first().unwrap();

@@ -16,7 +16,8 @@ fn replace(cluster: &mut Cluster, n: usize) -> NodeId {
     old
 }
 
-/// Restarts each observer from a nodes.conf in which the other node has no address and `flags`.
+/// For each `(observer, lost)` pair, restarts the observer from a nodes.conf in which the line of
+/// node `lost` has no address and has the extra `flags`.
 fn restart_without_address(cluster: &mut Cluster, pairs: &[(usize, usize)], flags: NodeFlags) {
     for &(observer, lost) in pairs {
         cluster.kill(observer);
@@ -43,7 +44,7 @@ fn run_until_failed(cluster: &mut Cluster, replaced: usize, old: NodeId) -> Dura
 }
 
 #[test]
-fn replaced_member_fails_after_node_timeout() {
+fn old_id_of_hard_reset_node_is_flagged_fail_after_node_timeout() {
     for (seed, rosters) in (0..10).zip([true, false].into_iter().cycle()) {
         for replaced in [0, 3] {
             let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
@@ -57,9 +58,10 @@ fn replaced_member_fails_after_node_timeout() {
     }
 }
 
-/// Redis never suspects a NOADDR node. A very long node timeout has the same effect.
+/// Redis nodes never report a NOADDR node as failing. The test imitates them by giving the other
+/// primaries a very long node timeout.
 #[test]
-fn replaced_primary_fails_without_reports_from_voters() {
+fn noaddr_primary_is_flagged_fail_without_failure_reports() {
     for seed in 0..10 {
         let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
         for n in [1, 2, 4, 5] {
@@ -72,7 +74,7 @@ fn replaced_primary_fails_without_reports_from_voters() {
 }
 
 #[test]
-fn member_without_address_in_nodes_conf_fails() {
+fn dead_member_without_address_in_nodes_conf_is_flagged_fail() {
     for flags in [NodeFlags::NOADDR, NodeFlags::empty()] {
         let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
         cluster.kill(0);
@@ -83,7 +85,7 @@ fn member_without_address_in_nodes_conf_fails() {
 }
 
 #[test]
-fn lost_member_that_others_reach_does_not_fail() {
+fn noaddr_member_that_other_nodes_can_reach_is_not_flagged_fail() {
     for seed in 0..10 {
         let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
         let (lost, observer) = (cluster.nodes[0].host, cluster.nodes[1].host);
@@ -99,7 +101,7 @@ fn lost_member_that_others_reach_does_not_fail() {
 }
 
 #[test]
-fn isolated_node_does_not_fail_lost_member() {
+fn isolated_node_does_not_flag_noaddr_member_fail() {
     for (seed, delay) in (0..10).zip(0..) {
         let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
         let old = replace(&mut cluster, 0);
@@ -112,10 +114,11 @@ fn isolated_node_does_not_fail_lost_member() {
 }
 
 #[test]
-fn mutually_lost_members_meet_again_without_failing() {
+fn members_that_lost_each_others_address_reconnect_without_being_flagged_fail() {
     for seed in 0..10 {
         let mut cluster = Cluster::of_primaries(seed, 7, Faults::default());
-        // A member that is gone for good competes for the address lookups.
+        // Also create a NOADDR member that never returns. Requests for its address must not crowd
+        // out the requests for the addresses of the two live members.
         let gone = replace(&mut cluster, 6);
         run_until_failed(&mut cluster, 6, gone);
         restart_without_address(&mut cluster, &[(0, 1), (1, 0)], NodeFlags::NOADDR);

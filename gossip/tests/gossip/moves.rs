@@ -8,9 +8,10 @@ use shoal_slots::Slot;
 
 use crate::common::{Cluster, T};
 
-/// The replica's primary may know of a failover that the replica has not seen yet.
+/// A primary may replicate a SETSLOT NODE that names a newly promoted node, while its replica has
+/// not learned of that promotion yet.
 #[test]
-fn replica_ignores_setslot_node_naming_a_replica() {
+fn replica_ignores_replicated_setslot_node_if_new_owner_is_known_as_replica() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
     let (owner, promoted) = (cluster.id(0), cluster.id(4).to_string());
@@ -22,9 +23,10 @@ fn replica_ignores_setslot_node_naming_a_replica() {
     assert_eq!(cluster.gossip(3).slot_owner(slot), Some(owner));
 }
 
-/// Keys move right after the reply, so a restarted source must still redirect requests for them.
+/// Keys start moving right after the reply to SETSLOT MIGRATING. The migrating state must be on
+/// disk by then, so that a restarted source still redirects requests for the moved keys.
 #[test]
-fn setslot_migrating_requests_fsync() {
+fn setslot_migrating_requests_fsync_of_nodes_conf() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
     let target = cluster.id(1).to_string();
@@ -36,18 +38,20 @@ fn setslot_migrating_requests_fsync() {
     assert!(durable);
 }
 
-/// Resharding moves thousands of slots, and the source must not wait for an fsync for each one.
+/// Resharding moves thousands of slots, so the source must not fsync nodes.conf each time that it
+/// loses one to the planned target.
 #[test]
-fn slot_loss_is_synced_unless_slot_was_migrating_to_new_owner() {
-    for (marked_for, is_synced) in [(Some(1), false), (Some(2), true), (None, true)] {
+fn losing_a_slot_fsyncs_nodes_conf_unless_slot_was_migrating_to_new_owner() {
+    for (migrating_to, is_synced) in [(Some(1), false), (Some(2), true), (None, true)] {
         let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
-        // A new epoch always causes an fsync, so let the target take it beforehand.
+        // Let the target take its new config epoch beforehand. Learning of a new epoch always
+        // causes an fsync, which would hide the behavior under test.
         cluster.call(1, |g, _| g.bump_epoch());
         cluster.run_for(Duration::from_secs(5));
         let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
-        if let Some(node) = marked_for.map(|node| cluster.id(node).to_string()) {
-            let mark = SetSlot::Migrating(&node);
-            cluster.call(0, |g, now| g.set_slot(now, slot, mark).unwrap());
+        if let Some(node) = migrating_to.map(|node| cluster.id(node).to_string()) {
+            let action = SetSlot::Migrating(&node);
+            cluster.call(0, |g, now| g.set_slot(now, slot, action).unwrap());
         }
         cluster.nodes[0].events.clear();
         let (target, id) = (cluster.id(1), cluster.id(1).to_string());
@@ -61,12 +65,12 @@ fn slot_loss_is_synced_unless_slot_was_migrating_to_new_owner() {
         });
         let mut events = cluster.nodes[0].events.iter();
         let synced = events.any(|(_, it)| matches!(it, Event::ConfigChanged { fsync: true }));
-        assert_eq!(synced, is_synced, "marked for {marked_for:?}");
+        assert_eq!(synced, is_synced, "marked for {migrating_to:?}");
     }
 }
 
-/// Returns a cluster whose first primary is dead, and one of its slots that has no owner in the
-/// table of node 1. Node 3 is the dead primary's replica.
+/// Returns a cluster in which primary 0 is dead, and one of that primary's slots, which node 1 has
+/// unassigned with DELSLOTS. Node 3 is the dead primary's replica.
 fn with_unowned_slot(seed: u64) -> (Cluster, Slot) {
     let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
     let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
@@ -93,10 +97,11 @@ fn setslot_node_on_unowned_slot_takes_new_epoch() {
 }
 
 #[test]
-fn setslot_node_on_unowned_slot_outbids_unknown_owner() {
+fn setslot_node_on_unowned_slot_wins_against_concurrently_promoted_replica() {
     for seed in 0..10 {
         let (mut cluster, slot) = with_unowned_slot(seed);
-        // The replica wins its second election, in a greater epoch than node 1 is about to take.
+        // Promote the replica with an epoch two above the current one, as after a second election
+        // attempt. That is greater than the epoch that node 1 is about to take.
         cluster.call(3, |g, now| {
             g.raise_current_epoch();
             let epoch = g.raise_current_epoch();

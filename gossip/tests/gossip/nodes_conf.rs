@@ -71,7 +71,7 @@ fn captured_cluster_nodes_replies_round_trip() {
 }
 
 #[test]
-fn redis_70_dialect_omits_aux_fields() {
+fn nodes_conf_in_redis_7_0_format_omits_auxiliary_fields() {
     for (_, _, text) in captures(".conf") {
         let conf = NodesConf::parse(&text).unwrap();
         let old = conf.to_text(Dialect::Redis70);
@@ -151,7 +151,7 @@ fn row_35_empty_file_is_rejected() {
 }
 
 #[test]
-fn row_35_missing_or_duplicate_myself_is_rejected() {
+fn row_35_missing_or_duplicate_myself_line_is_rejected() {
     let node = |id: &str, flags: &str| format!("{id} :0@0 {flags} - 0 0 0 connected\n");
     let none = node(A, "master") + VARS;
     assert_eq!(error_of(&none), (2, None, Kind::NoMyself));
@@ -232,7 +232,7 @@ fn row_35_invalid_vars_line_is_rejected() {
 }
 
 #[test]
-fn foreign_data_flag_round_trips() {
+fn foreign_data_variable_in_vars_line_round_trips() {
     let node = format!("{A} :0@0 myself,master - 0 0 0 connected\n");
     let text = format!("{node}vars currentEpoch 7 lastVoteEpoch 6 foreignData 1\n");
     let conf = NodesConf::parse(&text).unwrap();
@@ -324,7 +324,7 @@ fn row_35_crlf_line_endings_are_accepted() {
 }
 
 #[test]
-fn row_35_replica_with_wrong_shard_id_is_reported_not_rejected() {
+fn row_35_replica_with_other_shard_id_than_its_primary_parses_and_is_reported() {
     let text = format!(
         "{A} :0@0,,shard-id={A} myself,slave {B} 0 0 0 connected\n{B} :0@0,,shard-id={B} master - 0 0 0 connected\n{VARS}"
     );
@@ -350,7 +350,7 @@ fn nodename_with_reserved_characters_is_not_written() {
 
 proptest! {
     #[test]
-    fn damaged_files_never_panic(at in 0usize..2000, byte: u8, cut in 0usize..2000) {
+    fn parsing_corrupted_nodes_conf_never_panics(at in 0usize..2000, byte: u8, cut in 0usize..2000) {
         for (_, _, text) in captures(".conf") {
             let mut bytes = text.into_bytes();
             let at = at % bytes.len();

@@ -13,7 +13,8 @@ fn slot(n: u16) -> Slot {
     Slot::new(n).unwrap()
 }
 
-/// Opens slot `n` as redis-cli does: IMPORTING on the target, then MIGRATING on the source.
+/// Starts migrating slot `n` as redis-cli does: SETSLOT IMPORTING on the target, then SETSLOT
+/// MIGRATING on the source.
 fn open_slot(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
     let target = cluster.id(to);
     set_importing(cluster, n, from, to);
@@ -44,7 +45,7 @@ fn set_owner(cluster: &mut Cluster, n: u16, at: usize, to: usize) {
 }
 
 #[test]
-fn migrated_slot_owner_reaches_all_nodes() {
+fn all_nodes_learn_new_owner_of_migrated_slot() {
     for seed in 0..20 {
         // Migrate from the greatest configEpoch to the smallest, so that the target needs a new
         // epoch.
@@ -72,11 +73,13 @@ fn migrated_slot_owner_reaches_all_nodes() {
     }
 }
 
-/// Found by the model checker. The importing state is saved without fsync, so it can be lost.
+/// The importing state is saved without fsync, so a power loss can erase it before SETSLOT NODE
+/// arrives. The target must still win the slot. The model checker found this case.
 #[test]
 fn setslot_node_takes_slot_without_importing_state() {
     let mut cluster = Cluster::of_primaries(3, 3, Faults::default());
-    // The source has the greater epoch, so it could win the slot back and cause key loss.
+    // Choose the node with the greatest config epoch as the source. Unless the target takes a new
+    // epoch, the source wins the slot back and the migrated keys are lost.
     let epochs: Vec<_> = (0..3).map(|n| cluster.gossip(n).config_epoch()).collect();
     let source = (0..3).max_by_key(|n| epochs[*n]).unwrap();
     let target = (source + 1) % 3;
@@ -101,7 +104,7 @@ fn setslot_node_takes_slot_without_importing_state() {
 /// SETSLOT NODE must take a new epoch even if DELSLOTS has first removed the slot's owner.
 #[test]
 fn setslot_node_takes_slot_after_delslots() {
-    // Node 0 has the smallest configEpoch, so its claim loses without a new one.
+    // Node 0 has the smallest configEpoch, so it can keep the slot only by taking a new epoch.
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let moved = slot(16383);
     assert_eq!(cluster.gossip(0).slot_owner(moved), Some(cluster.id(2)));
@@ -116,9 +119,10 @@ fn setslot_node_takes_slot_after_delslots() {
     }
 }
 
-/// Found by the model checker. The old owner takes a new epoch before it learns of the migration.
+/// The old owner of a migrated slot imports another slot, and so takes a new epoch, before it
+/// learns of the first migration. It must not win the slot back. The model checker found this case.
 #[test]
-fn migrated_slot_stays_when_old_owner_imports_another_slot() {
+fn migrated_slot_stays_with_target_when_source_imports_another_slot() {
     for (from, over, to) in [
         (0, 1, 2),
         (0, 2, 1),
@@ -152,10 +156,10 @@ fn migrated_slot_stays_when_old_owner_imports_another_slot() {
     }
 }
 
-/// Found by the model checker. The old owner's replica is elected before it learns of the
-/// migration.
+/// The old owner of a migrated slot fails over before its shard learns of the migration. The
+/// promoted replica must not win the slot back. The model checker found this case.
 #[test]
-fn migrated_slot_stays_when_old_owner_fails_over() {
+fn migrated_slot_stays_with_target_when_source_fails_over() {
     let mut cluster = Cluster::with_replicas(7, 3, Faults::default());
     let moved = cluster.gossip(1).slots_of(&cluster.id(1)).first().unwrap();
     set_owner(&mut cluster, u16::try_from(moved.index()).unwrap(), 0, 0);
@@ -175,7 +179,7 @@ fn migrated_slot_stays_when_old_owner_fails_over() {
 }
 
 #[test]
-fn importing_node_takes_slot_released_by_owner() {
+fn importing_node_takes_slot_when_only_source_receives_setslot_node() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
         open_slot(&mut cluster, 16383, 3, 0);
@@ -188,8 +192,9 @@ fn importing_node_takes_slot_released_by_owner() {
     }
 }
 
-/// The target restarts from a nodes.conf that predates the migration, and learns only that the old
-/// owner no longer has any slots.
+/// The migration target restarts from a nodes.conf in which the slot is still importing. Meanwhile
+/// the source has failed over, and its successor does not claim the slot. The slot then has no
+/// owner in the target's table, and the target must take it.
 #[test]
 fn importing_node_takes_slot_left_unassigned_by_failover() {
     for seed in 0..20 {
@@ -229,7 +234,8 @@ fn importing_node_does_not_take_slot_given_to_third_node() {
         set_owner(&mut cluster, 16383, 1, 1);
         cluster.run_for(5 * T);
         assert!(cluster.all(|c, n| c.gossip(n).slot_owner(slot(16383)) == Some(c.id(1))));
-        // The slot stays importing, now from the new owner, so that imported keys stay reachable.
+        // Node 0 keeps the slot in the importing state, now with the new owner as its source, so
+        // that the keys that it has already imported stay reachable.
         let open: Vec<_> = cluster.gossip(0).importing().collect();
         assert_eq!(open, [(slot(16383), cluster.id(1))]);
     }
@@ -275,7 +281,7 @@ fn primary_losing_last_slot_by_resharding_becomes_replica() {
 }
 
 #[test]
-fn stale_primary_learns_new_owner_from_update() {
+fn failed_over_primary_learns_of_its_successor_from_update_message() {
     for seed in 0..50 {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(2));
         let (old, new) = (cluster.id(0), cluster.id(3));
@@ -287,7 +293,8 @@ fn stale_primary_learns_new_owner_from_update() {
             g.promote_self(now, epoch)
         });
         cluster.run_for(T);
-        // The old owner receives nothing from the new one, so only an UPDATE can inform it.
+        // Block packets from the new owner to the old owner, so that the old owner can learn of the
+        // failover only from a third node's UPDATE message.
         cluster.heal();
         let (a, b) = (cluster.nodes[0].host, cluster.nodes[3].host);
         cluster.net.cut(b, a);
@@ -307,7 +314,7 @@ fn with_extra_node() -> (Cluster, usize, NodeId) {
 }
 
 #[test]
-fn forget_propagates_and_outlasts_blacklist() {
+fn forgotten_node_is_removed_on_all_nodes_and_stays_out_after_blacklist_expires() {
     let (mut cluster, gone, id) = with_extra_node();
     cluster
         .call(1, |g, now| g.forget(now, id.as_str()))
@@ -322,7 +329,7 @@ fn forget_propagates_and_outlasts_blacklist() {
 
 /// The operator adds the node back while peers are still sending FORGOTTEN_NODE for it.
 #[test]
-fn forgotten_node_stays_after_new_meet() {
+fn forgotten_node_added_again_by_meet_is_not_removed_again() {
     let (mut cluster, gone, id) = with_extra_node();
     cluster
         .call(gone, |g, now| g.reset(now, false, false))
@@ -343,7 +350,7 @@ fn forgotten_node_stays_after_new_meet() {
 }
 
 #[test]
-fn replica_ignores_forgotten_node_for_its_primary() {
+fn replica_keeps_its_primary_when_another_node_forgets_that_primary() {
     let mut cluster = Cluster::with_replicas(2, 3, Faults::default());
     let primary = cluster.id(0);
     cluster
@@ -359,7 +366,7 @@ fn replica_ignores_forgotten_node_for_its_primary() {
 }
 
 #[test]
-fn hard_reset_leaves_old_id_flagged_noaddr() {
+fn peers_flag_old_node_id_noaddr_after_hard_reset() {
     let mut cluster = Cluster::of_primaries(2, 4, Faults::default());
     let old = cluster.id(3);
     cluster.call(3, |g, now| g.reset(now, true, false)).unwrap();
@@ -402,8 +409,8 @@ fn soft_reset_keeps_id_and_epoch() {
 }
 
 #[test]
-fn soft_reset_replica_leaves_its_shard_on_every_node() {
-    // A node that uses the Redis 7.0 dialect sends no shard ID.
+fn all_nodes_see_replica_in_new_shard_after_its_soft_reset() {
+    // A node configured for the Redis 7.0 protocol sends no shard ID extension.
     for sends_shard_id in [true, false] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
         cluster.run_for(T);
@@ -458,7 +465,7 @@ fn restarted_node_restores_state_from_nodes_conf() {
 }
 
 #[test]
-fn slots_with_loaded_keys_become_owned_or_importing() {
+fn slot_with_keys_at_startup_is_taken_if_unassigned_and_set_importing_if_foreign() {
     let mut cluster = Cluster::unconnected(1, 1, Faults::default());
     cluster
         .call(0, |g, now| g.add_slots(now, &[slot(5)]))
@@ -472,6 +479,6 @@ fn slots_with_loaded_keys_become_owned_or_importing() {
     cluster.call(0, |g, now| {
         g.adopt_loaded_slots(now, &"16383".parse().unwrap())
     });
-    let marks: Vec<_> = cluster.gossip(0).importing().collect();
-    assert_eq!(marks, [(slot(16383), cluster.id(1))]);
+    let importing: Vec<_> = cluster.gossip(0).importing().collect();
+    assert_eq!(importing, [(slot(16383), cluster.id(1))]);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use shoal_simnet::{Faults, HostId};
-use shoal_slots::ClusterState::{Fail, Ok as Fine};
+use shoal_slots::ClusterState::{Fail, Ok as Healthy};
 
 use crate::common::{Cluster, T, lossy};
 
@@ -12,12 +12,13 @@ fn hosts(range: std::ops::Range<u32>) -> Vec<HostId> {
 }
 
 #[test]
-fn minority_stops_serving_after_timeout_and_recovers() {
+fn minority_partition_stops_serving_after_node_timeout_and_recovers_when_healed() {
     for seed in 0..50 {
         let mut cluster = Cluster::of_primaries(seed, 5, lossy(2));
         cluster.net.partition(&[&hosts(0..2), &hosts(2..5)]);
         let took = cluster.run_until("stopped", |c| c.state(0) == Fail && c.state(1) == Fail);
-        // The timeout runs from the last received packet, which predates the partition.
+        // The node timeout runs from the last packet received before the partition, so the nodes
+        // may stop serving slightly less than one timeout after it begins.
         let soonest = T * 9 / 10;
         assert!(took > soonest && took < 2 * T, "{took:?}, seed {seed}");
         cluster.run_for(T);
@@ -26,7 +27,7 @@ fn minority_stops_serving_after_timeout_and_recovers() {
             "its slots are uncovered on the other side"
         );
         cluster.heal();
-        cluster.run_until("healed", |c| c.all(|c, n| c.state(n) == Fine));
+        cluster.run_until("healed", |c| c.all(|c, n| c.state(n) == Healthy));
     }
 }
 
@@ -40,12 +41,12 @@ fn majority_keeps_serving_without_require_full_coverage() {
     cluster.run_for(3 * T);
     assert_eq!(
         (0..5).map(|n| cluster.state(n)).collect::<Vec<_>>(),
-        [Fail, Fail, Fine, Fine, Fine]
+        [Fail, Fail, Healthy, Healthy, Healthy]
     );
 }
 
 #[test]
-fn rejoin_delay_applies_to_primary_but_not_replica() {
+fn primary_delays_serving_after_partition_heals_but_replica_does_not() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     // Node 0 and its replica, node 3, form the minority.
     cluster.net.partition(&[
@@ -55,9 +56,9 @@ fn rejoin_delay_applies_to_primary_but_not_replica() {
     cluster.run_until("stopped", |c| c.state(0) == Fail && c.state(3) == Fail);
     cluster.heal();
     let healed = cluster.now;
-    cluster.run_until("replica back", |c| c.state(3) == Fine);
+    cluster.run_until("replica back", |c| c.state(3) == Healthy);
     let replica = cluster.now - healed;
-    cluster.run_until("primary back", |c| c.state(0) == Fine);
+    cluster.run_until("primary back", |c| c.state(0) == Healthy);
     let primary = cluster.now - healed;
     assert!(
         replica < T && primary >= T,
@@ -72,7 +73,7 @@ fn restarted_primary_does_not_serve_for_two_seconds() {
     cluster.run_for(Duration::from_millis(50));
     cluster.restart(0);
     let started = cluster.now;
-    cluster.run_until("serving", |c| c.state(0) == Fine);
+    cluster.run_until("serving", |c| c.state(0) == Healthy);
     let took = cluster.now - started;
     assert!(
         took >= Duration::from_secs(2) && took < Duration::from_millis(2500),
@@ -91,7 +92,7 @@ fn majority_promotes_replica_and_old_primary_follows_it() {
         cluster.run_until("elected", |c| {
             (1..6).all(|n| c.gossip(n).slots_of(&new) == slots)
         });
-        cluster.run_until("serving", |c| (1..6).all(|n| c.state(n) == Fine));
+        cluster.run_until("serving", |c| (1..6).all(|n| c.state(n) == Healthy));
         assert!(cluster.gossip(0).slots_of(&old) == slots, "it cannot know");
         cluster.heal();
         cluster.run_until("demoted", |c| {
@@ -100,14 +101,14 @@ fn majority_promotes_replica_and_old_primary_follows_it() {
                     .gossip(n)
                     .node(&old)
                     .is_some_and(|peer| peer.primary == Some(new));
-                demoted && c.gossip(n).slots_of(&new) == slots && c.state(n) == Fine
+                demoted && c.gossip(n).slots_of(&new) == slots && c.state(n) == Healthy
             })
         });
     }
 }
 
 #[test]
-fn one_way_partition_causes_fail() {
+fn node_that_can_receive_but_not_send_is_flagged_fail() {
     let mut cluster = Cluster::of_primaries(2, 5, Faults::default());
     for n in 1..5 {
         cluster.net.cut(HostId(0), HostId(n));
@@ -123,7 +124,7 @@ fn node_that_stops_sending_is_flagged_fail_and_recovers() {
     cluster.nodes[0].gossip.set_silent(true);
     cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));
     cluster.nodes[0].gossip.set_silent(false);
-    cluster.run_until("back", |c| c.all(|c, n| c.state(n) == Fine));
+    cluster.run_until("back", |c| c.all(|c, n| c.state(n) == Healthy));
     assert!(
         (1..4).all(|n| !cluster.sees_fail(0, n)),
         "silence is no reason to blame others"

@@ -1,8 +1,9 @@
-//! Delayed, duplicated or reordered packets have no lasting effect (row 10 of the bad inputs).
+//! Delayed, duplicated or reordered packets have no lasting effect.
 //!
 //! The packets that one node receives during a failover are recorded, and replayed to copies of
 //! that node with each pair swapped or with one packet repeated at the end. After one more current
-//! heartbeat from each peer, the tables must equal those that the original order produces.
+//! heartbeat from each peer, the roles and slot owners must equal those that the original order
+//! produces.
 
 use bytes::Bytes;
 use shoal_gossip::{Gossip, LinkId, Output};
@@ -39,11 +40,12 @@ fn play(mut gossip: Gossip, now: Now, packets: &[&(LinkId, Bytes)], last: &Packe
     gossip
 }
 
-/// Records a failover of shard 1. Returns node 0's initial state, the end time and its packets.
+/// Runs a failover of primary 1 and records the packets that node 0 receives. Returns node 0's
+/// state before the failover, the time at the end, and the packets.
 fn recorded() -> (Gossip, Now, Vec<(LinkId, Bytes)>) {
     let mut cluster = Cluster::with_replicas(7, 3, Faults::default());
     cluster.run_for(T);
-    let witness = cluster.gossip(0).clone();
+    let observer = cluster.gossip(0).clone();
     cluster.record(0);
     cluster.call(4, |g, now| {
         let epoch = g.raise_current_epoch();
@@ -51,7 +53,7 @@ fn recorded() -> (Gossip, Now, Vec<(LinkId, Bytes)>) {
     });
     cluster.run_for(2 * T);
     let packets = cluster.recorded();
-    (witness, cluster.clock(), packets)
+    (observer, cluster.clock(), packets)
 }
 
 /// Returns the last packet on each link, which carries the sender's final state.
@@ -66,32 +68,32 @@ fn last_packets(packets: &Packets) -> Vec<(LinkId, Bytes)> {
 }
 
 #[test]
-fn row_10_swapping_any_two_packets_yields_same_state() {
-    let (witness, now, packets) = recorded();
+fn row_10_swapping_any_two_packets_of_a_failover_yields_same_roles_and_slots() {
+    let (observer, now, packets) = recorded();
     let last = last_packets(&packets);
     let straight: Vec<_> = packets.iter().collect();
-    let expected = table(&play(witness.clone(), now, &straight, &last));
+    let expected = table(&play(observer.clone(), now, &straight, &last));
     assert!(packets.len() > 20, "the cluster talked");
     for i in 0..packets.len() {
         for j in i + 1..packets.len() {
             let mut order = straight.clone();
             order.swap(i, j);
-            let gossip = play(witness.clone(), now, &order, &last);
+            let gossip = play(observer.clone(), now, &order, &last);
             assert!(table(&gossip) == expected, "packets {i} and {j} exchanged");
         }
     }
 }
 
 #[test]
-fn row_10_repeating_any_packet_yields_same_state() {
-    let (witness, now, packets) = recorded();
+fn row_10_repeating_any_packet_of_a_failover_yields_same_roles_and_slots() {
+    let (observer, now, packets) = recorded();
     let last = last_packets(&packets);
     let straight: Vec<_> = packets.iter().collect();
-    let expected = table(&play(witness.clone(), now, &straight, &last));
+    let expected = table(&play(observer.clone(), now, &straight, &last));
     for (index, packet) in packets.iter().enumerate() {
         let mut twice = straight.clone();
         twice.push(packet);
-        let gossip = play(witness.clone(), now, &twice, &last);
+        let gossip = play(observer.clone(), now, &twice, &last);
         assert!(table(&gossip) == expected, "packet {index} repeated");
     }
 }

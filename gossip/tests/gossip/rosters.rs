@@ -1,4 +1,5 @@
-//! Rosters reduce the number of pings without delaying updates or causing false failures.
+//! The roster extension, which spreads the last-seen times of all nodes in heartbeats. It must
+//! reduce the number of pings without delaying updates or causing false failures.
 
 use core::time::Duration;
 
@@ -24,13 +25,13 @@ fn traffic(seed: u64, size: u32, rosters: bool) -> u64 {
 }
 
 #[test]
-fn rosters_cut_idle_traffic_to_under_a_third() {
+fn gossiping_last_seen_times_cuts_idle_bus_packets_to_under_a_third() {
     let (usual, less) = (traffic(1, 24, false), traffic(1, 24, true));
     assert!(less * 3 < usual, "{less} packets instead of {usual}");
 }
 
 #[test]
-fn idle_node_wakes_only_to_ping() {
+fn idle_node_timer_fires_only_once_per_second_to_send_a_ping() {
     let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
     let timeout = Duration::from_secs(15);
     for node in &mut cluster.nodes {
@@ -46,7 +47,7 @@ fn idle_node_wakes_only_to_ping() {
 }
 
 #[test]
-fn nodes_started_together_ping_on_different_ticks() {
+fn nodes_started_together_do_not_all_ping_at_the_same_time() {
     let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
     cluster.run_for(3 * T);
     for _ in 0..10 {
@@ -85,12 +86,13 @@ fn stream_cluster(seed: u64, size: u32) -> Cluster {
 }
 
 #[test]
-fn pause_shorter_than_node_timeout_causes_no_fail() {
+fn node_isolated_for_less_than_node_timeout_is_not_flagged_fail() {
     for seed in 0..200 {
         let mut cluster = stream_cluster(seed, 3 + seed as u32 % 6);
         cluster.run_for(Duration::from_millis(seed * 73 % 1000));
         cluster.isolate(0);
-        // Leave a tenth of the timeout for the retransmission of undelivered packets.
+        // End the partition after 90% of the node timeout, which leaves time for the undelivered
+        // packets to be retransmitted.
         cluster.run_for(T * 9 / 10);
         cluster.heal();
         cluster.run_for(3 * T);
@@ -103,7 +105,7 @@ fn pause_shorter_than_node_timeout_causes_no_fail() {
 }
 
 #[test]
-fn node_without_rosters_is_pinged_at_redis_rate() {
+fn node_with_cluster_rosters_disabled_is_pinged_as_often_as_in_redis() {
     let mut cluster = Cluster::of_primaries(4, 5, Faults::default());
     let mut plain = config();
     plain.rosters = false;

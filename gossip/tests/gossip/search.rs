@@ -59,7 +59,7 @@ fn run_until_serving(cluster: &mut Cluster) -> Duration {
 }
 
 #[test]
-fn moved_nodes_find_each_other_by_hostname() {
+fn nodes_restarted_at_new_ips_find_each_other_by_announced_hostname() {
     for seed in 0..20 {
         let mut cluster = with_names(seed);
         move_all(&mut cluster, |n| 100 + n as u32);
@@ -74,7 +74,7 @@ fn moved_nodes_find_each_other_by_hostname() {
 }
 
 #[test]
-fn moved_nodes_find_each_other_with_cluster_auth() {
+fn nodes_restarted_at_new_ips_find_each_other_with_cluster_auth_required() {
     let mut cluster = with_names(3);
     for n in 0..COUNT {
         cluster.call(n, |gossip, _| {
@@ -93,7 +93,7 @@ fn moved_nodes_find_each_other_with_cluster_auth() {
 }
 
 #[test]
-fn moved_nodes_find_each_other_through_one_seed_name() {
+fn nodes_restarted_at_new_ips_find_each_other_through_one_seed_dns_name() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         for n in 0..COUNT {
@@ -122,7 +122,7 @@ fn nodes_that_swap_addresses_reconnect_without_dns() {
 }
 
 #[test]
-fn mutually_lost_members_get_addresses_from_peers() {
+fn members_that_lost_each_others_address_learn_it_from_peers() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         for (n, other) in [(0, 1), (1, 0)] {
@@ -142,7 +142,7 @@ fn mutually_lost_members_get_addresses_from_peers() {
 }
 
 #[test]
-fn unknown_node_at_resolved_address_is_not_added() {
+fn unknown_node_found_by_dns_lookup_of_members_hostname_is_not_added() {
     let mut cluster = with_names(1);
     let outsider = cluster.add_node(crate::common::config());
     let host = cluster.nodes[outsider].host;

@@ -2,9 +2,12 @@
 //! nodes, link changes, timeouts and operator commands. A seeded test and the fuzz target
 //! `bus_machine` share this driver, so each can replay the other's failures.
 //!
-//! After each call it checks that the debug assertions hold, that every sent packet parses and uses
-//! an established link, that a save precedes the outputs that depend on it, that epochs never
-//! decrease, that limits hold, and that nodes.conf can be parsed again.
+//! After each operation, the driver checks that:
+//!
+//! - the debug assertions hold;
+//! - every sent packet parses and uses an established link;
+//! - a save of nodes.conf precedes the outputs that depend on it, and the file can be parsed again;
+//! - epochs never decrease, and the configured limits hold.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -473,7 +476,8 @@ impl<'a> Chaos<'a> {
                 self.open.remove(&link);
                 self.pending.remove(&link);
             }
-            // The outputs may span several calls, so only the first save is checked.
+            // Check that nodes.conf round-trips, but only if the save is the first output. One
+            // operation may make several calls, and each can request a save.
             Event::ConfigChanged { .. } if first => {
                 let text = self.gossip.nodes_conf().to_text(Dialect::Valkey8);
                 let again = NodesConf::parse(&text).map(|conf| conf.to_text(Dialect::Valkey8));

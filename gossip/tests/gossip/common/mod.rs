@@ -50,7 +50,8 @@ pub struct Cluster {
     pub now: Instant,
     /// Whether the driver runs elections.
     pub elections: bool,
-    /// A relay at the first host, which forwards connections unmodified to the second host.
+    /// A simulated TCP relay. Connections to the first host are forwarded, unmodified, to the
+    /// second.
     pub relay: Option<(HostId, HostId)>,
     relayed: BTreeSet<ConnId>,
     pub transport: Transport,
@@ -102,8 +103,8 @@ impl Cluster {
         cluster
     }
 
-    /// Creates a formed cluster of primaries with distinct epochs that split all slots. `faults`
-    /// apply only after this returns.
+    /// Creates a running cluster of `count` primaries, which have distinct config epochs and split
+    /// all slots evenly. The network `faults` apply only after the cluster has formed.
     pub fn of_primaries(seed: u64, count: u32, faults: Faults) -> Self {
         let mut cluster = Self::unconnected(seed, count, Faults::default());
         cluster.share_slots(count);
@@ -463,7 +464,8 @@ impl Cluster {
         }
     }
 
-    /// Schedules an election if `failed` is node `n`'s primary. The delay grows with `n`.
+    /// Schedules an election on node `n` if `failed` is its primary. Nodes with a higher index wait
+    /// longer, so that elections do not start simultaneously.
     fn schedule_election(&mut self, n: usize, failed: NodeId) {
         if self
             .gossip(n)
@@ -504,7 +506,8 @@ impl Cluster {
         }
     }
 
-    /// Asserts the cluster-wide invariants: epochs only grow, and claims differ in their epochs.
+    /// Asserts that no node's currentEpoch has decreased, and that no two primaries claim the same
+    /// slot range with the same config epoch.
     fn check(&mut self) {
         let mut claims: BTreeMap<(Epoch, u16), NodeId> = BTreeMap::new();
         for node in self.nodes.iter_mut().filter(|node| node.alive) {
