@@ -14,16 +14,17 @@ use shoal_slots::{
     Role, RouteOptions, ShardId, Slot, SlotSet, ViewNode,
 };
 
+use crate::address_requests::LostMembers;
 use crate::blacklist::Blacklist;
 use crate::config::Config;
 use crate::context::Context;
+use crate::dns_discovery::Seeds;
 use crate::epochs::Epochs;
 use crate::error::{ReplicasError, SetSlotError, UnknownNode};
 use crate::event::{Event, LinkId};
 use crate::failure_detector::FailureDetector;
 use crate::health::Health;
 use crate::links::{LinkInfo, LinkTable};
-use crate::lost::LostMembers;
 use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::nodes_conf::{NodeLine, NodesConf};
@@ -35,7 +36,6 @@ use crate::redial::RedialQueue;
 use crate::roles::Roles;
 use crate::rosters::Rosters;
 use crate::saved_lines::SavedLines;
-use crate::search::Seeds;
 use crate::slot_table::SlotTable;
 use crate::stats::Stats;
 use crate::wire::{Dialect, Framer};

@@ -20,6 +20,7 @@ use shoal_slots::{Epoch, Instant, NamedPlace, NodeId, Now, ShardId, SlotSet};
 use crate::auth::AuthResult;
 use crate::cluster::Cluster;
 use crate::config::Config;
+use crate::dns_discovery;
 use crate::epochs;
 use crate::error::RestoreError;
 use crate::event::{Event, LinkChange, LinkId, Output, VoteRequest};
@@ -34,7 +35,6 @@ use crate::prefetch::Depth;
 use crate::redial::Refusals;
 use crate::roles;
 use crate::saved_lines::{self, SavedLines};
-use crate::search;
 use crate::sender::Sender;
 use crate::tick::{self, Action};
 use crate::timers::Ticker;
@@ -293,7 +293,7 @@ impl Gossip {
         self.begin(now);
         let Cluster { cx, nodes, .. } = &mut self.cluster;
         for ip in ips {
-            search::probe_address(nodes, cx, place, ip);
+            dns_discovery::probe_address(nodes, cx, place, ip);
         }
         self.end();
     }

@@ -3,6 +3,7 @@
 #![no_std]
 extern crate alloc;
 
+mod address_requests;
 mod admin;
 mod auth;
 mod blacklist;
@@ -10,6 +11,7 @@ mod cluster;
 mod config;
 mod context;
 mod dirty;
+mod dns_discovery;
 mod epochs;
 mod error;
 mod event;
@@ -24,7 +26,6 @@ mod health;
 mod ids;
 mod last_seen;
 mod links;
-mod lost;
 mod node_status;
 mod node_timers;
 mod nodes;
@@ -41,7 +42,6 @@ mod roles;
 mod rosters;
 mod runs;
 mod saved_lines;
-mod search;
 mod sender;
 mod slot_table;
 mod stats;

@@ -7,9 +7,9 @@ use core::time::Duration;
 
 use shoal_slots::{Epoch, Instant, NodeId, ReplOffset, Role, ShardId};
 
+use crate::dns_discovery::Search;
 use crate::event::LinkId;
 use crate::redial::{Redial, Refusals};
-use crate::search::Search;
 use crate::wire::NodeFlags;
 
 /// The network address of a node.

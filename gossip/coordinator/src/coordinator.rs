@@ -14,7 +14,7 @@ use shoal_replication::{
 };
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Role, SlotSet};
 
-use crate::facts;
+use crate::failover_context;
 use crate::input::{Answer, DataStatus, Input, Options, Order, Refusal};
 use crate::output::{Notice, Output};
 
@@ -174,7 +174,7 @@ impl Coordinator {
                 }
             }
             Order::Failover(kind) => {
-                let facts = facts::manual(&self.gossip);
+                let facts = failover_context::manual(&self.gossip);
                 self.manual.request(now, kind, &facts)?;
                 self.notify(Notice::ManualAccepted(kind));
             }
@@ -420,7 +420,7 @@ impl Coordinator {
 
     fn election_facts(&self) -> shoal_replication::ElectionFacts {
         let manual = self.manual.may_start();
-        facts::election(&self.gossip, self.data.link, self.offset(), manual)
+        failover_context::election(&self.gossip, self.data.link, self.offset(), manual)
     }
 
     /// Moves this replica to an orphaned primary (one without working replicas), if replica
@@ -437,7 +437,7 @@ impl Coordinator {
             return;
         }
         let barrier = self.options.migration_barrier;
-        let facts = facts::migration(&self.gossip, self.data.link, barrier);
+        let facts = failover_context::migration(&self.gossip, self.data.link, barrier);
         if let Some(to) = self.migration.target(self.now, &facts) {
             self.notify(Notice::Migrates { to });
             self.gossip.become_replica_of(self.now, to);
@@ -457,7 +457,7 @@ impl Coordinator {
     /// Starts a forced failover because the primary is shutting down and asked this replica to take
     /// over. That request was the last command in the replication stream, so no writes are lost.
     fn take_over_on_shutdown(&mut self) {
-        let facts = facts::manual(&self.gossip);
+        let facts = failover_context::manual(&self.gossip);
         let accepted = self.manual.request(self.now, ManualKind::Force, &facts);
         self.notify(match accepted {
             Ok(()) => Notice::InheritanceAccepted,
@@ -537,7 +537,7 @@ impl EventHandler for Handler<'_> {
         if node.is_stuck() {
             return;
         }
-        let facts = facts::vote(&node.gossip, request);
+        let facts = failover_context::vote(&node.gossip, request);
         let asked = shoal_replication::VoteRequest {
             from: request.from,
             current_epoch: request.current_epoch,
@@ -564,7 +564,7 @@ impl EventHandler for Handler<'_> {
 
     fn manual_failover_requested(&mut self, from: NodeId) {
         let node = &mut *self.0;
-        let facts = facts::pause(&node.gossip, &from);
+        let facts = failover_context::pause(&node.gossip, &from);
         let accepted = node.manual.start_received(node.now, from, &facts);
         node.notify(match accepted {
             Ok(()) => Notice::ManualRequested { by: from },

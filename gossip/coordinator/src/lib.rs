@@ -6,7 +6,7 @@ extern crate alloc;
 mod coordinator;
 #[cfg(feature = "explore")]
 mod explore;
-mod facts;
+mod failover_context;
 mod input;
 mod output;
 
