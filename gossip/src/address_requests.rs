@@ -16,9 +16,9 @@ use crate::peer::Peer;
 /// The members without a known address (NOADDR), in the order in which heartbeats request their
 /// addresses from peers.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LostMembers(VecDeque<NodeId>);
+pub(crate) struct AddressRequests(VecDeque<NodeId>);
 
-impl LostMembers {
+impl AddressRequests {
     pub(crate) fn note(&mut self, peer: &Peer) {
         if is_lost(peer) && !self.0.contains(&peer.id) {
             self.0.push_front(peer.id);

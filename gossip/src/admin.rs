@@ -373,19 +373,19 @@ impl Gossip {
             let now = cx.now.instant;
             match before {
                 Some(_) if mine => {}
-                Some(source) => slots.open.note_arrival(nodes, now, slot, source),
+                Some(source) => slots.open.record_import(nodes, now, slot, source),
                 // The previous owner is unknown. Any node that appears to have no slots may have
                 // won this slot in an election that this node has not seen yet, so expect a stale
                 // claim from each of them.
                 None => {
                     let ids = nodes.iter().map(|peer| peer.id);
                     let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
-                    slots.open.note_arrival_from(unaware, now, slot);
+                    slots.open.record_import_from(unaware, now, slot);
                 }
             }
             // A new epoch makes this node's claim to the slot win on all nodes.
             epochs.bump(nodes, &mut cx.out);
-            self.sender.pongs(&mut self.cluster, false);
+            self.sender.broadcast_pong(&mut self.cluster, false);
         }
     }
 
@@ -416,7 +416,7 @@ impl Gossip {
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
                 // This replica's primary is about to take the slot, but its heartbeats do not claim
                 // the slot yet. Only remember the slot, and leave the slot table unchanged.
-                Some((owner, _)) if owner == primary => slots.open.promise(slot),
+                Some((owner, _)) if owner == primary => slots.open.add_pending(slot),
                 // Only a node known to be a primary can own a slot.
                 Some((owner, true)) => {
                     slots.open.close(slot);
@@ -492,7 +492,7 @@ impl Gossip {
         table.check_import(nodes, slots, source)?;
         cx.begin(now);
         for slot in slots {
-            table.open.prepare(slot, *source);
+            table.open.begin_atomic_import(slot, *source);
         }
         cx.out.view();
         // Send the source a heartbeat that shows that this node does not claim the slots yet. The
@@ -507,7 +507,7 @@ impl Gossip {
     pub fn end_import(&mut self, now: Now, slots: &SlotSet) {
         self.begin(now);
         for slot in slots {
-            self.cluster.slots.open.end_preparation(slot);
+            self.cluster.slots.open.end_atomic_import(slot);
         }
         self.cluster.cx.out.view();
         self.end();
@@ -532,7 +532,7 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         table.check_import(nodes, slots, source)?;
-        let prepared = table.open.arriving();
+        let prepared = table.open.atomic_imports();
         let is_prepared = |slot: &Slot| prepared.get(slot) == Some(source);
         if let Some(slot) = slots.iter().find(|slot| !is_prepared(slot)) {
             return Err(ImportError::NotPrepared(slot));
@@ -540,17 +540,17 @@ impl Gossip {
         cx.begin(now);
         let me = nodes.me().id;
         for slot in slots {
-            table.open.end_preparation(slot);
+            table.open.end_atomic_import(slot);
             table.open.end_import(slot);
             table.give(nodes, slot, &me);
             let now = cx.now.instant;
-            table.open.note_arrival(nodes, now, slot, *source);
+            table.open.record_import(nodes, now, slot, *source);
         }
         let theirs = nodes.get(source).map(|peer| peer.config_epoch);
         let epoch = epochs.outbid(nodes, &mut cx.out, theirs.unwrap_or_default());
         cx.out.save_durably();
         cx.out.cluster_changed();
-        self.sender.pongs(&mut self.cluster, false);
+        self.sender.broadcast_pong(&mut self.cluster, false);
         self.end();
         Ok(epoch)
     }

@@ -101,7 +101,7 @@ impl LinkAuth {
             self.ours = cx.rng.next_u64();
         }
         let context = MacContext {
-            from_opener: !link.is_inbound(),
+            from_initiator: !link.is_inbound(),
             sender: self.ours,
             receiver: self.theirs,
             receiver_id: self.peer_id,
@@ -131,7 +131,7 @@ impl LinkAuth {
         };
         let covers_id = abilities.contains(Abilities::NAMED_SEALS);
         let context = |receiver| MacContext {
-            from_opener: link.is_inbound(),
+            from_initiator: link.is_inbound(),
             sender: theirs,
             receiver,
             // The peer learns this node's nonce and ID from the same packet. A MAC that covers the

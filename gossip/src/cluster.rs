@@ -14,11 +14,11 @@ use shoal_slots::{
     Role, RouteOptions, ShardId, Slot, SlotSet, ViewNode,
 };
 
-use crate::address_requests::LostMembers;
+use crate::address_requests::AddressRequests;
 use crate::blacklist::Blacklist;
 use crate::config::Config;
 use crate::context::Context;
-use crate::dns_discovery::Seeds;
+use crate::dns_discovery::SeedLookups;
 use crate::epochs::Epochs;
 use crate::error::{ReplicasError, SetSlotError, UnknownNode};
 use crate::event::{Event, LinkId};
@@ -68,8 +68,8 @@ pub struct Cluster {
     pub(crate) rosters: Rosters,
     pub(crate) blacklist: Blacklist,
     pub(crate) own_address: OwnAddress,
-    pub(crate) seeds: Seeds,
-    pub(crate) lost: LostMembers,
+    pub(crate) seeds: SeedLookups,
+    pub(crate) lost: AddressRequests,
     pub(crate) stats: Stats,
 }
 
@@ -89,8 +89,8 @@ impl Cluster {
             rosters: Rosters::new(u16::from_be_bytes([first, second])),
             blacklist: Blacklist::default(),
             own_address: OwnAddress::default(),
-            seeds: Seeds::default(),
-            lost: LostMembers::default(),
+            seeds: SeedLookups::default(),
+            lost: AddressRequests::default(),
             stats: Stats::default(),
         };
         cluster.refresh_myself();
@@ -423,14 +423,14 @@ impl Cluster {
 
     /// Returns the slots that are migrating from this node, with their targets.
     pub fn migrating(&self) -> impl Iterator<Item = (Slot, NodeId)> {
-        let marks = self.slots.open.migrating().iter();
-        marks.map(|(slot, id)| (*slot, *id))
+        let slots = self.slots.open.migrating().iter();
+        slots.map(|(slot, id)| (*slot, *id))
     }
 
     /// Returns the slots that this node is importing, with their sources.
     pub fn importing(&self) -> impl Iterator<Item = (Slot, NodeId)> {
-        let marks = self.slots.open.importing().iter();
-        marks.map(|(slot, id)| (*slot, *id))
+        let slots = self.slots.open.importing().iter();
+        slots.map(|(slot, id)| (*slot, *id))
     }
 
     /// Checks whether [`Gossip::set_slot`](crate::Gossip::set_slot) would succeed.
@@ -558,11 +558,11 @@ impl Cluster {
                 .for_each(|run| table.assign_range(run, owner));
         }
         let open = &self.slots.open;
-        let mark = |(slot, id): (&Slot, &NodeId)| Some((*slot, index_of(id)?));
-        let coming = open.importing().iter().chain(open.arriving());
+        let with_index = |(slot, id): (&Slot, &NodeId)| Some((*slot, index_of(id)?));
+        let importing = open.importing().iter().chain(open.atomic_imports());
         table.set_marks(
-            open.migrating().iter().filter_map(mark),
-            coming.filter_map(mark),
+            open.migrating().iter().filter_map(with_index),
+            importing.filter_map(with_index),
         );
         builder.state(self.state());
         builder.options(RouteOptions {

@@ -10,8 +10,8 @@ pub(crate) struct DirtyFlags(Vec<bool>);
 
 impl DirtyFlags {
     pub(crate) fn mark(&mut self, index: usize) {
-        if let Some(row) = self.0.get_mut(index) {
-            *row = true;
+        if let Some(flag) = self.0.get_mut(index) {
+            *flag = true;
         }
     }
 
@@ -22,11 +22,11 @@ impl DirtyFlags {
     /// Returns the indices of changed nodes, or `None` if all changed. Resets the flags for a table
     /// of `nodes` entries.
     pub(crate) fn take(&mut self, nodes: usize) -> Option<Vec<usize>> {
-        let rows = core::mem::replace(&mut self.0, vec![false; nodes]);
-        let indices = rows
+        let flags = core::mem::replace(&mut self.0, vec![false; nodes]);
+        let indices = flags
             .iter()
             .zip(0..)
-            .filter_map(|(row, index)| row.then_some(index));
-        (!rows.is_empty()).then(|| indices.collect())
+            .filter_map(|(flag, index)| flag.then_some(index));
+        (!flags.is_empty()).then(|| indices.collect())
     }
 }

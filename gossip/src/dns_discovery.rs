@@ -20,15 +20,15 @@ use crate::peer::Address;
 
 /// The DNS lookup schedule for one unreachable node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Search {
+pub(crate) struct LookupSchedule {
     /// The time of the next DNS lookup.
     next: Instant,
     /// The delay between the next DNS lookup and the one after it. The delay doubles each time,
     /// because the node may never return.
-    pause: Duration,
+    delay: Duration,
 }
 
-impl Search {
+impl LookupSchedule {
     pub(crate) const fn next(&self) -> Instant {
         self.next
     }
@@ -36,15 +36,15 @@ impl Search {
 
 /// A rate limit on DNS lookups of the names in `cluster-seeds`, shared by all unreachable nodes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Seeds {
+pub(crate) struct SeedLookups {
     /// The earliest time at which the names in `cluster-seeds` may be resolved again.
-    asked_until: Option<Instant>,
+    not_before: Option<Instant>,
 }
 
-impl Seeds {
+impl SeedLookups {
     /// Requests DNS lookups of a node's announced hostname and of the names in `cluster-seeds`, if
     /// the node has been unreachable for a while.
-    pub(crate) fn search_for(
+    pub(crate) fn request_lookups(
         &mut self,
         nodes: &mut NodeTable,
         links: &LinkTable,
@@ -53,30 +53,30 @@ impl Seeds {
     ) {
         let now = cx.now.instant;
         let first = cx.config.timing.search_delay;
-        let Some(peer) = nodes.contact_mut(id).filter(|peer| !peer.handshake) else {
+        let Some(peer) = nodes.get_mut_transient(id).filter(|peer| !peer.handshake) else {
             return;
         };
         if peer.hostname.is_empty() && cx.config.seeds.is_empty() {
             return;
         }
         if links.connected_to(peer).is_some() && peer.ping_sent.is_none() {
-            peer.search = None;
+            peer.lookups = None;
             return;
         }
-        let Some(search) = peer.search else {
-            peer.search = Some(Search {
+        let Some(schedule) = peer.lookups else {
+            peer.lookups = Some(LookupSchedule {
                 next: now + first,
-                pause: first,
+                delay: first,
             });
             return;
         };
-        if search.next > now {
+        if schedule.next > now {
             return;
         }
         let longest = cx.config.node_timeout.max(first);
-        peer.search = Some(Search {
-            next: now + search.pause,
-            pause: search.pause.saturating_mul(2).min(longest),
+        peer.lookups = Some(LookupSchedule {
+            next: now + schedule.delay,
+            delay: schedule.delay.saturating_mul(2).min(longest),
         });
         if !peer.hostname.is_empty() {
             cx.out.event(Event::LookUp(NamedPlace {
@@ -85,8 +85,8 @@ impl Seeds {
                 bus_port: peer.address.bus_port,
             }));
         }
-        if self.asked_until.is_none_or(|until| until <= now) {
-            self.asked_until = Some(now + search.pause);
+        if self.not_before.is_none_or(|until| until <= now) {
+            self.not_before = Some(now + schedule.delay);
             for seed in &cx.config.seeds {
                 cx.out.event(Event::LookUp(seed.clone()));
             }
@@ -98,19 +98,19 @@ impl Seeds {
 pub(crate) fn probe_address(
     nodes: &mut NodeTable,
     cx: &mut Context,
-    place: &NamedPlace,
+    target: &NamedPlace,
     ip: &IpAddr,
 ) {
     let own = &cx.config.announce;
     let or_ours = |port, ours| if port == 0 { ours } else { port };
     let address = Address {
         ip: ip.to_string(),
-        port: or_ours(place.port, own.port),
+        port: or_ours(target.port, own.port),
         other_port: 0,
-        bus_port: or_ours(place.bus_port, own.bus_port),
+        bus_port: or_ours(target.bus_port, own.bus_port),
     };
     let is_here = |known: &Address| known.ip == address.ip && known.bus_port == address.bus_port;
     if !nodes.iter().any(|peer| is_here(&peer.address)) {
-        handshake::start(nodes, cx, address, HandshakeReason::Search);
+        handshake::start(nodes, cx, address, HandshakeReason::DnsLookup);
     }
 }

@@ -99,7 +99,7 @@ impl Epochs {
         }
         self.see(header.current_epoch);
         let follows = nodes.me().primary == Some(sender);
-        let Some(peer) = nodes.contact_mut(&sender) else {
+        let Some(peer) = nodes.get_mut_transient(&sender) else {
             return false;
         };
         peer.repl_offset = header.offset;
@@ -110,7 +110,7 @@ impl Epochs {
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
         if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
-            peer.renewed = Some(cx.now.instant);
+            peer.epoch_raised_at = Some(cx.now.instant);
             // A replica's line in nodes.conf shows the configEpoch of its primary, so the file
             // changes only if the sender is a primary.
             if peer.primary.is_none() {
@@ -208,8 +208,8 @@ pub(crate) fn is_outdated(
     let Some(peer) = nodes.get(&header.sender) else {
         return false;
     };
-    let renewed = peer.renewed.map(|at| cx.since(at));
-    if renewed.is_none_or(|ago| ago >= cx.config.node_timeout) {
+    let epoch_raised_at = peer.epoch_raised_at.map(|at| cx.since(at));
+    if epoch_raised_at.is_none_or(|ago| ago >= cx.config.node_timeout) {
         return false;
     }
     let epoch = header.current_epoch.max(header.config_epoch);

@@ -193,7 +193,7 @@ pub trait EventHandler {
     /// Closes a connection ([`Event::Close`]).
     fn close(&mut self, link: LinkId);
     /// Resolves a hostname through DNS ([`Event::LookUp`]).
-    fn look_up(&mut self, place: NamedPlace);
+    fn look_up(&mut self, target: NamedPlace);
     /// Saves nodes.conf ([`Event::ConfigChanged`]).
     fn config_changed(&mut self, fsync: bool);
     /// Handles a change of the nodes or slot owners ([`Event::ViewChanged`]).
@@ -238,7 +238,7 @@ impl Event {
         match self {
             Self::Connect { link, ip, port } => handler.connect(link, ip, port),
             Self::Close { link } => handler.close(link),
-            Self::LookUp(place) => handler.look_up(place),
+            Self::LookUp(target) => handler.look_up(target),
             Self::ConfigChanged { fsync } => handler.config_changed(fsync),
             Self::ViewChanged => handler.view_changed(),
             Self::StateChanged(state) => handler.state_changed(state),

@@ -69,17 +69,17 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         nofailover,
         extensions_supported,
         light_supported,
-        reads_extensions: _,
-        reads_rosters: _,
+        accepts_all_extensions: _,
+        supports_rosters: _,
         created: _,
-        renewed,
+        epoch_raised_at,
         ping_sent: _,
         pong_received: _,
         met: _,
         data_received: _,
         refusals: _,
         redial: _,
-        search: _,
+        lookups: _,
         address_hint,
         repl_offset,
         repl_offset_at: _,
@@ -103,7 +103,12 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
     };
     (health, handshake, send_meet, is_probe, noaddr).hash(state);
     (migrate_to, nofailover).hash(state);
-    (extensions_supported, light_supported, renewed.is_some()).hash(state);
+    (
+        extensions_supported,
+        light_supported,
+        epoch_raised_at.is_some(),
+    )
+        .hash(state);
     (address_hint, reports.len()).hash(state);
     for reporter in reports.keys() {
         reporter.hash(state);

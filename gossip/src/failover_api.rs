@@ -92,7 +92,7 @@ impl Gossip {
     /// Sends an unsolicited PONG to all nodes, or only to those in this shard.
     pub fn broadcast_pong(&mut self, now: Now, shard_only: bool) {
         self.begin(now);
-        self.sender.pongs(&mut self.cluster, shard_only);
+        self.sender.broadcast_pong(&mut self.cluster, shard_only);
         self.end();
     }
 
@@ -158,7 +158,7 @@ impl Gossip {
             cx.out.view();
             // The PONGs below carry the cluster state, so update it first.
             self.cluster.update_state();
-            self.sender.pongs(&mut self.cluster, false);
+            self.sender.broadcast_pong(&mut self.cluster, false);
         }
         self.end();
         is_replica

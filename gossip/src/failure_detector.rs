@@ -102,7 +102,7 @@ pub(crate) fn handle_report(
     entry: &GossipEntry,
 ) -> bool {
     let failing = entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL);
-    let Some(peer) = nodes.contact_mut(&entry.node) else {
+    let Some(peer) = nodes.get_mut_transient(&entry.node) else {
         return false;
     };
     let before = if failing {
@@ -125,7 +125,7 @@ pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEnt
     let is_silent = |peer: &Peer| {
         let silence = peer.silence(cx.now.instant);
         let long = silence.is_some_and(|silence| silence > cx.config.node_timeout);
-        long || rosters::proven_silence(nodes, cx, peer).is_some()
+        long || rosters::unanswered_ping_time(nodes, cx, peer).is_some()
     };
     let failed = || nodes.get(&entry.node).filter(|peer| peer.is_failed());
     entry.flags.contains(NodeFlags::PFAIL) && failed().is_some_and(is_silent)
@@ -139,7 +139,7 @@ pub(crate) fn count_reports(
     id: &NodeId,
 ) -> usize {
     let validity = cx.config.report_validity();
-    let Some(peer) = nodes.contact_mut(id) else {
+    let Some(peer) = nodes.get_mut_transient(id) else {
         return 0;
     };
     peer.reports.retain(|_, at| cx.since(*at) <= validity);
@@ -184,7 +184,7 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
 /// quorum. Instead, a voter counts as agreeing if it is still in contact with this node half a node
 /// timeout after the address was lost. If that voter could reach the missing node, it would have
 /// gossiped the address by then.
-pub(crate) fn fail_if_lost(
+pub(crate) fn fail_if_noaddr(
     nodes: &mut NodeTable,
     slots: &SlotTable,
     cx: &mut Context,
@@ -236,7 +236,7 @@ pub(crate) fn handle_pong(
     id: &NodeId,
 ) -> Option<Duration> {
     nodes.set_pong(id, cx.now.instant);
-    let peer = nodes.contact_mut(id)?;
+    let peer = nodes.get_mut_transient(id)?;
     let ping_sent = peer.ping_sent.take();
     match peer.liveness {
         Liveness::Alive => {}
@@ -270,7 +270,7 @@ fn restart_timeouts(nodes: &mut NodeTable, now: Instant) {
     let suspected = nodes.ids_with_status(Status::Suspected).map(|(id, _)| *id);
     for id in suspected.collect::<Vec<_>>() {
         nodes.set_liveness(&id, Liveness::Alive);
-        if let Some(peer) = nodes.contact_mut(&id) {
+        if let Some(peer) = nodes.get_mut_transient(&id) {
             peer.ping_sent = Some(now);
             peer.address_lost_at = now;
             peer.reports.clear();

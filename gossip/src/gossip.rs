@@ -152,14 +152,14 @@ impl Gossip {
                     self.sender.resend_vote_request(&mut self.cluster, link);
                     // Keep the time of a ping that was pending before the reconnect, so that
                     // reconnecting does not hide an unresponsive node.
-                    if let Some(peer) = self.cluster.nodes.contact_mut(&id) {
+                    if let Some(peer) = self.cluster.nodes.get_mut_transient(&id) {
                         peer.ping_sent = waiting.or(peer.ping_sent);
                     }
                 }
             }
             LinkChange::ConnectFailed | LinkChange::ConnectRefused => {
                 let owner = links.forget(nodes, now, link).and_then(|link| link.peer());
-                if let Some(peer) = owner.and_then(|id| nodes.contact_mut(&id)) {
+                if let Some(peer) = owner.and_then(|id| nodes.get_mut_transient(&id)) {
                     // Start the node timeout as if a ping had been sent. Otherwise a node that
                     // cannot be connected to would never be flagged PFAIL.
                     peer.ping_sent.get_or_insert(now);
@@ -175,7 +175,7 @@ impl Gossip {
                 let ended = links.forget(nodes, now, link);
                 let ended = ended.filter(|_| !link.is_inbound());
                 if let Some(ended) = ended
-                    && let Some(peer) = ended.peer().and_then(|peer| nodes.contact_mut(&peer))
+                    && let Some(peer) = ended.peer().and_then(|peer| nodes.get_mut_transient(&peer))
                     && peer.data_received.is_none_or(|at| at < ended.created())
                 {
                     // The connection closed before the peer sent anything, so delay the next
@@ -281,19 +281,19 @@ impl Gossip {
 
     /// Forces this node's cluster state to `fail` while `down` is set, for example because the node
     /// has lost the keys of its slots. Cluster bus traffic continues.
-    pub fn set_withheld(&mut self, withheld: bool) {
-        self.cluster.health.set_withheld(withheld);
+    pub fn set_withheld(&mut self, forced_down: bool) {
+        self.cluster.health.set_withheld(forced_down);
         self.cluster.cx.out.state();
         self.end();
     }
 
     /// Handles the result of the DNS lookup that an [`Event::LookUp`] requested. Starts a handshake
     /// with each new address, to find out whether an unreachable member has moved there.
-    pub fn looked_up(&mut self, now: Now, place: &NamedPlace, ips: &[IpAddr]) {
+    pub fn looked_up(&mut self, now: Now, target: &NamedPlace, ips: &[IpAddr]) {
         self.begin(now);
         let Cluster { cx, nodes, .. } = &mut self.cluster;
         for ip in ips {
-            dns_discovery::probe_address(nodes, cx, place, ip);
+            dns_discovery::probe_address(nodes, cx, target, ip);
         }
         self.end();
     }
@@ -313,7 +313,7 @@ impl Gossip {
         if self.cluster.cx.out.take_state() {
             self.cluster.update_state();
         }
-        self.cluster.cx.out.end_round();
+        self.cluster.cx.out.end_call();
         if cfg!(debug_assertions) {
             self.cluster.check();
         }
@@ -434,7 +434,7 @@ impl Gossip {
                 cx.out.event(Event::VoteRequested(Box::new(request)));
                 // If the candidate missed its primary's latest configEpoch, send it an UPDATE.
                 // Otherwise its vote requests would be refused forever.
-                self.sender.correct(&mut self.cluster, header);
+                self.sender.send_update_if_stale(&mut self.cluster, header);
             }
             Body::AuthAck if slots.has_slots(&sender) => {
                 let (from, epoch) = (sender, header.current_epoch);
@@ -449,7 +449,7 @@ impl Gossip {
                 roles::set_as_primary(nodes, slots, cx, &id);
                 if let Some(peer) = nodes.get_mut(&id) {
                     peer.config_epoch = epoch;
-                    peer.renewed = Some(cx.now.instant);
+                    peer.epoch_raised_at = Some(cx.now.instant);
                 }
                 cx.out.save_durably();
                 self.apply_claim(&id, epoch, &update.slots);
@@ -484,11 +484,11 @@ impl Gossip {
             own_address,
             ..
         } = &mut self.cluster;
-        if let Some(peer) = sender.and_then(|sender| nodes.contact_mut(&sender)) {
+        if let Some(peer) = sender.and_then(|sender| nodes.get_mut_transient(&sender)) {
             // Record which extensions the sender supports before replying, because that determines
             // which extensions the PONG carries.
-            peer.reads_rosters = header.abilities.contains(Abilities::ROSTER);
-            peer.reads_extensions = reads_extensions(header, heartbeat);
+            peer.supports_rosters = header.abilities.contains(Abilities::ROSTER);
+            peer.accepts_all_extensions = accepts_all_extensions(header, heartbeat);
             gossip_section::note_address_request(nodes, &header.sender, &heartbeat.gossip);
         }
         if kind != kind::PONG {
@@ -499,18 +499,18 @@ impl Gossip {
             // After CLUSTER RESET SOFT this node knows no other node, but its former peers keep
             // pinging it. Reply with all extensions, so that they learn its new shard ID.
             let is_reset = kind == kind::PING && self.cluster.nodes.len() == 1;
-            let all_extensions = is_reset && reads_extensions(header, heartbeat);
+            let all_extensions = is_reset && accepts_all_extensions(header, heartbeat);
             self.sender
                 .heartbeat_with(&mut self.cluster, kind::PONG, link, all_extensions);
         }
         let is_confirmed = handshake::check_identity(&mut self.cluster, kind, link, sender, header);
-        let Some(peer) = self.cluster.nodes.contact_mut(&header.sender) else {
+        let Some(peer) = self.cluster.nodes.get_mut_transient(&header.sender) else {
             return;
         };
         if !is_confirmed {
             // If this packet completed a handshake, the peer was not in the table under its real ID
             // when extension support was recorded above. Record it now.
-            peer.reads_extensions = reads_extensions(header, heartbeat);
+            peer.accepts_all_extensions = accepts_all_extensions(header, heartbeat);
             return;
         }
         let Some(sender) = sender else { return };
@@ -547,13 +547,13 @@ impl Gossip {
             if nodes.get(&sender).is_some_and(Peer::is_primary) {
                 self.apply_claim(&sender, header.config_epoch, &header.slots);
             }
-            self.sender.correct(&mut self.cluster, header);
+            self.sender.send_update_if_stale(&mut self.cluster, header);
         }
         let Cluster {
             cx, nodes, epochs, ..
         } = &mut self.cluster;
         epochs.resolve_collision(nodes, &mut cx.out, header);
-        for depth in [Depth::Bucket, Depth::Ids, Depth::Rows] {
+        for depth in [Depth::Bucket, Depth::Ids, Depth::Entries] {
             let ids = heartbeat.gossip.iter().map(|entry| &entry.node);
             ids.for_each(|id| nodes.prefetch(id, depth));
         }
@@ -562,7 +562,7 @@ impl Gossip {
         }
         gossip_section::apply_extensions(&mut self.cluster, header, &heartbeat.extensions);
         if is_answer {
-            tick::end_wait(&mut self.cluster, &sender);
+            tick::cancel_ping_timer(&mut self.cluster, &sender);
         }
     }
 
@@ -616,7 +616,7 @@ impl Gossip {
             // Take a greater configEpoch, so that all nodes keep the slot assigned to this node.
             epochs.outbid(nodes, &mut cx.out, epoch);
             cx.out.save_durably();
-            self.sender.pongs(&mut self.cluster, false);
+            self.sender.broadcast_pong(&mut self.cluster, false);
         }
         let Cluster {
             cx,
@@ -641,8 +641,8 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         let now = cx.now.instant;
-        slots.note_ours(&nodes.me().shard_primary());
-        slots.open.expire_arrivals(cx);
+        slots.cache_shard_primary(&nodes.me().shard_primary());
+        slots.open.expire_completed_imports(cx);
         blacklist.remove_expired(now);
         if self.sender.is_silent() {
             return;
@@ -679,13 +679,13 @@ impl Gossip {
                 Action::Nothing | Action::StartTimeout => {}
                 Action::Ping(link) => self.sender.heartbeat(&mut self.cluster, kind::PING, link),
                 Action::Suspect => self.suspect(id),
-                Action::CheckLost => self.fail_if_lost(id),
+                Action::CheckNoAddr => self.fail_if_noaddr(id),
                 Action::SuspectRefused => {
                     self.suspect(id);
                     // All nodes notice the refused connections at about the same time. Broadcast
                     // the PFAIL report now, so that the quorum for FAIL does not have to wait for
                     // the next regular heartbeats.
-                    self.sender.pongs(&mut self.cluster, false);
+                    self.sender.broadcast_pong(&mut self.cluster, false);
                 }
             }
             tick::set_timer(&mut self.cluster, id);
@@ -709,11 +709,11 @@ impl Gossip {
             epochs,
             ..
         } = &mut self.cluster;
-        if slots.take_released(nodes, cx) {
+        if slots.take_unclaimed_imports(nodes, cx) {
             epochs.bump(nodes, &mut cx.out);
             cx.out.save_durably();
             cx.out.cluster_changed();
-            self.sender.pongs(&mut self.cluster, false);
+            self.sender.broadcast_pong(&mut self.cluster, false);
         }
         if self.cluster.health.is_failing() {
             self.cluster.cx.out.state();
@@ -738,11 +738,11 @@ impl Gossip {
 
     /// Flags a node without a known address (NOADDR) as FAIL if a majority of the voters cannot
     /// locate it either, and broadcasts the FAIL message.
-    fn fail_if_lost(&mut self, id: &NodeId) {
+    fn fail_if_noaddr(&mut self, id: &NodeId) {
         let Cluster {
             cx, nodes, slots, ..
         } = &mut self.cluster;
-        if detector::fail_if_lost(nodes, slots, cx, id) {
+        if detector::fail_if_noaddr(nodes, slots, cx, id) {
             let (cluster, mflags) = (&mut self.cluster, MessageFlags::empty());
             self.sender
                 .broadcast(cluster, mflags, Body::Fail(*id), false);
@@ -800,7 +800,7 @@ fn kind_of(packet: &[u8]) -> u16 {
 ///
 /// The EXT_DATA flag alone does not prove that. Redis 7.0 sets the flag when it sends its hostname,
 /// but logs a warning for every other extension that it receives.
-fn reads_extensions(header: &Header, heartbeat: &Heartbeat) -> bool {
+fn accepts_all_extensions(header: &Header, heartbeat: &Heartbeat) -> bool {
     let is_host = |extension: &Extension| matches!(extension, Extension::Hostname(_));
     let extensions = &heartbeat.extensions;
     let only_hosts = !extensions.is_empty() && extensions.iter().all(is_host);

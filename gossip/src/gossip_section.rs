@@ -17,7 +17,7 @@ use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::{Address, Liveness, Peer, is_same_name};
-use crate::rosters::LONG;
+use crate::rosters::LARGE_CLUSTER;
 use crate::slot_table::SlotTable;
 use crate::wire::{Extension, GossipEntry, Header, IpText, NodeFlags};
 
@@ -41,15 +41,15 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
     // A heartbeat with a roster (the last-seen times of all nodes) needs no random gossip entries.
     // Those are still sent while node tables differ, because nodes discover each other through
     // them.
-    let brief = cluster.rosters.tables_agree(cx)
-        && peer.is_some_and(|peer| cx.config.rosters && peer.reads_rosters);
+    let uses_roster = cluster.rosters.tables_agree(cx)
+        && peer.is_some_and(|peer| cx.config.rosters && peer.supports_rosters);
     let total = nodes.len();
-    let mut fresh = total.saturating_sub(2);
+    let mut candidates = total.saturating_sub(2);
     // Until a peer has sent its first packet, it is unknown whether it needs random gossip entries
     // at all, so send it few or none. This saves much traffic when a large cluster starts and every
     // node pings all others.
     let is_new = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
-    let wanted = if brief {
+    let wanted = if uses_roster {
         // Keep a few entries in two cases. After this node has suspected a peer, only an entry
         // without PFAIL withdraws its failure report. Within a shard, the entries keep spreading
         // information about nodes that do not support rosters.
@@ -57,15 +57,19 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
             || peer.is_some_and(|peer| nodes.is_in_my_shard(peer));
         if needs_entries { ENTRIES_MIN } else { 0 }
     } else if is_new {
-        if total >= LONG { 0 } else { ENTRIES_MIN }
+        if total >= LARGE_CLUSTER {
+            0
+        } else {
+            ENTRIES_MIN
+        }
     } else {
         ENTRIES_MIN.max(total / ENTRIES_DIVISOR)
     };
-    let wanted = wanted.min(fresh);
+    let wanted = wanted.min(candidates);
     let mut entries = Vec::with_capacity(wanted + nodes.statuses().count(Status::Suspected));
     let mut drawn = BTreeSet::new();
     for _ in 0..wanted * DRAWS_PER_ENTRY {
-        if entries.len() >= wanted || fresh == 0 {
+        if entries.len() >= wanted || candidates == 0 {
             break;
         }
         let Some(peer) = nodes.draw(&mut cx.rng) else {
@@ -75,7 +79,7 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
         if skipped || drawn.contains(&peer.id) {
             continue;
         }
-        fresh -= 1;
+        candidates -= 1;
         if is_worth_gossiping(slots, peer) {
             drawn.insert(peer.id);
             entries.push(entry_about(nodes, cx, peer));
@@ -83,7 +87,7 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
     }
     // Ask for the address of one NOADDR node by adding an entry about it. That entry must precede
     // the PFAIL entries, because older Shoal versions answer only the first NOADDR entry.
-    let asked = brief.then(|| cluster.lost.next(nodes)).flatten();
+    let asked = uses_roster.then(|| cluster.lost.next(nodes)).flatten();
     entries.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
     add_suspected(nodes, cx, asked.map(|lost| lost.id), &mut entries);
     add_address_hint(nodes, slots, cx, receiver, &mut entries);
@@ -120,7 +124,7 @@ fn add_address_hint(
     receiver: Option<NodeId>,
     entries: &mut Vec<GossipEntry>,
 ) {
-    let receiver = receiver.and_then(|id| nodes.contact_mut(&id));
+    let receiver = receiver.and_then(|id| nodes.get_mut_transient(&id));
     let missed = receiver.and_then(|peer| peer.address_hint.take());
     let missed = missed.and_then(|id| nodes.get(&id));
     if let Some(peer) = missed.filter(|peer| peer.is_alive() && is_worth_gossiping(slots, peer)) {
@@ -156,7 +160,7 @@ pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossi
     let mut known = asked.filter_map(|entry| nodes.known(&entry.node));
     let found = known.find(|peer| peer.outbound.is_some() && peer.ping_sent.is_none());
     if let Some(found) = found.map(|peer| peer.id)
-        && let Some(sender) = nodes.contact_mut(sender)
+        && let Some(sender) = nodes.get_mut_transient(sender)
     {
         sender.address_hint = Some(found);
     }
@@ -172,7 +176,7 @@ pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: 
     let elsewhere = found.is_some_and(|peer| {
         peer.is_alive() && !peer.noaddr && peer.address.ip != entry.ip.as_str()
     });
-    if elsewhere && let Some(sender) = nodes.contact_mut(sender) {
+    if elsewhere && let Some(sender) = nodes.get_mut_transient(sender) {
         sender.address_hint = Some(entry.node);
     }
 }
@@ -189,7 +193,7 @@ pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossi
     };
     // For this peer, the roster extension supplies more precise last-seen times. Its pong time must
     // reflect only direct pongs, because the random ping goes to the peer with the oldest one.
-    if peer.reads_rosters && cx.config.rosters {
+    if peer.supports_rosters && cx.config.rosters {
         return;
     }
     let suspected = peer.ping_sent.is_some() || !peer.reports.is_empty();
@@ -220,8 +224,8 @@ pub(crate) fn add_node(
     entry: &GossipEntry,
 ) {
     let address = address_of(entry);
-    let nameless = NodeFlags::NOADDR | NodeFlags::HANDSHAKE;
-    if entry.flags.intersects(nameless)
+    let unusable = NodeFlags::NOADDR | NodeFlags::HANDSHAKE;
+    if entry.flags.intersects(unusable)
         || !address.is_dialable()
         || blacklist.contains(&entry.node, cx.now.instant)
         || !nodes.has_room(cx)
@@ -232,7 +236,7 @@ pub(crate) fn add_node(
     peer.address = address;
     peer.role = role_of(entry.flags);
     peer.nofailover = entry.flags.contains(NodeFlags::NOFAILOVER);
-    peer.reads_extensions = entry.flags.contains(NodeFlags::EXTENSIONS);
+    peer.accepts_all_extensions = entry.flags.contains(NodeFlags::EXTENSIONS);
     peer.migrate_to = peer.is_primary() && entry.flags.contains(NodeFlags::MIGRATE_TO);
     peer.liveness = if entry.flags.contains(NodeFlags::FAIL) {
         Liveness::Failed { since: None }
@@ -301,7 +305,7 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
         &names[..1]
     };
     let shard = announced.or_else(|| Some(nodes.get(&nodes.get(sender)?.primary?)?.shard));
-    let Some(peer) = nodes.contact_mut(sender) else {
+    let Some(peer) = nodes.get_mut_transient(sender) else {
         return;
     };
     let mut is_changed = false;
@@ -358,8 +362,8 @@ fn handle_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_s
         ..
     } = cluster;
     let me = nodes.me();
-    let spared = *node == me.id || Some(*node) == me.primary || node == sender;
-    let Some(peer) = nodes.known(node).filter(|_| !spared && ttl_secs > 0) else {
+    let is_protected = *node == me.id || Some(*node) == me.primary || node == sender;
+    let Some(peer) = nodes.known(node).filter(|_| !is_protected && ttl_secs > 0) else {
         return;
     };
     let timing = &cx.config.timing;
@@ -385,7 +389,7 @@ mod tests {
 
     #[test]
     fn first_ping_to_a_peer_has_gossip_entries_only_in_small_clusters() {
-        for (count, named) in [(LONG - 1, ENTRIES_MIN), (LONG, 0)] {
+        for (count, named) in [(LARGE_CLUSTER - 1, ENTRIES_MIN), (LARGE_CLUSTER, 0)] {
             let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
             let mut receiver = None;
             while cluster.nodes.len() < count {

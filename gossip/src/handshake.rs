@@ -33,7 +33,7 @@ pub(crate) enum HandshakeReason {
     /// An unknown node sent MEET.
     MeetBack,
     /// A DNS lookup returned an address at which an unreachable member may be.
-    Search,
+    DnsLookup,
 }
 
 /// Adds a node in handshake under a random ID, for the next tick to dial. Does nothing if this
@@ -66,7 +66,7 @@ pub(crate) fn start(
     peer.address = address;
     peer.handshake = true;
     peer.send_meet = reason == HandshakeReason::Meet;
-    peer.is_probe = reason == HandshakeReason::Search;
+    peer.is_probe = reason == HandshakeReason::DnsLookup;
     nodes.insert(peer);
 }
 

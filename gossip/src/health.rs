@@ -18,7 +18,7 @@ pub(crate) struct Health {
     minority: Option<Instant>,
     /// Whether the driver has forced the cluster state to `fail`, because this node cannot serve
     /// its slots.
-    withheld: bool,
+    forced_down: bool,
 }
 
 impl Health {
@@ -30,8 +30,8 @@ impl Health {
         self.state == ClusterState::Fail
     }
 
-    pub(crate) const fn set_withheld(&mut self, withheld: bool) {
-        self.withheld = withheld;
+    pub(crate) const fn set_withheld(&mut self, forced_down: bool) {
+        self.forced_down = forced_down;
     }
 
     pub(crate) fn update(&mut self, nodes: &NodeTable, slots: &SlotTable, cx: &mut Context) {
@@ -50,7 +50,7 @@ impl Health {
         }
         let covered = !cx.config.require_full_coverage
             || slots.is_covered() && nodes.statuses().voters(Status::Failed) == 0;
-        let state = if majority && covered && !self.withheld {
+        let state = if majority && covered && !self.forced_down {
             ClusterState::Ok
         } else {
             ClusterState::Fail

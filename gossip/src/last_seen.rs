@@ -31,7 +31,7 @@ const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 /// last 1/7 of the ping interval before it expires. With default settings that period is longer
 /// than one second, so it always contains the tick of the once-per-second random ping, and no extra
 /// wake-up is needed.
-const EARLY_PART: Millis = 7;
+const EARLY_REFRESH_DIVISOR: Millis = 7;
 
 /// The last-seen time and related values of each node. Every vector has one element per node, in
 /// node table order.
@@ -49,7 +49,7 @@ pub(crate) struct LastSeen {
     revisions: Vec<Revision>,
     /// The number of nodes whose entry in `revisions` is set. Only nodes that support the roster
     /// extension have one.
-    readers: usize,
+    known_revisions: usize,
     /// Whether each node is idle, which means that periodic ticks skip it for as long as its
     /// last-seen time is recent.
     idle: Vec<bool>,
@@ -135,8 +135,8 @@ impl LastSeen {
 
     pub(crate) fn revise(&mut self, index: usize, revision: Revision) {
         if let Some(known) = self.revisions.get_mut(index) {
-            self.readers += usize::from(revision != NO_REVISION);
-            self.readers -= usize::from(*known != NO_REVISION);
+            self.known_revisions += usize::from(revision != NO_REVISION);
+            self.known_revisions -= usize::from(*known != NO_REVISION);
             *known = revision;
         }
     }
@@ -146,8 +146,8 @@ impl LastSeen {
         Some(self.origin + Duration::from_millis((*seen).into()))
     }
 
-    pub(crate) const fn readers(&self) -> usize {
-        self.readers
+    pub(crate) const fn known_revisions(&self) -> usize {
+        self.known_revisions
     }
 
     /// Marks a node idle, so that periodic ticks skip it until its last-seen time becomes too old.
@@ -165,14 +165,14 @@ impl LastSeen {
         let limit = self.millis(now).saturating_sub(max_age);
         // The cached `oldest_idle` is usually too old, because that node has been seen again since.
         // Recompute it shortly before it expires, which avoids waking up only to find no node due.
-        if self.oldest_idle < limit.saturating_add(max_age / EARLY_PART) {
+        if self.oldest_idle < limit.saturating_add(max_age / EARLY_REFRESH_DIVISOR) {
             self.oldest_idle = self.find_oldest_idle();
         }
         if self.oldest_idle >= limit {
             return Vec::new();
         }
-        let rows = self.seen.iter().zip(&mut self.idle).enumerate();
-        let overdue = rows.filter(|(_, (seen, idle))| **idle && **seen < limit);
+        let nodes = self.seen.iter().zip(&mut self.idle).enumerate();
+        let overdue = nodes.filter(|(_, (seen, idle))| **idle && **seen < limit);
         let woken = overdue.map(|(index, (_, idle))| {
             *idle = false;
             index
@@ -191,11 +191,11 @@ impl LastSeen {
     }
 
     fn find_oldest_idle(&self) -> Millis {
-        let rows = self.seen.iter().zip(&self.idle);
+        let nodes = self.seen.iter().zip(&self.idle);
         // Signed values let this loop vectorize; see `signed`.
         let since =
             |(seen, idle): (&Millis, &bool)| if *idle { seen.cast_signed() } else { i32::MAX };
-        match rows.map(since).fold(i32::MAX, i32::min) {
+        match nodes.map(since).fold(i32::MAX, i32::min) {
             i32::MAX => Millis::MAX,
             since => since.cast_unsigned(),
         }

@@ -163,7 +163,7 @@ impl LinkTable {
     }
 
     pub(crate) fn connect(&mut self, nodes: &mut NodeTable, cx: &mut Context, node: &NodeId) {
-        let Some(peer) = nodes.contact_mut(node) else {
+        let Some(peer) = nodes.get_mut_transient(node) else {
             return;
         };
         self.last = (self.last + 1) & !LinkId::INBOUND;
@@ -225,7 +225,7 @@ impl LinkTable {
         id: LinkId,
     ) -> Option<Link> {
         let link = self.remove(id)?;
-        if let Some(peer) = link.peer.and_then(|peer| nodes.contact_mut(&peer)) {
+        if let Some(peer) = link.peer.and_then(|peer| nodes.get_mut_transient(&peer)) {
             let named = if id.is_inbound() {
                 &mut peer.inbound
             } else {
@@ -290,10 +290,10 @@ impl LinkTable {
             return;
         };
         let before = link.peer.replace(sender);
-        if let Some(before) = before.and_then(|before| nodes.contact_mut(&before)) {
+        if let Some(before) = before.and_then(|before| nodes.get_mut_transient(&before)) {
             before.inbound = None;
         }
-        let peer = nodes.contact_mut(&sender);
+        let peer = nodes.get_mut_transient(&sender);
         if let Some(old) = peer.and_then(|peer| peer.inbound.replace(id)) {
             self.remove(old);
             cx.out.event(Event::Close { link: old });

@@ -45,7 +45,7 @@ impl From<Liveness> for Status {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeStatuses {
     /// The status of each node, and whether it is a voter.
-    rows: Vec<(Status, bool)>,
+    entries: Vec<(Status, bool)>,
     /// The number of nodes, indexed first by [`Status`] and then by whether they are voters.
     counts: [[usize; 2]; 3],
     /// A hash of which nodes are PFAIL and FAIL: the wrapping sum of [`Status::digest_term`] over
@@ -56,14 +56,14 @@ pub(crate) struct NodeStatuses {
 impl NodeStatuses {
     pub(crate) fn insert(&mut self, index: usize, id: &NodeId, status: Status) {
         self.digest = self.digest.wrapping_add(status.digest_term(id));
-        self.rows.insert(index, (status, false));
+        self.entries.insert(index, (status, false));
         *self.count_mut((status, false)) += 1;
     }
 
     pub(crate) fn remove(&mut self, index: usize, id: &NodeId) {
         self.set(index, id, Status::Alive);
-        let row = self.rows.remove(index);
-        *self.count_mut(row) -= 1;
+        let entry = self.entries.remove(index);
+        *self.count_mut(entry) -= 1;
     }
 
     pub(crate) fn set(&mut self, index: usize, id: &NodeId, status: Status) {
@@ -78,10 +78,10 @@ impl NodeStatuses {
         self.replace(index, (self.of(index), is_voter));
     }
 
-    fn replace(&mut self, index: usize, row: (Status, bool)) {
-        let before = core::mem::replace(&mut self.rows[index], row);
+    fn replace(&mut self, index: usize, entry: (Status, bool)) {
+        let before = core::mem::replace(&mut self.entries[index], entry);
         *self.count_mut(before) -= 1;
-        *self.count_mut(row) += 1;
+        *self.count_mut(entry) += 1;
     }
 
     fn count_mut(&mut self, (status, is_voter): (Status, bool)) -> &mut usize {
@@ -89,11 +89,11 @@ impl NodeStatuses {
     }
 
     pub(crate) fn of(&self, index: usize) -> Status {
-        self.rows[index].0
+        self.entries[index].0
     }
 
     pub(crate) fn is_voter(&self, index: usize) -> bool {
-        self.rows[index].1
+        self.entries[index].1
     }
 
     /// Returns a hash of the sets of PFAIL and FAIL nodes.
@@ -112,7 +112,7 @@ impl NodeStatuses {
     /// Returns the indices of the nodes with `status`, from `start` and wrapping around. Takes
     /// constant time if there are none.
     pub(crate) fn indices(&self, status: Status, start: usize) -> impl Iterator<Item = usize> {
-        let round = (start..self.rows.len()).chain(0..start);
+        let round = (start..self.entries.len()).chain(0..start);
         let indices = round.filter(move |index| self.of(*index) == status);
         indices.take(self.count(status))
     }

@@ -100,7 +100,7 @@ impl NodeTable {
 
     /// Like [`Self::get_mut`], but does not mark the node's nodes.conf line dirty. Use this only to
     /// change connection state, timestamps and failure reports.
-    pub(crate) fn contact_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
+    pub(crate) fn get_mut_transient(&mut self, id: &NodeId) -> Option<&mut Peer> {
         let index = self.index_of(id)?;
         self.peers.get_mut(index)
     }
@@ -117,7 +117,7 @@ impl NodeTable {
         match depth {
             Depth::Bucket => self.ids.prefetch_bucket(id),
             Depth::Ids => _ = self.ids.prefetch_ids(id),
-            Depth::Rows => {
+            Depth::Entries => {
                 if let Ok(index) = self.ids.find(id) {
                     prefetch_all(&self.peers[index]);
                     self.timers.prefetch(index);
@@ -372,7 +372,7 @@ impl NodeTable {
     /// Returns whether this node may skip pings to `peer` while other nodes report having seen it
     /// ([`crate::rosters`]). Peers in this node's own shard are always pinged directly.
     pub(crate) fn is_covered_by_rosters(&self, peer: &Peer, config: &Config) -> bool {
-        config.rosters && peer.reads_rosters && !self.is_in_my_shard(peer)
+        config.rosters && peer.supports_rosters && !self.is_in_my_shard(peer)
     }
 
     /// Returns whether `peer` is the primary of this node's shard or one of its replicas.

@@ -43,7 +43,7 @@ pub enum SetSlot<'a> {
 /// A completed slot import: when it finished, and which nodes may still claim the slot because they
 /// have not learned of it.
 #[derive(Clone, Debug)]
-struct Arrival {
+struct CompletedImport {
     unaware: BTreeSet<NodeId>,
     at: Instant,
 }
@@ -58,16 +58,16 @@ pub(crate) struct OpenSlots {
     /// The slots being imported by an atomic slot migration, and their source nodes. Unlike
     /// `importing`, this state is neither announced nor persisted. It also never lets this node
     /// keep a slot that another node has won.
-    arriving: BTreeMap<Slot, NodeId>,
+    atomic_imports: BTreeMap<Slot, NodeId>,
     /// On a replica: the slots that its primary is about to take with `CLUSTER SETSLOT NODE`. If
     /// the replica is promoted before the primary announces them, it takes these slots itself.
-    promised: BTreeSet<Slot>,
+    pending: BTreeSet<Slot>,
     /// The importing slots that no node claims any longer, each with the time at which that was
     /// first noticed.
-    released: BTreeMap<Slot, Instant>,
+    unclaimed_since: BTreeMap<Slot, Instant>,
     /// The slots that this node recently finished importing, and that nodes of the source shard may
     /// still claim.
-    arrived: BTreeMap<Slot, Arrival>,
+    completed_imports: BTreeMap<Slot, CompletedImport>,
 }
 
 impl OpenSlots {
@@ -79,8 +79,8 @@ impl OpenSlots {
         &self.importing
     }
 
-    pub(crate) const fn arriving(&self) -> &BTreeMap<Slot, NodeId> {
-        &self.arriving
+    pub(crate) const fn atomic_imports(&self) -> &BTreeMap<Slot, NodeId> {
+        &self.atomic_imports
     }
 
     /// Returns whether any slot is migrating or importing. Atomic imports do not count.
@@ -95,7 +95,7 @@ impl OpenSlots {
     /// Returns whether any importing slot is claimed by no node. This node takes such a slot after
     /// a node timeout, so it must keep checking on every tick.
     pub(crate) fn is_waiting(&self) -> bool {
-        !self.released.is_empty()
+        !self.unclaimed_since.is_empty()
     }
 
     pub(crate) fn migrate_to(&mut self, slot: Slot, target: NodeId) {
@@ -106,17 +106,17 @@ impl OpenSlots {
         self.importing.insert(slot, source);
     }
 
-    pub(crate) fn prepare(&mut self, slot: Slot, source: NodeId) {
-        self.arriving.insert(slot, source);
+    pub(crate) fn begin_atomic_import(&mut self, slot: Slot, source: NodeId) {
+        self.atomic_imports.insert(slot, source);
     }
 
     /// Records that this replica's primary is about to take the slot.
-    pub(crate) fn promise(&mut self, slot: Slot) {
-        self.promised.insert(slot);
+    pub(crate) fn add_pending(&mut self, slot: Slot) {
+        self.pending.insert(slot);
     }
 
-    pub(crate) fn take_promised(&mut self) -> BTreeSet<Slot> {
-        core::mem::take(&mut self.promised)
+    pub(crate) fn take_pending(&mut self) -> BTreeSet<Slot> {
+        core::mem::take(&mut self.pending)
     }
 
     pub(crate) fn end_migration(&mut self, slot: Slot) {
@@ -128,12 +128,12 @@ impl OpenSlots {
         self.importing.remove(&slot).is_some()
     }
 
-    pub(crate) fn end_preparation(&mut self, slot: Slot) {
-        self.arriving.remove(&slot);
+    pub(crate) fn end_atomic_import(&mut self, slot: Slot) {
+        self.atomic_imports.remove(&slot);
     }
 
-    pub(crate) fn end_preparations(&mut self) {
-        self.arriving.clear();
+    pub(crate) fn clear_atomic_imports(&mut self) {
+        self.atomic_imports.clear();
     }
 
     pub(crate) fn close(&mut self, slot: Slot) {
@@ -150,14 +150,14 @@ impl OpenSlots {
     /// Its migrating or importing state is kept.
     pub(crate) fn owner_changed(&mut self, slot: Slot) {
         // This runs for every slot that changes owner, and the maps are nearly always empty.
-        if !self.promised.is_empty() {
-            self.promised.remove(&slot);
+        if !self.pending.is_empty() {
+            self.pending.remove(&slot);
         }
-        if !self.released.is_empty() {
-            self.released.remove(&slot);
+        if !self.unclaimed_since.is_empty() {
+            self.unclaimed_since.remove(&slot);
         }
-        if !self.arrived.is_empty() {
-            self.arrived.remove(&slot);
+        if !self.completed_imports.is_empty() {
+            self.completed_imports.remove(&slot);
         }
     }
 
@@ -168,7 +168,7 @@ impl OpenSlots {
     pub(crate) fn forget_node(&mut self, id: &NodeId) {
         self.migrating.retain(|_, target| target != id);
         self.importing.retain(|_, source| source != id);
-        self.arriving.retain(|_, source| source != id);
+        self.atomic_imports.retain(|_, source| source != id);
     }
 
     /// Updates a slot's migrating and importing state after `owner` has taken the slot by
@@ -197,25 +197,29 @@ impl OpenSlots {
         if shard(old) != shard(new) {
             return;
         }
-        let marks = self.migrating.values_mut();
-        let marks = marks.chain(self.importing.values_mut());
-        for node in marks.filter(|node| *node == old) {
+        let peers = self.migrating.values_mut();
+        let peers = peers.chain(self.importing.values_mut());
+        for node in peers.filter(|node| *node == old) {
             *node = *new;
         }
     }
 
     /// Records that exactly the importing slots in `free` are claimed by no node. Returns the time
     /// at which each of them was first found unclaimed.
-    pub(crate) fn note_free(&mut self, free: &[Slot], now: Instant) -> &BTreeMap<Slot, Instant> {
-        self.released.retain(|slot, _| free.contains(slot));
+    pub(crate) fn track_unclaimed(
+        &mut self,
+        free: &[Slot],
+        now: Instant,
+    ) -> &BTreeMap<Slot, Instant> {
+        self.unclaimed_since.retain(|slot, _| free.contains(slot));
         for slot in free {
-            self.released.entry(*slot).or_insert(now);
+            self.unclaimed_since.entry(*slot).or_insert(now);
         }
-        &self.released
+        &self.unclaimed_since
     }
 
     /// Records that a slot was imported, and that `source` and its replicas may still claim it.
-    pub(crate) fn note_arrival(
+    pub(crate) fn record_import(
         &mut self,
         nodes: &NodeTable,
         now: Instant,
@@ -225,37 +229,38 @@ impl OpenSlots {
         let replicas = nodes.get(&source).map(|peer| peer.replicas.iter());
         let mut unaware: BTreeSet<NodeId> = replicas.into_iter().flatten().copied().collect();
         unaware.insert(source);
-        self.note_arrival_from(unaware, now, slot);
+        self.record_import_from(unaware, now, slot);
     }
 
     /// Records that this node now owns a slot, and that the nodes in `unaware` may still claim it.
-    pub(crate) fn note_arrival_from(
+    pub(crate) fn record_import_from(
         &mut self,
         unaware: BTreeSet<NodeId>,
         now: Instant,
         slot: Slot,
     ) {
-        self.arrived.insert(slot, Arrival { unaware, at: now });
+        self.completed_imports
+            .insert(slot, CompletedImport { unaware, at: now });
     }
 
     /// Discards the records of imports that completed more than a node timeout ago. A record is
     /// normally removed when the source shard stops claiming the slot, which a dead node never
     /// does.
-    pub(crate) fn expire_arrivals(&mut self, cx: &Context) {
+    pub(crate) fn expire_completed_imports(&mut self, cx: &Context) {
         let timeout = cx.config.node_timeout;
-        self.arrived
-            .retain(|_, arrival| cx.since(arrival.at) < timeout);
+        self.completed_imports
+            .retain(|_, import| cx.since(import.at) < timeout);
     }
 
     /// Updates the records of recent imports from the slots in a heartbeat. If `sender` no longer
     /// claims an imported slot, it has learned of the migration, and its later claims are not
     /// stale.
     pub(crate) fn note_claim(&mut self, sender: &NodeId, claimed: &SlotSet) {
-        self.arrived.retain(|slot, arrival| {
+        self.completed_imports.retain(|slot, import| {
             if !claimed.contains(*slot) {
-                arrival.unaware.remove(sender);
+                import.unaware.remove(sender);
             }
-            !arrival.unaware.is_empty()
+            !import.unaware.is_empty()
         });
     }
 
@@ -265,11 +270,11 @@ impl OpenSlots {
     /// This is assumed for at most one node timeout after the import. By then either all peers know
     /// of the migration, or this node was partitioned for so long that it may have been failed over
     /// and must give up the slot.
-    pub(crate) fn is_old_claim(&self, cx: &Context, slot: Slot, claimant: &NodeId) -> bool {
+    pub(crate) fn is_stale_claim(&self, cx: &Context, slot: Slot, claimant: &NodeId) -> bool {
         let leaves = self.migrating.contains_key(&slot);
-        self.arrived.get(&slot).is_some_and(|arrival| {
-            let fresh = cx.since(arrival.at) < cx.config.node_timeout;
-            fresh && !leaves && arrival.unaware.contains(claimant)
+        self.completed_imports.get(&slot).is_some_and(|import| {
+            let fresh = cx.since(import.at) < cx.config.node_timeout;
+            fresh && !leaves && import.unaware.contains(claimant)
         })
     }
 
@@ -279,19 +284,19 @@ impl OpenSlots {
         let Self {
             migrating,
             importing,
-            arriving,
-            promised,
-            released,
-            arrived,
+            atomic_imports,
+            pending,
+            unclaimed_since,
+            completed_imports,
         } = self;
-        for marks in [migrating, importing, arriving] {
-            marks.hash(state);
+        for peers in [migrating, importing, atomic_imports] {
+            peers.hash(state);
         }
-        for (slot, arrival) in arrived {
-            (slot, &arrival.unaware).hash(state);
+        for (slot, import) in completed_imports {
+            (slot, &import.unaware).hash(state);
         }
-        promised.hash(state);
-        for slot in released.keys() {
+        pending.hash(state);
+        for slot in unclaimed_since.keys() {
             slot.hash(state);
         }
     }

@@ -16,7 +16,7 @@ pub(crate) struct Outbox {
     ready: VecDeque<Output>,
     /// The outputs produced by the current call to `Gossip`. They move to `ready` when the call
     /// ends, after any request to save nodes.conf.
-    round: Vec<Output>,
+    current: Vec<Output>,
     save: bool,
     fsync: bool,
     view: bool,
@@ -27,7 +27,7 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     pub(crate) fn event(&mut self, event: Event) {
-        self.round.push(Output::Event(event));
+        self.current.push(Output::Event(event));
     }
 
     pub(crate) fn notice(&mut self, notice: Notice) {
@@ -49,7 +49,8 @@ impl Outbox {
     }
 
     pub(crate) fn transmit(&mut self, link: LinkId, packet: Bytes) {
-        self.round.push(Output::Transmit(Transmit { link, packet }));
+        self.current
+            .push(Output::Transmit(Transmit { link, packet }));
     }
 
     /// Requests a save of nodes.conf.
@@ -85,7 +86,7 @@ impl Outbox {
 
     /// Makes the outputs of the current call available to the driver: first any request to save
     /// nodes.conf, then any `ViewChanged`, then the other events and packets.
-    pub(crate) fn end_round(&mut self) {
+    pub(crate) fn end_call(&mut self) {
         if take(&mut self.save) {
             let fsync = take(&mut self.fsync);
             let event = Event::ConfigChanged { fsync };
@@ -94,11 +95,11 @@ impl Outbox {
         if take(&mut self.view) {
             self.ready.push_back(Output::Event(Event::ViewChanged));
         }
-        self.ready.extend(self.round.drain(..));
+        self.ready.extend(self.current.drain(..));
     }
 
     pub(crate) fn prefetch(&self) {
-        prefetch(self.round.as_ptr());
+        prefetch(self.current.as_ptr());
         prefetch(self.ready.as_slices().0.as_ptr());
     }
 

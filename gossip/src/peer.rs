@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use shoal_slots::{Epoch, Instant, NodeId, ReplOffset, Role, ShardId};
 
-use crate::dns_discovery::Search;
+use crate::dns_discovery::LookupSchedule;
 use crate::event::LinkId;
 use crate::redial::{Redial, Refusals};
 use crate::wire::NodeFlags;
@@ -97,15 +97,15 @@ pub struct Peer {
     /// Whether the node supports light messages (Valkey 8).
     pub light_supported: bool,
     /// Whether the node supports extensions other than the hostname.
-    pub(crate) reads_extensions: bool,
+    pub(crate) accepts_all_extensions: bool,
     /// Whether the node supports the [`Roster`](crate::wire::Roster) extension, which carries the
     /// last-seen times of all nodes.
-    pub(crate) reads_rosters: bool,
+    pub(crate) supports_rosters: bool,
     /// When the node was added to the table.
     pub created: Instant,
     /// When the node was last seen to raise its configEpoch or to become a primary. For one node
     /// timeout after that, its packets with older epochs are treated as delayed.
-    pub(crate) renewed: Option<Instant>,
+    pub(crate) epoch_raised_at: Option<Instant>,
     /// When a handshake with the node completed. `None` if the node was only learned from gossip or
     /// nodes.conf, instead of through `CLUSTER MEET`.
     pub(crate) met: Option<Instant>,
@@ -119,7 +119,7 @@ pub struct Peer {
     /// The reconnect backoff.
     pub(crate) redial: Redial,
     /// The DNS lookup schedule while the node is unreachable.
-    pub(crate) search: Option<Search>,
+    pub(crate) lookups: Option<LookupSchedule>,
     /// A third node whose address this peer lacks or has wrong. The next heartbeat to this peer
     /// includes a gossip entry with that address.
     pub(crate) address_hint: Option<NodeId>,
@@ -160,17 +160,17 @@ impl Peer {
             nofailover: false,
             extensions_supported: false,
             light_supported: false,
-            reads_extensions: false,
-            reads_rosters: false,
+            accepts_all_extensions: false,
+            supports_rosters: false,
             created: now,
-            renewed: None,
+            epoch_raised_at: None,
             ping_sent: None,
             pong_received: None,
             met: None,
             data_received: None,
             refusals: Refusals::default(),
             redial: Redial::default(),
-            search: None,
+            lookups: None,
             address_hint: None,
             repl_offset: ReplOffset(0),
             repl_offset_at: None,
@@ -262,7 +262,7 @@ impl Peer {
 
     /// Returns whether the node's process appears to have exited: for `timeout`, connections were
     /// refused and no packet arrived.
-    pub(crate) fn is_gone(&self, now: Instant, timeout: Duration) -> bool {
+    pub(crate) fn has_exited(&self, now: Instant, timeout: Duration) -> bool {
         // Refused connections alone prove nothing. If the node still sends packets, its process is
         // running and has only stopped accepting connections.
         let received = self.data_received;

@@ -42,7 +42,7 @@ pub(crate) fn restore(
         }
     }
     restore_relations(&mut cluster, conf);
-    restore_marks(&mut cluster, conf);
+    restore_open_slots(&mut cluster, conf);
     cluster.epochs = Epochs::new(conf.current_epoch, conf.last_vote_epoch);
     cluster.roles.set_foreign_data(conf.has_foreign_data);
     for peer in cluster.nodes.iter() {
@@ -78,9 +78,9 @@ fn restore_relations(cluster: &mut Cluster, conf: &NodesConf) {
     }
 }
 
-fn restore_marks(cluster: &mut Cluster, conf: &NodesConf) {
-    for mark in conf.myself().into_iter().flat_map(|line| &line.marks) {
-        match *mark {
+fn restore_open_slots(cluster: &mut Cluster, conf: &NodesConf) {
+    for open in conf.myself().into_iter().flat_map(|line| &line.marks) {
+        match *open {
             SlotMark::Migrating { slot, to } => {
                 ensure_known(cluster, to);
                 cluster.slots.open.migrate_to(slot, to);
@@ -146,7 +146,7 @@ pub(crate) fn describe(cluster: &Cluster, peer: &Peer, line: &mut NodeLine) {
         let importing = slots.open.importing().iter();
         let importing = importing.map(|(&slot, &from)| SlotMark::Importing { slot, from });
         line.marks = migrating.chain(importing).collect();
-        line.marks.sort_by_key(|mark| mark.slot());
+        line.marks.sort_by_key(|open| open.slot());
     }
 }
 

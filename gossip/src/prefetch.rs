@@ -20,7 +20,7 @@ pub(crate) enum Depth {
     /// The node IDs in the bucket, which are compared to find the node's index.
     Ids,
     /// The node's entries in the node table or the slot table.
-    Rows,
+    Entries,
     /// The heap data that the node's entry points to, such as its IP address string.
     Heap,
 }
@@ -84,7 +84,7 @@ impl<'a> Prefetch<'a> {
         match self.steps {
             1 => {
                 nodes.prefetch_own();
-                slots.prefetch_ours();
+                slots.prefetch_shard_primary();
                 cx.out.prefetch();
             }
             2 => {
@@ -116,7 +116,7 @@ impl<'a> Prefetch<'a> {
                 Depth::Bucket
             }
             3 => Depth::Ids,
-            4 => Depth::Rows,
+            4 => Depth::Entries,
             5 => Depth::Heap,
             _ => return,
         };

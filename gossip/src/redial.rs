@@ -129,7 +129,10 @@ impl RedialQueue {
         while self.budget > 0
             && let Some((.., id)) = self.waiting.pop_first()
         {
-            if let Some(peer) = nodes.contact_mut(&id).filter(|peer| peer.redial.waits()) {
+            if let Some(peer) = nodes
+                .get_mut_transient(&id)
+                .filter(|peer| peer.redial.waits())
+            {
                 peer.redial.state = QueueState::Admitted;
                 nodes.schedule(&id, cx.now.instant);
                 self.budget -= 1;

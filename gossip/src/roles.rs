@@ -134,7 +134,7 @@ impl Roles {
             slots.open.clear();
             self.has_foreign_data = true;
         }
-        slots.open.end_preparations();
+        slots.open.clear_atomic_imports();
         let peer = nodes.me_mut();
         peer.role = Role::Replica;
         peer.migrate_to = false;
@@ -189,7 +189,7 @@ impl Roles {
         let may_move =
             cx.config.allow_replica_migration || outcome.claimed == outcome.from_my_shard;
         let loses = emptied && may_move;
-        if (loses || is_left_behind(nodes, slots, claimant))
+        if (loses || has_missed_failover(nodes, slots, claimant))
             && self.follow(nodes, slots, cx, claimant)
         {
             return;
@@ -212,7 +212,7 @@ impl Roles {
         for slot in inherited.iter().flatten() {
             slots.give(nodes, slot, &id);
         }
-        slots.take_promised(nodes);
+        slots.take_pending(nodes);
     }
 
     /// Handles `CLUSTER RESET`: ends any pause, and turns a replica into a primary of a new shard.
@@ -262,7 +262,7 @@ pub(crate) fn set_as_primary(
     nodes.set_primary(id, None);
     if let Some(peer) = nodes.get_mut(id) {
         peer.role = Role::Primary;
-        peer.renewed = Some(cx.now.instant);
+        peer.epoch_raised_at = Some(cx.now.instant);
         peer.migrate_to = true;
     }
     role_changed(&mut cx.out, id);
@@ -288,7 +288,7 @@ fn role_changed(out: &mut Outbox, id: &NodeId) {
 
 /// Returns whether this replica missed a failover in its shard: its primary is FAIL and has no
 /// slots, while `claimant` is in the same shard and has slots.
-fn is_left_behind(nodes: &NodeTable, slots: &SlotTable, claimant: &NodeId) -> bool {
+fn has_missed_failover(nodes: &NodeTable, slots: &SlotTable, claimant: &NodeId) -> bool {
     let me = nodes.me();
     let former = me.primary.and_then(|primary| nodes.get(&primary));
     let is_lost = |former: &Peer| former.is_failed() && !slots.has_slots(&former.id);

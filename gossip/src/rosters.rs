@@ -29,7 +29,7 @@ use crate::wire::{
 
 /// The number of roster arrival times to keep. This is an upper bound on [`exchanges`], which is
 /// about log2 of the number of nodes.
-const DIGITS_MAX: usize = 16;
+const EXCHANGES_MAX: usize = 16;
 
 /// The number of gossip rounds that an update needs to reach the last few nodes, after it has
 /// reached most of them.
@@ -43,7 +43,7 @@ const FULL_PER_TICK: u32 = 16;
 
 /// The number of nodes from which a cluster counts as large, and heartbeats are shortened during
 /// bursts of traffic.
-pub(crate) const LONG: usize = 100;
+pub(crate) const LARGE_CLUSTER: usize = 100;
 
 /// This node's state for the [`Roster`] heartbeat extension: its own revision (state version), and
 /// statistics about the rosters that it has received.
@@ -53,7 +53,7 @@ pub(crate) struct Rosters {
     announced: Option<Announced>,
     /// When a peer's roster last showed that the peer knows a different set of nodes than this
     /// node.
-    differed: Option<Instant>,
+    last_mismatch: Option<Instant>,
     /// When the last-seen times of the most recently received rosters were merged, oldest first.
     merge_times: VecDeque<Instant>,
     /// The largest recent ping round-trip time. The value decays by 1/16 with each new sample.
@@ -62,7 +62,7 @@ pub(crate) struct Rosters {
     ping_ticks: u64,
     /// The end of the current rate-limit period, and the number of rosters with last-seen times
     /// that were sent in it.
-    counted: (Instant, u32),
+    rate_window: (Instant, u32),
 }
 
 impl Rosters {
@@ -73,11 +73,11 @@ impl Rosters {
         Self {
             revision,
             announced: None,
-            differed: None,
+            last_mismatch: None,
             merge_times: VecDeque::new(),
             round_trip: Duration::ZERO,
             ping_ticks: 1,
-            counted: (Instant::ORIGIN, 0),
+            rate_window: (Instant::ORIGIN, 0),
         }
     }
 
@@ -109,11 +109,11 @@ impl Rosters {
     /// times if this tick has already sent [`FULL_PER_TICK`] rosters with them.
     fn next_roster(&mut self, nodes: &NodeTable, cx: &Context) -> Roster {
         let (now, revision) = (cx.now.instant, self.revision.to_be_bytes());
-        let (until, count) = &mut self.counted;
+        let (until, count) = &mut self.rate_window;
         if *until <= now {
             (*until, *count) = (now + cx.config.timing.tick, 0);
         }
-        if nodes.len() >= LONG && *count == FULL_PER_TICK {
+        if nodes.len() >= LARGE_CLUSTER && *count == FULL_PER_TICK {
             return nodes.last_seen().bare_roster(revision);
         }
         *count = FULL_PER_TICK.min(*count + 1);
@@ -160,10 +160,10 @@ impl Rosters {
         // every node that relays it, and a dead node could appear alive forever.
         let sent = Instant::ORIGIN + now.since(Instant::ORIGIN + self.round_trip);
         if !last_seen.merge(roster, sent) {
-            self.differed = Some(now);
+            self.last_mismatch = Some(now);
             return;
         }
-        if self.merge_times.len() >= DIGITS_MAX {
+        if self.merge_times.len() >= EXCHANGES_MAX {
             self.merge_times.pop_front();
         }
         self.merge_times.push_back(now);
@@ -176,7 +176,7 @@ impl Rosters {
     /// received enough rosters during that time to have learned if any other node had seen the
     /// peer.
     pub(crate) fn is_unseen_by_all(&self, nodes: &NodeTable, cx: &Context, peer: &Peer) -> bool {
-        let silence = proven_silence(nodes, cx, peer);
+        let silence = unanswered_ping_time(nodes, cx, peer);
         let last = nodes.last_pong(peer, &cx.config);
         let (Some(silence), Some(last)) = (silence, last) else {
             return false;
@@ -206,9 +206,9 @@ impl Rosters {
         // very short. A differing node table is noticed only when a heartbeat arrives.
         let timing = &cx.config.timing;
         let ticks = u32::try_from(timing.random_ping_ticks).unwrap_or(u32::MAX);
-        let lately = timing.tick.saturating_mul(ticks);
-        let lately = cx.config.ping_interval().max(lately);
-        self.differed.is_none_or(|at| cx.since(at) > lately)
+        let window = timing.tick.saturating_mul(ticks);
+        let window = cx.config.ping_interval().max(window);
+        self.last_mismatch.is_none_or(|at| cx.since(at) > window)
     }
 
     pub(crate) const fn ping_ticks(&self) -> u64 {
@@ -228,7 +228,11 @@ impl Rosters {
 
 /// Returns how long `peer` has been unresponsive, if a ping to it has been unanswered for over half
 /// the node timeout. Returns `None` for peers to which the roster extension does not apply.
-pub(crate) fn proven_silence(nodes: &NodeTable, cx: &Context, peer: &Peer) -> Option<Duration> {
+pub(crate) fn unanswered_ping_time(
+    nodes: &NodeTable,
+    cx: &Context,
+    peer: &Peer,
+) -> Option<Duration> {
     let silence = peer.silence(cx.now.instant)?;
     let is_long = silence > cx.config.node_timeout / 2;
     (is_long && nodes.is_covered_by_rosters(peer, &cx.config)).then_some(silence)
@@ -250,7 +254,7 @@ fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     if !config.rosters {
         return 0;
     }
-    let digits = nodes.last_seen().readers().checked_ilog2();
+    let digits = nodes.last_seen().known_revisions().checked_ilog2();
     digits.map_or(0, |digits| digits as usize + 1)
 }
 
@@ -340,7 +344,10 @@ mod tests {
 
     #[test]
     fn heartbeats_omit_last_seen_times_only_during_bursts_in_large_clusters() {
-        for (count, with_ages) in [(LONG - 1, 50), (LONG, FULL_PER_TICK as usize)] {
+        for (count, with_ages) in [
+            (LARGE_CLUSTER - 1, 50),
+            (LARGE_CLUSTER, FULL_PER_TICK as usize),
+        ] {
             let mut cluster = cluster_of(count);
             let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
             for _tick in 0..2 {

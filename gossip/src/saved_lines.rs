@@ -106,14 +106,14 @@ struct Page {
 }
 
 impl Page {
-    fn set(&mut self, row: usize, line: &str) {
+    fn set(&mut self, index: usize, line: &str) {
         self.ends.resize(PAGE_LINES, 0);
-        let start = row.checked_sub(1).map_or(0, |before| self.ends[before]);
-        let old = start..self.ends[row];
+        let start = index.checked_sub(1).map_or(0, |before| self.ends[before]);
+        let old = start..self.ends[index];
         if self.text[old.clone()].bytes().eq(line.bytes()) {
             return;
         }
-        for end in &mut self.ends[row..] {
+        for end in &mut self.ends[index..] {
             *end = *end - old.len() + line.len();
         }
         match Arc::get_mut(&mut self.text) {
@@ -153,11 +153,11 @@ impl<'a> Lines<'a> {
 /// Compares two nodes.conf texts. Ignores each node's ping time, pong time and link state, which
 /// may be stale in a cached line.
 pub(crate) fn equal_ignoring_link_fields(one: &str, other: &str) -> bool {
-    fn lasting(line: &str) -> impl Iterator<Item = &str> {
+    fn stable_fields(line: &str) -> impl Iterator<Item = &str> {
         let is_vars = line.starts_with("vars ");
         let fields = line.split(' ').zip(0..);
         fields.filter_map(move |(field, at)| (is_vars || !matches!(at, 4 | 5 | 7)).then_some(field))
     }
-    let [one, other] = [one, other].map(|text| text.lines().flat_map(lasting));
+    let [one, other] = [one, other].map(|text| text.lines().flat_map(stable_fields));
     one.eq(other)
 }

@@ -75,8 +75,9 @@ impl Sender {
         }
         let receiver = cluster.links.peer_of(link);
         let peer = receiver.and_then(|receiver| cluster.nodes.get(&receiver));
-        let reads_extensions = all_extensions || peer.is_some_and(|peer| peer.reads_extensions);
-        let reads_rosters = peer.is_some_and(|peer| peer.reads_rosters);
+        let accepts_all_extensions =
+            all_extensions || peer.is_some_and(|peer| peer.accepts_all_extensions);
+        let supports_rosters = peer.is_some_and(|peer| peer.supports_rosters);
         // Keep sending MEET instead of PING until the peer opens its own connection to this node.
         // Until then the peer may not have added this node, for example because it restarted during
         // the handshake.
@@ -87,8 +88,8 @@ impl Sender {
             cluster.cx.config.dialect.always_flags_extensions(),
         );
         let header = header(cluster, mflags);
-        let mut extensions = own_extensions(cluster, reads_extensions);
-        if cluster.cx.config.rosters && reads_rosters {
+        let mut extensions = own_extensions(cluster, accepts_all_extensions);
+        if cluster.cx.config.rosters && supports_rosters {
             let (nodes, slots) = (&mut cluster.nodes, &cluster.slots);
             let rosters = &mut cluster.rosters;
             rosters.add(nodes, slots, &cluster.cx, &header, &mut extensions);
@@ -106,7 +107,8 @@ impl Sender {
         };
         if kind == kind::PING
             && !link.is_inbound()
-            && let Some(peer) = receiver.and_then(|receiver| cluster.nodes.contact_mut(&receiver))
+            && let Some(peer) =
+                receiver.and_then(|receiver| cluster.nodes.get_mut_transient(&receiver))
         {
             let now = cluster.cx.now.instant;
             peer.ping_sent = Some(now);
@@ -137,7 +139,7 @@ impl Sender {
     }
 
     /// Broadcasts a PONG to announce a change immediately; only within this shard if `shard_only`.
-    pub(crate) fn pongs(&self, cluster: &mut Cluster, shard_only: bool) {
+    pub(crate) fn broadcast_pong(&self, cluster: &mut Cluster, shard_only: bool) {
         for link in links_to(cluster, shard_only) {
             self.heartbeat(cluster, kind::PONG, link);
         }
@@ -162,7 +164,7 @@ impl Sender {
     }
 
     /// Sends an UPDATE if `header` claims slots whose owner has a greater configEpoch.
-    pub(crate) fn correct(&self, cluster: &mut Cluster, header: &Header) {
+    pub(crate) fn send_update_if_stale(&self, cluster: &mut Cluster, header: &Header) {
         if let Some(update) = cluster.slots.correction(&cluster.nodes, header) {
             let body = Body::Update(update.into());
             self.send_to(cluster, &header.sender, body);

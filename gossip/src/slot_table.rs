@@ -286,18 +286,18 @@ impl SlotTable {
                     .as_ptr()
                     .wrapping_add(self.owner_ids.prefetch_ids(id)),
             ),
-            Depth::Rows => self.entry_of(id).into_iter().for_each(prefetch_all),
+            Depth::Entries => self.entry_of(id).into_iter().for_each(prefetch_all),
             Depth::Heap => {}
         }
     }
 
-    pub(crate) fn prefetch_ours(&self) {
+    pub(crate) fn prefetch_shard_primary(&self) {
         let ours = self.owners.get(usize::from(self.ours));
         ours.into_iter().for_each(prefetch_all);
     }
 
     /// Caches the owner index of this shard's primary, to find its slots without a search.
-    pub(crate) fn note_ours(&mut self, primary: &NodeId) {
+    pub(crate) fn cache_shard_primary(&mut self, primary: &NodeId) {
         if self.ours(primary).is_none() {
             self.ours = self.find(primary).unwrap_or(FREE);
         }
@@ -394,7 +394,7 @@ impl SlotTable {
             if !self.may_take(nodes, slot, owner, epoch) {
                 continue;
             }
-            if owner == Some(me) && self.open.is_old_claim(cx, slot, claimant) {
+            if owner == Some(me) && self.open.is_stale_claim(cx, slot, claimant) {
                 outcome.is_outdated = true;
                 continue;
             }
@@ -499,9 +499,9 @@ impl SlotTable {
 
     /// After this replica's promotion, takes the slots that its former primary was about to take
     /// with `CLUSTER SETSLOT NODE`.
-    pub(crate) fn take_promised(&mut self, nodes: &mut NodeTable) {
+    pub(crate) fn take_pending(&mut self, nodes: &mut NodeTable) {
         let me = nodes.me().id;
-        for slot in self.open.take_promised() {
+        for slot in self.open.take_pending() {
             self.open.end_import(slot);
             self.give(nodes, slot, &me);
         }
@@ -515,7 +515,11 @@ impl SlotTable {
     /// This completes a migration in which only the source received `CLUSTER SETSLOT NODE`.
     /// Otherwise source and target would redirect clients to each other forever. A slot is taken
     /// only after every other live primary has sent a packet without claiming it.
-    pub(crate) fn take_released(&mut self, nodes: &mut NodeTable, cx: &mut Context) -> bool {
+    pub(crate) fn take_unclaimed_imports(
+        &mut self,
+        nodes: &mut NodeTable,
+        cx: &mut Context,
+    ) -> bool {
         if self.open.importing().is_empty() || !nodes.me().is_primary() {
             return false;
         }
@@ -524,8 +528,8 @@ impl SlotTable {
         let is_free = |slot: &Slot| self.unclaimed.contains(*slot) || self.owner(*slot).is_none();
         let imports = self.open.importing().keys().copied();
         let free: Vec<Slot> = imports.filter(is_free).collect();
-        let released = self.open.note_free(&free, now).iter();
-        let ready: Vec<Slot> = released
+        let unclaimed_since = self.open.track_unclaimed(&free, now).iter();
+        let ready: Vec<Slot> = unclaimed_since
             .filter(|(_, since)| now.since(**since) > timeout && all_seen_after(nodes, **since))
             .map(|(slot, _)| *slot)
             .collect();
@@ -637,7 +641,7 @@ mod tests {
         let mut table = SlotTable::new();
         let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         table.give(nodes, slot(1), &a);
-        table.note_ours(&a);
+        table.cache_shard_primary(&a);
         table.give(nodes, slot(1), &b);
         assert_eq!((table.count_of(&a), table.count_of(&b)), (0, 1));
         table.give(nodes, slot(7), &a);

@@ -53,8 +53,8 @@ impl Stats {
 
 /// Increments the counter for the packet type `kind`, unless the type is unknown. The top bit,
 /// which marks Valkey's light header, is ignored.
-fn count(rows: &mut [u64; PACKET_TYPES], kind: u16) {
-    if let Some(row) = rows.get_mut(usize::from(kind & 0x7fff)) {
-        *row += 1;
+fn count(counters: &mut [u64; PACKET_TYPES], kind: u16) {
+    if let Some(counter) = counters.get_mut(usize::from(kind & 0x7fff)) {
+        *counter += 1;
     }
 }

@@ -14,7 +14,7 @@ use crate::event::LinkId;
 use crate::handshake;
 use crate::notice::Notice;
 use crate::peer::Peer;
-use crate::rosters::proven_silence;
+use crate::rosters::unanswered_ping_time;
 
 /// Added to each timer deadline. A timeout expires only when the elapsed time is strictly greater
 /// than its limit, so a check exactly at the deadline would be too early.
@@ -37,7 +37,7 @@ pub(crate) enum Action {
     SuspectRefused,
     /// The node is PFAIL and has no address. Check whether to flag it FAIL, which for such a node
     /// does not depend on failure reports.
-    CheckLost,
+    CheckNoAddr,
 }
 
 /// Opens missing connections and closes unusable ones for the nodes in `due`. Connections over the
@@ -56,7 +56,7 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
     for id in first.iter().chain(last) {
         cluster.nodes.focus(id);
         if needs_connection(cluster, id)
-            && let Some(peer) = cluster.nodes.contact_mut(id)
+            && let Some(peer) = cluster.nodes.get_mut_transient(id)
             && cluster.redials.admit(peer)
         {
             wanted.push((peer.redial.not_before(), id));
@@ -102,7 +102,7 @@ fn needs_connection(cluster: &mut Cluster, id: &NodeId) -> bool {
         return false;
     }
     lost.note(peer);
-    seeds.search_for(nodes, links, cx, id);
+    seeds.request_lookups(nodes, links, cx, id);
     nodes.get(id).is_some_and(|peer| {
         peer.outbound.is_none() && peer.has_address() && peer.redial.is_due(cx.now.instant)
     })
@@ -130,14 +130,14 @@ pub(crate) fn check_node(cluster: &mut Cluster, id: &NodeId) -> Action {
     let Some(peer) = peer.filter(|peer| !peer.handshake) else {
         return Action::Nothing;
     };
-    if let Some(link) = peer.outbound.filter(|_| has_dead_link(cluster, peer)) {
+    if let Some(link) = peer.outbound.filter(|_| has_stalled_link(cluster, peer)) {
         let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
         cluster.links.close(nodes, cx, link);
     }
     let peer = cluster.nodes.get(id);
     let action = peer.map_or(Action::Nothing, |peer| needed_action(cluster, peer));
     if action == Action::StartTimeout
-        && let Some(peer) = cluster.nodes.contact_mut(id)
+        && let Some(peer) = cluster.nodes.get_mut_transient(id)
     {
         peer.ping_sent = Some(cluster.cx.now.instant);
     }
@@ -166,7 +166,7 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
             return Action::StartTimeout;
         }
         if peer.is_suspected() {
-            return Action::CheckLost;
+            return Action::CheckNoAddr;
         }
     }
     if !peer.is_alive() {
@@ -174,7 +174,7 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
     }
     let now = cx.now.instant;
     let limit = config.refused_timeout;
-    if limit.is_some_and(|limit| peer.is_gone(now, limit)) {
+    if limit.is_some_and(|limit| peer.has_exited(now, limit)) {
         return Action::SuspectRefused;
     }
     let is_silent = |silence| {
@@ -190,7 +190,7 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
 /// Returns whether the outbound link should be closed and reopened, because the connection may be
 /// broken although the peer is alive. That is assumed when a ping is unanswered for half the node
 /// timeout, or for the full timeout if the peer still sends packets on its own connection.
-fn has_dead_link(cluster: &Cluster, peer: &Peer) -> bool {
+fn has_stalled_link(cluster: &Cluster, peer: &Peer) -> bool {
     let cx = &cluster.cx;
     let timeout = cx.config.node_timeout;
     let link = peer.outbound.and_then(|link| cluster.links.get(link));
@@ -209,7 +209,7 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     };
     if may_idle(cluster, peer) {
         cluster.nodes.set_idle(id, cluster.cx.now.instant);
-    } else if peer.is_alive() || !peer.redial.waits() || peer.search.is_some() {
+    } else if peer.is_alive() || !peer.redial.waits() || peer.lookups.is_some() {
         let next = next_check(cluster, peer);
         cluster.nodes.schedule(id, next);
     }
@@ -217,10 +217,10 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
 
 /// Cancels a node's ping timeout timer after its PONG has arrived, if the node needs no further
 /// checks for as long as other nodes report it as seen.
-pub(crate) fn end_wait(cluster: &mut Cluster, id: &NodeId) {
+pub(crate) fn cancel_ping_timer(cluster: &mut Cluster, id: &NodeId) {
     // Keep the timer of a node that has DNS lookups scheduled. One more check is needed to cancel
     // those lookups.
-    let peer = cluster.nodes.get(id).filter(|peer| peer.search.is_none());
+    let peer = cluster.nodes.get(id).filter(|peer| peer.lookups.is_none());
     if peer.is_some_and(|peer| may_idle(cluster, peer)) {
         cluster.nodes.set_idle(id, cluster.cx.now.instant);
     }
@@ -257,14 +257,14 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let silence_limit = cluster.rosters.silence_limit(config);
     let others_decide = peer.is_alive()
         && last.is_none_or(|at| cx.since(at) >= silence_limit)
-        && proven_silence(nodes, cx, peer).is_some();
+        && unanswered_ping_time(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
         // Check a node without an address two ticks after its timeout. It is flagged PFAIL up to
         // one tick after the timeout, and only a later tick can flag it FAIL.
         (!peer.has_address()).then(|| peer.address_lost_at + timeout + config.timing.tick * 2),
         peer.redial.not_before(),
-        peer.search.map(|search| search.next()),
+        peer.lookups.map(|search| search.next()),
         link.map(|link| link.created() + timeout),
         waits.map(|since| since + half),
         waits.map(|since| since + timeout),

@@ -35,7 +35,7 @@ pub struct Coordinator {
     loading: bool,
     /// The primary that the last [`Output::Replicate`] told the driver to replicate from. `None`
     /// while this node is a primary.
-    replicated: Option<Source>,
+    replicated: Option<ReplicationSource>,
     /// Whether the nodes or slot owners have changed since this replica last checked if it should
     /// migrate to an orphaned primary.
     view_changed: bool,
@@ -45,7 +45,7 @@ pub struct Coordinator {
 
 /// A primary's ID and client address.
 #[derive(Clone, Debug, Eq, PartialEq)]
-struct Source {
+struct ReplicationSource {
     primary: NodeId,
     host: String,
     port: u16,
@@ -174,8 +174,8 @@ impl Coordinator {
                 }
             }
             Order::Failover(kind) => {
-                let facts = failover_context::manual(&self.gossip);
-                self.manual.request(now, kind, &facts)?;
+                let context = failover_context::manual(&self.gossip);
+                self.manual.request(now, kind, &context)?;
                 self.notify(Notice::ManualAccepted(kind));
             }
             Order::SetConfigEpoch(epoch) => self.gossip.set_config_epoch(now, epoch)?,
@@ -342,14 +342,15 @@ impl Coordinator {
         if host.is_empty() || port == 0 {
             return;
         }
-        let is_wanted = |it: &Source| (it.primary, &it.host, it.port) == (primary.id, host, port);
+        let is_wanted =
+            |it: &ReplicationSource| (it.primary, &it.host, it.port) == (primary.id, host, port);
         if !self.replicated.as_ref().is_some_and(is_wanted) {
-            let wanted = Source {
+            let wanted = ReplicationSource {
                 primary: primary.id,
                 host: host.clone(),
                 port,
             };
-            let Source {
+            let ReplicationSource {
                 primary,
                 host,
                 port,
@@ -401,24 +402,24 @@ impl Coordinator {
             return;
         }
         let before = self.election.last_refusal();
-        let mut facts = self.election_facts();
-        if facts.primary_failed {
+        let mut context = self.election_context();
+        if context.primary_failed {
             // When several primaries fail together, their replicas stagger their elections so that
             // they do not compete for votes. Count PFAIL primaries too, because they are about to
             // be flagged FAIL.
-            facts.failed_primaries.extend(self.gossip.unwell_voters());
+            context.failed_primaries.extend(self.gossip.unwell_voters());
         }
-        self.election.handle_timeout(self.now, &facts);
+        self.election.handle_timeout(self.now, &context);
         let refusal = self
             .election
             .last_refusal()
-            .filter(|_| facts.primary_failed);
+            .filter(|_| context.primary_failed);
         if let Some(refusal) = refusal.filter(|refusal| before != Some(*refusal)) {
             self.notify(Notice::CannotStand(refusal));
         }
     }
 
-    fn election_facts(&self) -> shoal_replication::ElectionFacts {
+    fn election_context(&self) -> shoal_replication::ElectionFacts {
         let manual = self.manual.may_start();
         failover_context::election(&self.gossip, self.data.link, self.offset(), manual)
     }
@@ -437,8 +438,8 @@ impl Coordinator {
             return;
         }
         let barrier = self.options.migration_barrier;
-        let facts = failover_context::migration(&self.gossip, self.data.link, barrier);
-        if let Some(to) = self.migration.target(self.now, &facts) {
+        let context = failover_context::migration(&self.gossip, self.data.link, barrier);
+        if let Some(to) = self.migration.target(self.now, &context) {
             self.notify(Notice::Migrates { to });
             self.gossip.become_replica_of(self.now, to);
         }
@@ -457,8 +458,8 @@ impl Coordinator {
     /// Starts a forced failover because the primary is shutting down and asked this replica to take
     /// over. That request was the last command in the replication stream, so no writes are lost.
     fn take_over_on_shutdown(&mut self) {
-        let facts = failover_context::manual(&self.gossip);
-        let accepted = self.manual.request(self.now, ManualKind::Force, &facts);
+        let context = failover_context::manual(&self.gossip);
+        let accepted = self.manual.request(self.now, ManualKind::Force, &context);
         self.notify(match accepted {
             Ok(()) => Notice::InheritanceAccepted,
             Err(why) => Notice::InheritanceRefused(why),
@@ -479,8 +480,8 @@ impl EventHandler for Handler<'_> {
         self.0.outputs.push_back(Output::Close { link });
     }
 
-    fn look_up(&mut self, place: NamedPlace) {
-        self.0.outputs.push_back(Output::LookUp(place));
+    fn look_up(&mut self, target: NamedPlace) {
+        self.0.outputs.push_back(Output::LookUp(target));
     }
 
     fn config_changed(&mut self, fsync: bool) {
@@ -537,7 +538,7 @@ impl EventHandler for Handler<'_> {
         if node.is_stuck() {
             return;
         }
-        let facts = failover_context::vote(&node.gossip, request);
+        let context = failover_context::vote(&node.gossip, request);
         let asked = shoal_replication::VoteRequest {
             from: request.from,
             current_epoch: request.current_epoch,
@@ -546,7 +547,7 @@ impl EventHandler for Handler<'_> {
         };
         // Vote requests are broadcast to all nodes. Do not log a denied vote if the only reason is
         // that this node is not a primary with slots.
-        let considered = node.voter.consider(node.now, &asked, &facts);
+        let considered = node.voter.consider(node.now, &asked, &context);
         let refusal = considered.err();
         if let Some(why) = refusal.filter(|why| *why != VoteRefusal::NotVoting) {
             let to = request.from;
@@ -557,15 +558,15 @@ impl EventHandler for Handler<'_> {
     fn vote_received(&mut self, from: NodeId, epoch: Epoch) {
         let node = &mut *self.0;
         let voting = node.gossip.is_voter(&from);
-        let facts = node.election_facts();
+        let context = node.election_context();
         node.election
-            .vote_received(node.now, from, voting, epoch, &facts);
+            .vote_received(node.now, from, voting, epoch, &context);
     }
 
     fn manual_failover_requested(&mut self, from: NodeId) {
         let node = &mut *self.0;
-        let facts = failover_context::pause(&node.gossip, &from);
-        let accepted = node.manual.start_received(node.now, from, &facts);
+        let context = failover_context::pause(&node.gossip, &from);
+        let accepted = node.manual.start_received(node.now, from, &context);
         node.notify(match accepted {
             Ok(()) => Notice::ManualRequested { by: from },
             Err(why) => Notice::ManualIgnored { by: from, why },

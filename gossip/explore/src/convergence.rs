@@ -70,12 +70,12 @@ fn round(world: &mut World, mut members: Members) -> Result<Members, String> {
     for from in &living {
         for to in living.iter().filter(|to| *to != from) {
             let mut due = VecDeque::from([(*to, Key::Heartbeat(members[from.index()]))]);
-            while let Some((who, key)) = due.pop_front() {
-                let step = world.step(members[who.index()], key);
+            while let Some((node, key)) = due.pop_front() {
+                let step = world.step(members[node.index()], key);
                 if let Some(violation) = step.violation {
                     return Err(violation.to_string());
                 }
-                members[who.index()] = step.next;
+                members[node.index()] = step.next;
                 due.extend(step.sent.iter().map(|packet| arrival(world, *packet)));
             }
         }
@@ -89,9 +89,9 @@ fn arrival(world: &World, packet: PacketId) -> (Who, Key) {
 
 fn slot_maps(world: &World, members: &Members) -> String {
     let living = world.living(members).into_iter();
-    let slot_maps = living.map(|who| {
-        let owners = &world.summary(members[who.index()]).owners;
-        format!("{who} says {owners}")
+    let slot_maps = living.map(|node| {
+        let owners = &world.summary(members[node.index()]).owners;
+        format!("{node} says {owners}")
     });
     slot_maps.collect::<Vec<_>>().join("; ")
 }

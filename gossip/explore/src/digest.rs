@@ -9,9 +9,9 @@ use foldhash::quality::{FixedState, FoldHasher};
 use crate::member::Member;
 
 /// Two differently seeded hashers, because a single 64-bit hash would eventually collide.
-struct Wide<'a>(FoldHasher<'a>, FoldHasher<'a>);
+struct Hasher128<'a>(FoldHasher<'a>, FoldHasher<'a>);
 
-impl Hasher for Wide<'_> {
+impl Hasher for Hasher128<'_> {
     fn write(&mut self, bytes: &[u8]) {
         self.0.write(bytes);
         self.1.write(bytes);
@@ -22,7 +22,7 @@ impl Hasher for Wide<'_> {
     }
 }
 
-impl Write for Wide<'_> {
+impl Write for Hasher128<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.write(text.as_bytes());
         Ok(())
@@ -31,12 +31,12 @@ impl Write for Wide<'_> {
 
 pub(crate) fn digest(member: &Member) -> u128 {
     let seeds = [1, 2].map(FixedState::with_seed);
-    let mut state = Wide(seeds[0].build_hasher(), seeds[1].build_hasher());
-    member.who.hash(&mut state);
+    let mut state = Hasher128(seeds[0].build_hasher(), seeds[1].build_hasher());
+    member.node.hash(&mut state);
     member.record.hash(&mut state);
     member.process.is_some().hash(&mut state);
     if let Some(process) = &member.process {
-        process.node.digest(&mut state);
+        process.coordinator.digest(&mut state);
     }
     (u128::from(state.0.finish()) << 64) | u128::from(state.1.finish())
 }

@@ -14,7 +14,7 @@ use crate::record::Record;
 /// The parts of a node's state that the invariants depend on.
 #[derive(Clone, Debug)]
 pub(crate) struct Summary {
-    pub(crate) who: Who,
+    pub(crate) node: Who,
     pub(crate) alive: bool,
     pub(crate) epoch: Epoch,
     pub(crate) primary: Option<Who>,
@@ -35,7 +35,7 @@ pub(crate) struct Summary {
 impl Summary {
     pub(crate) fn of(member: &Member) -> Self {
         let mut summary = Self {
-            who: member.who,
+            node: member.node,
             alive: member.process.is_some(),
             epoch: Epoch(0),
             primary: None,
@@ -49,7 +49,7 @@ impl Summary {
         let Some(process) = &member.process else {
             return summary;
         };
-        let gossip = process.node.gossip();
+        let gossip = process.coordinator.gossip();
         let mut table = FixedState::with_seed(0).build_hasher();
         let mut owners = Vec::new();
         for node in gossip.nodes().filter(|node| gossip.is_voter(&node.id)) {
@@ -64,7 +64,7 @@ impl Summary {
         summary.serves = gossip.slots_of(&gossip.my_id()).clone();
         summary.table = table.finish();
         summary.covered = gossip.slot_counts().assigned == 16384;
-        summary.final_violation = final_violation(member.who, gossip, &member.record);
+        summary.final_violation = final_violation(member.node, gossip, &member.record);
         summary.owners = owners.join(", ");
         summary
     }
@@ -81,7 +81,7 @@ pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Res
             if let Some(epoch) = one.elected.intersection(&other.elected).next() {
                 return Err(format!(
                     "{} and {} are both elected in epoch {epoch}",
-                    one.who, other.who
+                    one.node, other.node
                 ));
             }
             let both = one.epoch == other.epoch && one.serves.intersects(&other.serves);
@@ -89,7 +89,7 @@ pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Res
                 let epoch = one.epoch;
                 return Err(format!(
                     "{} and {} serve one slot with epoch {epoch}",
-                    one.who, other.who
+                    one.node, other.node
                 ));
             }
         }
@@ -112,12 +112,12 @@ pub(crate) fn ranges(slots: &SlotSet) -> String {
 /// an error message if one fails. Its shard must own slots, it must own the slots that were
 /// migrated to it, and no owner with an older epoch may have taken slots that it won in an
 /// election.
-fn final_violation(who: Who, gossip: &Gossip, record: &Record) -> Option<String> {
+fn final_violation(node: Who, gossip: &Gossip, record: &Record) -> Option<String> {
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);
     if !gossip.is_voter(&head) && !record.empty {
         return Some(format!(
-            "{who} is left alone: no node serves the data that it has"
+            "{node} is left alone: no node serves the data that it has"
         ));
     }
     if let Some(slot) = record
@@ -126,16 +126,16 @@ fn final_violation(who: Who, gossip: &Gossip, record: &Record) -> Option<String>
         .find(|slot| gossip.slot_owner(**slot) != Some(me.id))
     {
         return Some(format!(
-            "{who} loses slot {slot}, whose keys were moved to it"
+            "{node} loses slot {slot}, whose keys were moved to it"
         ));
     }
     let (epoch, won) = record.won.as_ref()?;
     let older = gossip
         .nodes()
-        .find(|node| node.config_epoch < *epoch && gossip.slots_of(&node.id).intersects(won))?;
+        .find(|peer| peer.config_epoch < *epoch && gossip.slots_of(&peer.id).intersects(won))?;
     let owner = name(&older.id);
     Some(format!(
-        "{who} was elected in epoch {epoch}, and {owner} takes its slots with epoch {}",
+        "{node} was elected in epoch {epoch}, and {owner} takes its slots with epoch {}",
         older.config_epoch
     ))
 }
@@ -149,7 +149,7 @@ pub(crate) fn agreement(members: [&Summary; SIZE]) -> Result<(), String> {
     if !first.covered {
         return Err(format!(
             "for {} there are slots without an owner: {}",
-            first.who, first.owners
+            first.node, first.owners
         ));
     }
     for member in members {
@@ -160,7 +160,7 @@ pub(crate) fn agreement(members: [&Summary; SIZE]) -> Result<(), String> {
     match living.find(|other| other.table != first.table) {
         Some(other) => Err(format!(
             "{} and {} never agree who owns what: {} or {}",
-            first.who, other.who, first.owners, other.owners
+            first.node, other.node, first.owners, other.owners
         )),
         None => Ok(()),
     }

@@ -58,7 +58,7 @@ pub enum Order {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
-    pub(crate) who: Who,
+    pub(crate) node: Who,
     /// `None` between a crash and the next start.
     pub(crate) process: Option<Process>,
     pub(crate) record: Record,
@@ -67,7 +67,7 @@ pub(crate) struct Member {
 /// The in-memory state of a running node, which a crash discards.
 #[derive(Clone, Debug)]
 pub(crate) struct Process {
-    pub(crate) node: Coordinator,
+    pub(crate) coordinator: Coordinator,
     /// The outbound and inbound link for each peer.
     links: [(Option<LinkId>, Option<LinkId>); SIZE],
     accepted: u64,
@@ -88,9 +88,9 @@ fn timing() -> Timing {
 }
 
 impl Member {
-    pub(crate) fn new(who: Who, conf: &NodesConf) -> Self {
+    pub(crate) fn new(node: Who, conf: &NodesConf) -> Self {
         let mut member = Self {
-            who,
+            node,
             process: None,
             record: Record::new(conf),
         };
@@ -108,15 +108,15 @@ impl Member {
             return outcome;
         };
         let before = process.epoch();
-        process.node.forget_chance();
+        process.coordinator.forget_chance();
         match event {
             Event::Packet(from, bytes) => process.receive(from, bytes, false),
             Event::Pong(from, bytes) => process.receive(from, bytes, true),
-            Event::PeerTimeout(about) => process.node.wait_is_over(process.now, &about.id()),
-            Event::Delay => process.node.delay_is_over(process.now),
+            Event::PeerTimeout(about) => process.coordinator.wait_is_over(process.now, &about.id()),
+            Event::Delay => process.coordinator.delay_is_over(process.now),
             Event::Order(order) => process.execute(*order, &mut self.record, &mut outcome),
             Event::Replicated(order) => process.follow(*order),
-            Event::PeerRestarted(who) => process.redial(&[who]),
+            Event::PeerRestarted(node) => process.redial(&[node]),
             Event::Crash => {
                 self.process = None;
                 return outcome;
@@ -128,7 +128,7 @@ impl Member {
         if after < before {
             outcome.violation(format!(
                 "{}'s epoch falls from {before} to {after}",
-                self.who
+                self.node
             ));
         }
         outcome
@@ -136,7 +136,7 @@ impl Member {
 
     /// Returns the heartbeat that this node would send to `to` now.
     pub(crate) fn heartbeat(&self, to: Who) -> Option<bytes::Bytes> {
-        self.process.as_ref()?.node.heartbeat(to.id())
+        self.process.as_ref()?.coordinator.heartbeat(to.id())
     }
 
     fn start(&mut self, newest: bool, outcome: &mut Outcome) {
@@ -145,17 +145,17 @@ impl Member {
             instant: Instant::from_micros(1_000_000_000_000),
             unix_micros: 1_700_000_000_000_000,
         };
-        let Ok(gossip) = Gossip::restore(config(self.who), conf, 0, now) else {
-            return outcome.violation(format!("{} cannot start from its nodes.conf", self.who));
+        let Ok(gossip) = Gossip::restore(config(self.node), conf, 0, now) else {
+            return outcome.violation(format!("{} cannot start from its nodes.conf", self.node));
         };
         let mut process = Process {
-            node: Coordinator::new(gossip, Options::new(timing()), 0, now),
+            coordinator: Coordinator::new(gossip, Options::new(timing()), 0, now),
             links: Default::default(),
             accepted: 0,
             now,
         };
         process.complete_sync();
-        let others: Vec<Who> = Who::all().filter(|who| *who != self.who).collect();
+        let others: Vec<Who> = Who::all().filter(|node| *node != self.node).collect();
         process.redial(&others);
         process.drain_outputs(&mut self.record, outcome);
         self.process = Some(process);
@@ -164,12 +164,12 @@ impl Member {
 
 impl Process {
     fn epoch(&self) -> Epoch {
-        self.node.gossip().current_epoch()
+        self.coordinator.gossip().current_epoch()
     }
 
     /// Passes an input to the coordinator, and asserts that it is accepted.
     fn report(&mut self, input: Input<'_>) {
-        let taken = self.node.handle(self.now, input);
+        let taken = self.coordinator.handle(self.now, input);
         debug_assert!(taken.is_ok(), "{taken:?}");
     }
 
@@ -185,7 +185,7 @@ impl Process {
     /// no time in the model.
     fn complete_sync(&mut self) {
         let status = DataStatus {
-            primary: self.node.gossip().myself().primary,
+            primary: self.coordinator.gossip().myself().primary,
             offset: OFFSET,
             link: PrimaryLink::Up {
                 last_io: self.now.instant,
@@ -197,8 +197,8 @@ impl Process {
     /// Reconnects to `peers`: closes the existing links, accepts a new inbound link from each, and
     /// runs ticks until the node has requested new outbound links.
     fn redial(&mut self, peers: &[Who]) {
-        for who in peers {
-            let (outbound, inbound) = core::mem::take(&mut self.links[who.index()]);
+        for node in peers {
+            let (outbound, inbound) = core::mem::take(&mut self.links[node.index()]);
             for link in [outbound, inbound].into_iter().flatten() {
                 let change = LinkChange::Closed;
                 self.report(Input::Link { link, change });
@@ -206,11 +206,11 @@ impl Process {
             self.accepted += 1;
             let link = LinkId::inbound(self.accepted);
             let change = LinkChange::Accepted {
-                peer_ip: who.ip(),
+                peer_ip: node.ip(),
                 local_ip: String::new(),
             };
             self.report(Input::Link { link, change });
-            self.links[who.index()].1 = Some(link);
+            self.links[node.index()].1 = Some(link);
         }
         // Run several ticks, because the node backs off after a failed connection attempt.
         for _ in 0..10 {
@@ -220,11 +220,11 @@ impl Process {
     }
 
     fn drain_outputs(&mut self, record: &mut Record, outcome: &mut Outcome) {
-        while let Some(output) = self.node.poll_output() {
+        while let Some(output) = self.coordinator.poll_output() {
             match output {
                 Output::Transmit(transmit) => {
-                    let recipient = Who::all().find(|who| {
-                        let (outbound, inbound) = self.links[who.index()];
+                    let recipient = Who::all().find(|node| {
+                        let (outbound, inbound) = self.links[node.index()];
                         outbound == Some(transmit.link) || inbound == Some(transmit.link)
                     });
                     if let Some(to) = recipient {
@@ -233,14 +233,16 @@ impl Process {
                     }
                 }
                 Output::Connect { link, port, .. } => {
-                    if let Some(who) = Who::of_bus(port) {
-                        self.links[who.index()].0 = Some(link);
+                    if let Some(node) = Who::of_bus(port) {
+                        self.links[node.index()].0 = Some(link);
                         let local_ip = String::new();
                         let change = LinkChange::Connected { local_ip };
                         self.report(Input::Link { link, change });
                     }
                 }
-                Output::Save { fsync } => record.save(&self.node.gossip().nodes_conf(), fsync),
+                Output::Save { fsync } => {
+                    record.save(&self.coordinator.gossip().nodes_conf(), fsync)
+                }
                 Output::Replicate { .. } | Output::AwaitOffset(_) => self.complete_sync(),
                 Output::PauseWrites { .. } => self.report(Input::WritesPaused(OFFSET)),
                 Output::DropSlots(slots) => outcome.note(|| format!("loses {} slots", slots.len())),
@@ -260,7 +262,7 @@ impl Process {
     }
 
     fn take_notice(&self, notice: &Notice, record: &mut Record, outcome: &mut Outcome) {
-        let gossip = self.node.gossip();
+        let gossip = self.coordinator.gossip();
         match notice {
             Notice::NodeFailed(id) => outcome.note(|| format!("marks {} as failed", name(id))),
             Notice::VoteDenied { to, why } => {
@@ -285,7 +287,7 @@ impl Process {
     fn execute(&mut self, order: Order, record: &mut Record, outcome: &mut Outcome) {
         let answer = match order {
             Order::Failover(kind) => self
-                .node
+                .coordinator
                 .execute(self.now, shoal_coordinator::Order::Failover(kind)),
             Order::Importing(slot, node)
             | Order::Migrating(slot, node)
@@ -295,13 +297,15 @@ impl Process {
                     return;
                 };
                 let order = shoal_coordinator::Order::SetSlot { slot, action };
-                self.node.execute(self.now, order)
+                self.coordinator.execute(self.now, order)
             }
         };
         outcome.refused = answer.is_err();
         match (order, answer) {
             (_, Err(refusal)) => outcome.note(|| format!("refuses: {refusal}")),
-            (Order::Owner(slot, owner), Ok(_)) if owner.id() == self.node.gossip().my_id() => {
+            (Order::Owner(slot, owner), Ok(_))
+                if owner.id() == self.coordinator.gossip().my_id() =>
+            {
                 record.moved_here.extend(Slot::new(slot));
             }
             _ => {}
@@ -336,5 +340,5 @@ impl Order {
 }
 
 pub(crate) fn name(id: &NodeId) -> String {
-    Who::of(id).map_or_else(|| id.to_string(), |who| who.to_string())
+    Who::of(id).map_or_else(|| id.to_string(), |node| node.to_string())
 }

@@ -44,11 +44,11 @@ impl Who {
     }
 
     pub(crate) fn of(id: &NodeId) -> Option<Self> {
-        Self::all().find(|who| who.id() == *id)
+        Self::all().find(|node| node.id() == *id)
     }
 
     pub(crate) fn of_bus(port: u16) -> Option<Self> {
-        Self::all().find(|who| BUS + u16::from(who.0) == port)
+        Self::all().find(|node| BUS + u16::from(node.0) == port)
     }
 
     fn initial_primary(self) -> Option<Self> {
@@ -68,15 +68,15 @@ impl fmt::Display for Who {
 
 /// Returns a node configuration whose timeouts never expire. The model checker triggers timeouts
 /// explicitly instead.
-pub(crate) fn config(who: Who) -> Config {
-    let mut config = Config::new(PORT + u16::from(who.0), BUS + u16::from(who.0));
+pub(crate) fn config(node: Who) -> Config {
+    let mut config = Config::new(PORT + u16::from(node.0), BUS + u16::from(node.0));
     config.node_timeout = Duration::from_secs(3600);
     let mut timing = Timing::default();
     timing.writable_delay = Duration::ZERO;
     timing.rejoin_delay_min = Duration::ZERO;
     timing.rejoin_delay_max = Duration::ZERO;
     config.timing = timing;
-    config.announce.ip = Some(who.ip());
+    config.announce.ip = Some(node.ip());
     // The roster extension only reduces the number of pings. Disable it, because the model already
     // lets any heartbeat arrive at any time or never.
     config.rosters = false;
@@ -84,24 +84,24 @@ pub(crate) fn config(who: Who) -> Config {
 }
 
 /// Returns a node's initial nodes.conf, in which each primary has a distinct config epoch.
-pub(crate) fn initial_conf(who: Who) -> NodesConf {
-    let others = Who::all().filter(|other| *other != who);
-    let nodes = core::iter::once(who).chain(others);
+pub(crate) fn initial_conf(node: Who) -> NodesConf {
+    let others = Who::all().filter(|other| *other != node);
+    let nodes = core::iter::once(node).chain(others);
     NodesConf {
-        nodes: nodes.map(|node| line(node, node == who)).collect(),
+        nodes: nodes.map(|listed| line(listed, listed == node)).collect(),
         current_epoch: Epoch(3),
         last_vote_epoch: Epoch(0),
         has_foreign_data: false,
     }
 }
 
-fn line(who: Who, myself: bool) -> NodeLine {
-    let primary = who.initial_primary();
-    let head = primary.unwrap_or(who);
-    let mut line = NodeLine::new(who.id());
-    line.ip = IpText::new(&who.ip()).unwrap_or(IpText::EMPTY);
-    line.port = PORT + u16::from(who.0);
-    line.cport = BUS + u16::from(who.0);
+fn line(node: Who, myself: bool) -> NodeLine {
+    let primary = node.initial_primary();
+    let head = primary.unwrap_or(node);
+    let mut line = NodeLine::new(node.id());
+    line.ip = IpText::new(&node.ip()).unwrap_or(IpText::EMPTY);
+    line.port = PORT + u16::from(node.0);
+    line.cport = BUS + u16::from(node.0);
     line.aux.shard_id = ShardId::parse(head.id().as_bytes()).ok();
     line.flags = match primary {
         None => NodeFlags::PRIMARY,
@@ -113,7 +113,7 @@ fn line(who: Who, myself: bool) -> NodeLine {
     // new epoch to keep it.
     line.config_epoch = Epoch(u64::from(3 - head.0));
     if primary.is_none() {
-        let third = |slot: &Slot| slot.index() * 3 / 16384 == who.index();
+        let third = |slot: &Slot| slot.index() * 3 / 16384 == node.index();
         line.slots = Slot::all().filter(third).collect();
     }
     line

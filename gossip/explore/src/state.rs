@@ -29,7 +29,7 @@ pub(crate) enum Action {
     },
     /// Node `node` times out on node `about`, and flags it PFAIL.
     PeerTimeout {
-        who: Who,
+        node: Who,
         about: Who,
     },
     /// A replica starts an election.
@@ -39,7 +39,7 @@ pub(crate) enum Action {
     Crash(Who),
     /// A node restarts. `newest` is whether its nodes.conf writes without fsync survived the crash.
     Start {
-        who: Who,
+        node: Who,
         newest: bool,
     },
 }
@@ -47,9 +47,9 @@ pub(crate) enum Action {
 impl State {
     /// Returns the initial state, in which all nodes have exchanged heartbeats.
     pub(crate) fn first(world: &mut World, scenario: &Scenario) -> Self {
-        let members = Who::all().map(|who| {
-            let conf = crate::nodes::initial_conf(who);
-            world.intern(Member::new(who, &conf))
+        let members = Who::all().map(|node| {
+            let conf = crate::nodes::initial_conf(node);
+            world.intern(Member::new(node, &conf))
         });
         let members: Vec<MemberId> = members.collect();
         let mut state = Self {
@@ -60,9 +60,9 @@ impl State {
             crashes: 0,
         };
         state.members = crate::convergence::converge(world, state.members);
-        for who in &scenario.dead {
+        for node in &scenario.dead {
             // Ignore the result, because a crash alone cannot violate an invariant.
-            let _ = state.apply(world, *who, Key::Crash);
+            let _ = state.apply(world, *node, Key::Crash);
         }
         if scenario.known {
             state.propagate_failures(world, scenario);
@@ -73,9 +73,9 @@ impl State {
 
     fn propagate_failures(&mut self, world: &mut World, scenario: &Scenario) {
         for about in &scenario.dead {
-            for who in world.living(&self.members) {
+            for node in world.living(&self.members) {
                 // Ignore the result. No invariant can fail yet, because no election has started.
-                let _ = self.apply(world, who, Key::PeerTimeout(*about));
+                let _ = self.apply(world, node, Key::PeerTimeout(*about));
             }
         }
         self.members = crate::convergence::converge(world, self.members);
@@ -83,7 +83,7 @@ impl State {
 
     pub(crate) fn actions(&self, world: &World, scenario: &Scenario) -> Vec<Action> {
         let living = world.living(&self.members);
-        let lives = |who: &Who| living.contains(who);
+        let lives = |node: &Who| living.contains(node);
         let mut actions = Vec::new();
         let packets = world.in_flight(self.in_flight).iter().copied();
         actions.extend(packets.map(Action::Arrive));
@@ -95,7 +95,7 @@ impl State {
             }));
             let suspects = scenario.doubted.iter().filter(|about| *about != to);
             actions.extend(suspects.map(|about| Action::PeerTimeout {
-                who: *to,
+                node: *to,
                 about: *about,
             }));
         }
@@ -103,14 +103,17 @@ impl State {
             actions.extend(living.iter().copied().map(Action::StartElection));
         }
         let next = world.orders().get(usize::from(self.orders));
-        if next.is_some_and(|(who, _)| lives(who)) {
+        if next.is_some_and(|(node, _)| lives(node)) {
             actions.push(Action::Order);
         }
-        for who in &scenario.mortal {
-            if !lives(who) {
-                actions.extend([true, false].map(|newest| Action::Start { who: *who, newest }));
+        for node in &scenario.mortal {
+            if !lives(node) {
+                actions.extend([true, false].map(|newest| Action::Start {
+                    node: *node,
+                    newest,
+                }));
             } else if self.crashes < scenario.limits.crashes {
-                actions.push(Action::Crash(*who));
+                actions.push(Action::Crash(*node));
             }
         }
         actions
@@ -131,27 +134,27 @@ impl State {
             Action::Heartbeat { from, to } => {
                 self.apply(world, to, Key::Heartbeat(self.members[from.index()]))
             }
-            Action::PeerTimeout { who, about } => self.apply(world, who, Key::PeerTimeout(about)),
-            Action::StartElection(who) => {
-                let violation = self.apply(world, who, Key::Delay);
+            Action::PeerTimeout { node, about } => self.apply(world, node, Key::PeerTimeout(about)),
+            Action::StartElection(node) => {
+                let violation = self.apply(world, node, Key::Delay);
                 self.tries += u8::from(self != before);
                 violation
             }
-            Action::Order => self.run_next_order(world),
-            Action::Crash(who) => {
+            Action::Order => self.run_next_command(world),
+            Action::Crash(node) => {
                 self.crashes += 1;
-                self.drop_packets_to(world, who);
-                self.apply(world, who, Key::Crash)
+                self.drop_packets_to(world, node);
+                self.apply(world, node, Key::Crash)
             }
-            Action::Start { who, newest } => self.start(world, who, newest),
+            Action::Start { node, newest } => self.start(world, node, newest),
         };
-        let changed = |who: &Who| self.members[who.index()] != before.members[who.index()];
+        let changed = |node: &Who| self.members[node.index()] != before.members[node.index()];
         let living = world.living(&self.members).into_iter();
         let changed: Vec<Who> = living.filter(changed).collect();
         let respond = |()| {
             changed
                 .iter()
-                .try_for_each(|who| self.send_responses(world, *who))
+                .try_for_each(|node| self.send_responses(world, *node))
         };
         let violation = violation.and_then(respond);
         (self != before).then_some((self, violation))
@@ -176,14 +179,14 @@ impl State {
             .iter()
             .filter(|packet| world.envelope(**packet).to == changed);
         due.extend(packets.map(|packet| (changed, Key::Packet(*packet))));
-        while let Some((who, key)) = due.pop() {
-            let member = self.members[who.index()];
+        while let Some((node, key)) = due.pop() {
+            let member = self.members[node.index()];
             let step = world.step(member, key);
             if step.next != member || step.sent.is_empty() {
                 continue;
             }
             let before = self.in_flight;
-            self.apply(world, who, key)?;
+            self.apply(world, node, key)?;
             if self.in_flight != before {
                 let sent = step.sent.iter();
                 due.extend(sent.map(|packet| (world.envelope(*packet).to, Key::Packet(*packet))));
@@ -192,8 +195,8 @@ impl State {
         Ok(())
     }
 
-    fn apply(&mut self, world: &mut World, who: Who, key: Key) -> Result<(), String> {
-        let member = &mut self.members[who.index()];
+    fn apply(&mut self, world: &mut World, node: Who, key: Key) -> Result<(), String> {
+        let member = &mut self.members[node.index()];
         let step = world.step(*member, key);
         *member = step.next;
         let reaches = |packet: &PacketId| {
@@ -208,23 +211,23 @@ impl State {
 
     /// Runs the next operator command. If the target is a primary, its replicas apply the command
     /// first, as they do with `CLUSTER SETSLOT` on a real node.
-    fn run_next_order(&mut self, world: &mut World) -> Result<(), String> {
+    fn run_next_command(&mut self, world: &mut World) -> Result<(), String> {
         let number = self.orders;
-        let Some((who, _)) = world.orders().get(usize::from(number)).copied() else {
+        let Some((node, _)) = world.orders().get(usize::from(number)).copied() else {
             return Ok(());
         };
         let original = *self;
-        for replica in world.replicas_of(&self.members, who) {
+        for replica in world.replicas_of(&self.members, node) {
             self.apply(world, replica, Key::Replicated(number))?;
         }
         let refused = world
-            .step(self.members[who.index()], Key::Order(number))
+            .step(self.members[node.index()], Key::Order(number))
             .refused;
         if refused {
             *self = original;
         }
         self.orders += 1;
-        self.apply(world, who, Key::Order(number))
+        self.apply(world, node, Key::Order(number))
     }
 
     fn drop_packets_to(&mut self, world: &mut World, to: Who) {
@@ -237,11 +240,11 @@ impl State {
         self.in_flight = world.add_packets(0, &left);
     }
 
-    fn start(&mut self, world: &mut World, who: Who, newest: bool) -> Result<(), String> {
-        self.apply(world, who, Key::Start(newest))?;
+    fn start(&mut self, world: &mut World, node: Who, newest: bool) -> Result<(), String> {
+        self.apply(world, node, Key::Start(newest))?;
         for other in world.living(&self.members) {
-            if other != who {
-                self.apply(world, other, Key::PeerRestarted(who))?;
+            if other != node {
+                self.apply(world, other, Key::PeerRestarted(node))?;
             }
         }
         Ok(())
@@ -249,9 +252,9 @@ impl State {
 
     /// Returns this state with all restartable nodes running again.
     pub(crate) fn restart_all(mut self, world: &mut World, mortal: &[Who]) -> Result<Self, String> {
-        for who in mortal {
-            if !world.summary(self.members[who.index()]).alive {
-                self.start(world, *who, false)?;
+        for node in mortal {
+            if !world.summary(self.members[node.index()]).alive {
+                self.start(world, *node, false)?;
             }
         }
         Ok(self)

@@ -41,41 +41,41 @@ fn event(world: &World, state: &State, action: Action) -> String {
             let sender = world.summary(state.members[from.index()]);
             format!("{to} hears a heartbeat of {from} (epoch {})", sender.epoch)
         }
-        Action::PeerTimeout { who, about } => {
-            format!("{who} has not heard of {about} for too long")
+        Action::PeerTimeout { node, about } => {
+            format!("{node} has not heard of {about} for too long")
         }
-        Action::StartElection(who) => format!("{who} may stand for election now"),
+        Action::StartElection(node) => format!("{node} may stand for election now"),
         Action::Order => match world.orders().get(usize::from(state.orders)) {
-            Some((who, order)) => format!("the operator tells {who}: {}", command_text(*order)),
+            Some((node, order)) => format!("the operator tells {node}: {}", command_text(*order)),
             None => "the operator says nothing".into(),
         },
-        Action::Crash(who) => format!("{who} crashes"),
-        Action::Start { who, newest: true } => format!("{who} starts again"),
-        Action::Start { who, .. } => {
-            format!("{who} starts again, with the last nodes.conf that was synced")
+        Action::Crash(node) => format!("{node} crashes"),
+        Action::Start { node, newest: true } => format!("{node} starts again"),
+        Action::Start { node, .. } => {
+            format!("{node} starts again, with the last nodes.conf that was synced")
         }
     }
 }
 
 /// Returns the effects of `action` on the node that handles it.
 fn notes(world: &mut World, state: &State, action: Action) -> Vec<String> {
-    let (who, key) = match action {
+    let (node, key) = match action {
         Action::Arrive(packet) => (world.envelope(packet).to, Key::Packet(packet)),
         Action::Heartbeat { from, to } => (to, Key::Heartbeat(state.members[from.index()])),
-        Action::PeerTimeout { who, about } => (who, Key::PeerTimeout(about)),
-        Action::StartElection(who) => (who, Key::Delay),
+        Action::PeerTimeout { node, about } => (node, Key::PeerTimeout(about)),
+        Action::StartElection(node) => (node, Key::Delay),
         Action::Order => match world.orders().get(usize::from(state.orders)) {
-            Some((who, _)) => (*who, Key::Order(state.orders)),
+            Some((node, _)) => (*node, Key::Order(state.orders)),
             None => return Vec::new(),
         },
         Action::Crash(_) | Action::Start { .. } => return Vec::new(),
     };
-    let before = world.summary(state.members[who.index()]).owners.clone();
-    let (member, outcome) = world.execute(state.members[who.index()], key);
+    let before = world.summary(state.members[node.index()]).owners.clone();
+    let (member, outcome) = world.execute(state.members[node.index()], key);
     let mut notes = outcome.notes;
     let after = crate::invariants::Summary::of(&member).owners;
     if after != before {
-        notes.push(format!("{who} now says: {after}"));
+        notes.push(format!("{node} now says: {after}"));
     }
     notes
 }

@@ -163,7 +163,7 @@ impl World {
             return step.clone();
         }
         let (member, outcome) = self.execute(id, key);
-        let from = member.who;
+        let from = member.node;
         let sent = outcome.sent.into_iter();
         let sent: Vec<PacketId> = sent
             .map(|(to, bytes)| self.intern_envelope(Envelope { from, to, bytes }))
@@ -191,8 +191,8 @@ impl World {
                 member.handle(Event::Packet(*from, bytes))
             }
             Key::Heartbeat(sender) => {
-                let from = self.member(sender).who;
-                let heartbeat = self.heartbeat(sender, member.who);
+                let from = self.member(sender).node;
+                let heartbeat = self.heartbeat(sender, member.node);
                 member.handle(Event::Pong(from, &heartbeat))
             }
             Key::PeerTimeout(about) => member.handle(Event::PeerTimeout(about)),
@@ -201,7 +201,7 @@ impl World {
             Key::Replicated(number) => member.handle(Event::Replicated(&self.order(number))),
             Key::Crash => member.handle(Event::Crash),
             Key::Start(newest) => member.handle(Event::Start { newest }),
-            Key::PeerRestarted(who) => member.handle(Event::PeerRestarted(who)),
+            Key::PeerRestarted(node) => member.handle(Event::PeerRestarted(node)),
         };
         (member, outcome)
     }
@@ -231,12 +231,12 @@ impl World {
     }
 
     pub(crate) fn replicas_of(&self, members: &[MemberId; SIZE], primary: Who) -> Vec<Who> {
-        let copies = |who: &Who| self.summary(members[who.index()]).primary == Some(primary);
+        let copies = |node: &Who| self.summary(members[node.index()]).primary == Some(primary);
         Who::all().filter(copies).collect()
     }
 
     pub(crate) fn living(&self, members: &[MemberId; SIZE]) -> Vec<Who> {
-        let lives = |who: &Who| self.summary(members[who.index()]).alive;
+        let lives = |node: &Who| self.summary(members[node.index()]).alive;
         Who::all().filter(lives).collect()
     }
 }

@@ -147,11 +147,11 @@ fn parse_flags(token: Token<'_>) -> Result<NodeFlags, NodesConfError> {
 /// (`[7-<-id]`).
 fn parse_slot_token(token: Token<'_>, node: &mut NodeLine) -> Result<(), NodesConfError> {
     if token.text.starts_with('[') {
-        let mark = parse_mark(token.text).ok_or_else(|| token.error(Kind::BadSlot))?;
+        let open = parse_open_slot(token.text).ok_or_else(|| token.error(Kind::BadSlot))?;
         if !node.flags.contains(NodeFlags::MYSELF) {
             return Err(token.error(Kind::ForeignMark));
         }
-        node.marks.push(mark);
+        node.marks.push(open);
         return Ok(());
     }
     let range = parse_range(token.text).map_err(|_| token.error(Kind::BadSlot))?;
@@ -164,7 +164,7 @@ fn parse_slot_token(token: Token<'_>, node: &mut NodeLine) -> Result<(), NodesCo
     Ok(())
 }
 
-fn parse_mark(text: &str) -> Option<SlotMark> {
+fn parse_open_slot(text: &str) -> Option<SlotMark> {
     let inner = text.strip_prefix('[')?.strip_suffix(']')?;
     let (slot, rest) = inner.split_once('-')?;
     let slot = Slot::new(slot.parse().ok()?)?;

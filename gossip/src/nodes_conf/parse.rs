@@ -83,10 +83,10 @@ impl Reader {
     }
 
     fn read_line(&mut self, text: &str, number: usize) -> Result<(), NodesConfError> {
-        let mut pieces = tokens(text, number);
-        match pieces.next() {
+        let mut fields = tokens(text, number);
+        match fields.next() {
             None => Ok(()),
-            Some(first) if first.text == "vars" => self.read_vars(first, pieces, number),
+            Some(first) if first.text == "vars" => self.read_vars(first, fields, number),
             Some(id) => self.read_node(text, id, number),
         }
     }
@@ -94,16 +94,16 @@ impl Reader {
     /// Parses the name and value pairs of the `vars` line, skipping unknown names.
     fn read_vars<'a>(
         &mut self,
-        word: Token<'a>,
-        mut pieces: impl Iterator<Item = Token<'a>>,
+        keyword: Token<'a>,
+        mut fields: impl Iterator<Item = Token<'a>>,
         number: usize,
     ) -> Result<(), NodesConfError> {
         if let Some((first, ..)) = self.vars {
-            return Err(word.error(Kind::SecondVars { first }));
+            return Err(keyword.error(Kind::SecondVars { first }));
         }
         let (mut current, mut last_vote, mut has_foreign_data) = (None, None, false);
-        while let Some(name) = pieces.next() {
-            let value = pieces
+        while let Some(name) = fields.next() {
+            let value = fields
                 .next()
                 .ok_or_else(|| name.error(Kind::VarWithoutValue))?;
             match name.text {
@@ -114,7 +114,7 @@ impl Reader {
             }
         }
         let (Some(current_epoch), Some(last_vote_epoch)) = (current, last_vote) else {
-            return Err(word.error(Kind::NoVars));
+            return Err(keyword.error(Kind::NoVars));
         };
         let vars = Vars {
             current_epoch,

@@ -106,25 +106,25 @@ impl Writer {
     /// Appends the line of a node. Its slots are taken from `runs`, which yields inclusive slot
     /// ranges, instead of from `node.slots`.
     pub(crate) fn line(&mut self, node: &NodeLine, runs: impl Iterator<Item = (u16, u16)>) {
-        self.word("", node.id.as_bytes());
-        self.word(" ", node.ip.as_str());
+        self.token("", node.id.as_bytes());
+        self.token(" ", node.ip.as_str());
         self.number(":", node.port);
         self.number("@", node.cport);
         self.names(node);
         let mut flags = node.flags.names();
-        self.word(" ", flags.next().unwrap_or("noflags"));
-        flags.for_each(|flag| self.word(",", flag));
+        self.token(" ", flags.next().unwrap_or("noflags"));
+        flags.for_each(|flag| self.token(",", flag));
         match &node.primary {
-            Some(primary) => self.word(" ", primary.as_bytes()),
-            None => self.word(" ", "-"),
+            Some(primary) => self.token(" ", primary.as_bytes()),
+            None => self.token(" ", "-"),
         }
         self.number(" ", node.ping_sent.0);
         self.number(" ", node.pong_received.0);
         self.number(" ", node.config_epoch.0);
         if node.connected {
-            self.word(" ", "connected")
+            self.token(" ", "connected")
         } else {
-            self.word(" ", "disconnected")
+            self.token(" ", "disconnected")
         }
         for (first, last) in runs {
             self.number(" ", first);
@@ -132,11 +132,11 @@ impl Writer {
                 self.number("-", last);
             }
         }
-        for mark in &node.marks {
-            self.number(" [", mark.slot().get());
-            match mark {
-                SlotMark::Migrating { to, .. } => self.word("->-", to.as_bytes()),
-                SlotMark::Importing { from, .. } => self.word("-<-", from.as_bytes()),
+        for open in &node.marks {
+            self.number(" [", open.slot().get());
+            match open {
+                SlotMark::Migrating { to, .. } => self.token("->-", to.as_bytes()),
+                SlotMark::Importing { from, .. } => self.token("-<-", from.as_bytes()),
             }
             self.text.push(b']');
         }
@@ -164,7 +164,7 @@ impl Writer {
     /// only when auxiliary fields follow.
     fn names(&mut self, node: &NodeLine) {
         let start = self.text.len();
-        self.word(",", node.hostname.as_ref().map_or("", Name::as_str));
+        self.token(",", node.hostname.as_ref().map_or("", Name::as_str));
         if let LineForm::File(dialect) = self.form
             && dialect.writes_aux_fields()
         {
@@ -181,7 +181,7 @@ impl Writer {
             (",client-ipv4=", &aux.client_ipv4),
         ] {
             if let Some(name) = name.as_ref().filter(|_| dialect == Dialect::Valkey8) {
-                self.word(field, name.as_str());
+                self.token(field, name.as_str());
             }
         }
         for (field, port) in [(",tls-port=", aux.tls_port), (",tcp-port=", aux.tcp_port)] {
@@ -192,23 +192,23 @@ impl Writer {
         // Omit a nodename that would not parse. The node sends it again in its next heartbeat.
         let nodename = aux.nodename.as_ref().map(Name::as_str);
         if let Some(name) = nodename.filter(|name| !name.is_empty() && is_valid_aux_value(name)) {
-            self.word(",nodename=", name);
+            self.token(",nodename=", name);
         }
         if let Some(shard) = &aux.shard_id {
-            self.word(",shard-id=", shard.as_bytes());
+            self.token(",shard-id=", shard.as_bytes());
         }
     }
 
     // Most arguments are string literals, so inlining makes their lengths compile-time constants.
     #[inline(always)]
-    fn word(&mut self, before: &str, word: impl AsRef<[u8]>) {
+    fn token(&mut self, before: &str, token: impl AsRef<[u8]>) {
         self.text.extend_from_slice(before.as_bytes());
-        self.text.extend_from_slice(word.as_ref());
+        self.text.extend_from_slice(token.as_ref());
     }
 
     #[inline(always)]
     fn number(&mut self, before: &str, number: impl itoa::Integer) {
-        self.word(before, itoa::Buffer::new().format(number));
+        self.token(before, itoa::Buffer::new().format(number));
     }
 }
 

@@ -17,7 +17,7 @@ pub(crate) type Nonce = u64;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct MacContext {
     /// Whether the sender opened the connection.
-    pub(crate) from_opener: bool,
+    pub(crate) from_initiator: bool,
     /// The sender's nonce.
     pub(crate) sender: Nonce,
     /// The receiver's nonce, or zero if the sender has not received it yet. A MAC that covers this
@@ -58,7 +58,7 @@ fn mac_of(packet: &[u8], secret: &[u8], context: MacContext) -> Option<Hmac<Sha2
     // HMAC accepts keys of any length, so this never fails.
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).ok()?;
     let named = u8::from(context.receiver_id.is_some()) << 1;
-    mac.update(&[u8::from(context.from_opener) | named]);
+    mac.update(&[u8::from(context.from_initiator) | named]);
     for number in [context.sender, context.receiver, context.count] {
         mac.update(&number.to_be_bytes());
     }
