@@ -5,7 +5,7 @@ use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use shoal_gossip::wire::{
-    Abilities, Body, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
+    Body, Capabilities, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
     MessageFlags, NodeFlags, Packet,
 };
 use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, ShardId, SlotSet};
@@ -37,7 +37,7 @@ fn ping(entries: usize) -> Packet {
         state: ClusterState::Ok,
         mflags: MessageFlags::EXT_DATA,
         cluster: ClusterTag::default(),
-        abilities: Abilities::default(),
+        abilities: Capabilities::default(),
     };
     let shard = ShardId::parse(&[b'5'; 40]).expect("40 digits");
     let heartbeat = Heartbeat {

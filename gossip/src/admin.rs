@@ -391,7 +391,7 @@ impl Gossip {
 
     /// Applies on a replica the `CLUSTER SETSLOT` that its primary replicates before executing it.
     /// Commands that name an unknown node are ignored; heartbeats will supply the slot's owner.
-    pub fn follow_set_slot(&mut self, now: Now, slot: Slot, action: SetSlot<'_>) {
+    pub fn apply_replicated_set_slot(&mut self, now: Now, slot: Slot, action: SetSlot<'_>) {
         let Cluster {
             cx, nodes, slots, ..
         } = &mut self.cluster;
@@ -431,7 +431,7 @@ impl Gossip {
 
     /// Clears a replica's migrating and importing slots after a full resync. The primary then sends
     /// the current ones again.
-    pub fn forget_open_slots(&mut self, now: Now) {
+    pub fn clear_open_slots(&mut self, now: Now) {
         let Cluster {
             cx, nodes, slots, ..
         } = &mut self.cluster;
@@ -472,7 +472,7 @@ impl Gossip {
     }
 
     /// Starts an atomic import of `slots`, for which commands are now accepted after ASKING. The
-    /// source serves the slots until [`Self::take_import`]. The import is neither announced nor
+    /// source serves the slots until [`Self::commit_import`]. The import is neither announced nor
     /// persisted, so a restart cancels it.
     ///
     /// # Errors
@@ -504,7 +504,7 @@ impl Gossip {
     }
 
     /// Cancels an import started by [`Self::begin_import`].
-    pub fn end_import(&mut self, now: Now, slots: &SlotSet) {
+    pub fn abort_import(&mut self, now: Now, slots: &SlotSet) {
         self.begin(now);
         for slot in slots {
             self.cluster.slots.open.end_atomic_import(slot);
@@ -518,7 +518,7 @@ impl Gossip {
     ///
     /// # Errors
     /// Returns [`ImportError`], without changing any state, if the import is no longer valid.
-    pub fn take_import(
+    pub fn commit_import(
         &mut self,
         now: Now,
         slots: &SlotSet,

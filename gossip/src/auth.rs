@@ -23,7 +23,7 @@ use shoal_slots::{ClusterAuth, NodeId};
 
 use crate::context::Context;
 use crate::event::LinkId;
-use crate::wire::{Abilities, Header, IpText, MacContext, Nonce, add_mac, nonce_of, verify_mac};
+use crate::wire::{Capabilities, Header, IpText, MacContext, Nonce, add_mac, nonce_of, verify_mac};
 
 /// The settings for cluster bus authentication.
 #[derive(Clone, Default, Eq, PartialEq)]
@@ -124,12 +124,12 @@ impl LinkAuth {
         link: LinkId,
         packet: &[u8],
     ) -> AuthResult {
-        let (Some(theirs), Some((sender, abilities))) =
+        let (Some(theirs), Some((sender, capabilities))) =
             (nonce_of(packet), Header::peek_sender(packet))
         else {
             return AuthResult::Rejected;
         };
-        let covers_id = abilities.contains(Abilities::NAMED_SEALS);
+        let covers_id = capabilities.contains(Capabilities::RECEIVER_ID_IN_MAC);
         let context = |receiver| MacContext {
             from_initiator: link.is_inbound(),
             sender: theirs,

@@ -259,19 +259,19 @@ impl Cluster {
     }
 
     /// Returns the PFAIL nodes followed by the FAIL nodes. Takes constant time if there are none.
-    pub fn unwell(&self) -> impl Iterator<Item = &Peer> {
+    pub fn suspected_or_failed(&self) -> impl Iterator<Item = &Peer> {
         let nodes = |status| self.nodes.with_status(status, &NodeId::ZERO);
         nodes(Status::Suspected).chain(nodes(Status::Failed))
     }
 
-    /// Returns the IDs of the PFAIL nodes in order. Faster than [`Self::unwell`] for many nodes.
+    /// Returns the IDs of the PFAIL nodes in order. Faster than [`Self::suspected_or_failed`] for many nodes.
     pub fn suspected_ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes
             .ids_with_status(Status::Suspected)
             .map(|(id, _)| id)
     }
 
-    /// Returns the IDs of the FAIL nodes in order. Faster than [`Self::unwell`] for many nodes.
+    /// Returns the IDs of the FAIL nodes in order. Faster than [`Self::suspected_or_failed`] for many nodes.
     pub fn failed_ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes.ids_with_status(Status::Failed).map(|(id, _)| id)
     }
@@ -279,16 +279,16 @@ impl Cluster {
     /// Returns a hash of which nodes are PFAIL and which are FAIL. Hashes are comparable only
     /// within one process.
     #[must_use]
-    pub const fn unwell_digest(&self) -> u64 {
+    pub const fn failure_digest(&self) -> u64 {
         self.nodes.statuses().digest()
     }
 
     /// Returns the IDs of the voters (primaries with slots) that are PFAIL, followed by those that
     /// are FAIL.
-    pub fn unwell_voters(&self) -> impl Iterator<Item = &NodeId> {
+    pub fn suspected_or_failed_voters(&self) -> impl Iterator<Item = &NodeId> {
         let ids = |status| self.nodes.ids_with_status(status);
-        let unwell = ids(Status::Suspected).chain(ids(Status::Failed));
-        unwell.filter_map(|(id, is_voter)| is_voter.then_some(id))
+        let suspected_or_failed = ids(Status::Suspected).chain(ids(Status::Failed));
+        suspected_or_failed.filter_map(|(id, is_voter)| is_voter.then_some(id))
     }
 
     /// Returns the replicas of a primary in the order of their discovery (`CLUSTER REPLICAS`).

@@ -117,7 +117,7 @@ pub enum Event {
         link: LinkId,
     },
     /// Resolve a hostname through DNS to find an unreachable member, and pass the addresses to
-    /// [`Gossip::looked_up`](crate::Gossip::looked_up).
+    /// [`Gossip::handle_dns_result`](crate::Gossip::handle_dns_result).
     LookUp(NamedPlace),
     /// [`Cluster::nodes_conf`](crate::Cluster::nodes_conf) changed and must be saved.
     ConfigChanged {

@@ -2,7 +2,7 @@
 //!
 //! Two nodes with equal digests behave identically while time is frozen. The digest omits
 //! timestamps, statistics, link IDs and the RNG, which
-//! [`Gossip::forget_chance`](crate::Gossip::forget_chance) resets. Structs are destructured
+//! [`Gossip::reset_rng`](crate::Gossip::reset_rng) resets. Structs are destructured
 //! exhaustively, so that adding a field forces a decision on whether to hash it.
 
 use core::hash::{Hash, Hasher};

@@ -127,7 +127,7 @@ impl Gossip {
 
     /// Records that this replica has synchronized with its primary, and so no longer holds data
     /// from a previous shard ([`Cluster::has_foreign_data`]).
-    pub fn set_data_copied(&mut self) {
+    pub fn clear_foreign_data(&mut self) {
         let Cluster { cx, roles, .. } = &mut self.cluster;
         if roles.has_foreign_data() {
             roles.set_foreign_data(false);

@@ -39,7 +39,7 @@ use crate::sender::Sender;
 use crate::tick::{self, Action};
 use crate::timers::Ticker;
 use crate::wire::{
-    Abilities, Body, Dialect, Extension, GossipEntry, Header, Heartbeat, LightMessage, Message,
+    Body, Capabilities, Dialect, Extension, GossipEntry, Header, Heartbeat, LightMessage, Message,
     MessageFlags, NodeFlags, Packet, PacketError, Publication, kind,
 };
 
@@ -281,15 +281,15 @@ impl Gossip {
 
     /// Forces this node's cluster state to `fail` while `down` is set, for example because the node
     /// has lost the keys of its slots. Cluster bus traffic continues.
-    pub fn set_withheld(&mut self, forced_down: bool) {
-        self.cluster.health.set_withheld(forced_down);
+    pub fn set_forced_down(&mut self, down: bool) {
+        self.cluster.health.set_forced_down(down);
         self.cluster.cx.out.state();
         self.end();
     }
 
     /// Handles the result of the DNS lookup that an [`Event::LookUp`] requested. Starts a handshake
     /// with each new address, to find out whether an unreachable member has moved there.
-    pub fn looked_up(&mut self, now: Now, target: &NamedPlace, ips: &[IpAddr]) {
+    pub fn handle_dns_result(&mut self, now: Now, target: &NamedPlace, ips: &[IpAddr]) {
         self.begin(now);
         let Cluster { cx, nodes, .. } = &mut self.cluster;
         for ip in ips {
@@ -487,7 +487,7 @@ impl Gossip {
         if let Some(peer) = sender.and_then(|sender| nodes.get_mut_transient(&sender)) {
             // Record which extensions the sender supports before replying, because that determines
             // which extensions the PONG carries.
-            peer.supports_rosters = header.abilities.contains(Abilities::ROSTER);
+            peer.supports_rosters = header.abilities.contains(Capabilities::ROSTER);
             peer.accepts_all_extensions = accepts_all_extensions(header, heartbeat);
             gossip_section::note_address_request(nodes, &header.sender, &heartbeat.gossip);
         }
@@ -755,13 +755,13 @@ impl Gossip {
 impl Gossip {
     /// Resets the RNG and the state of the roster extension to fixed values, so that they do not
     /// distinguish otherwise equal nodes.
-    pub fn forget_chance(&mut self) {
+    pub fn reset_rng(&mut self) {
         self.cluster.cx.rng = Pcg64Mcg::seed_from_u64(0);
         self.cluster.rosters = crate::rosters::Rosters::new(0);
     }
 
     /// Flags `node` PFAIL if it is alive, as if the node timeout had elapsed.
-    pub fn wait_is_over(&mut self, now: Now, node: &NodeId) {
+    pub fn expire_node_timeout(&mut self, now: Now, node: &NodeId) {
         self.begin(now);
         if self.cluster.nodes.get(node).is_some_and(Peer::is_alive) {
             self.suspect(node);
@@ -805,7 +805,7 @@ fn accepts_all_extensions(header: &Header, heartbeat: &Heartbeat) -> bool {
     let extensions = &heartbeat.extensions;
     let only_hosts = !extensions.is_empty() && extensions.iter().all(is_host);
     header.mflags.contains(MessageFlags::EXT_DATA)
-        && (!only_hosts || header.abilities.contains(Abilities::EXTENSIONS))
+        && (!only_hosts || header.abilities.contains(Capabilities::EXTENSIONS))
 }
 
 fn published(publication: Publication, shard: bool) -> Event {

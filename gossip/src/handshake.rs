@@ -23,7 +23,7 @@ use crate::event::LinkId;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::Address;
-use crate::wire::{Abilities, Header, NodeFlags, kind};
+use crate::wire::{Capabilities, Header, NodeFlags, kind};
 
 /// The reason for starting a handshake.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -247,7 +247,7 @@ pub(crate) fn update_address(cluster: &mut Cluster, link: LinkId, header: &Heade
 /// address. With `cluster-auth require`, a sender that authenticates its packets always announces
 /// an address. The remote address is then not used, because it may belong to a relay.
 fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
-    let has_mac = header.abilities.contains(Abilities::NAMED_SEALS);
+    let has_mac = header.abilities.contains(Capabilities::RECEIVER_ID_IN_MAC);
     let is_required = cluster.cx.config.auth.mode == ClusterAuth::Require;
     let ip = if header.ip.is_empty() && !(has_mac && is_required) {
         cluster.links.remote_address(&cluster.nodes, link)

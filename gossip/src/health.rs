@@ -30,7 +30,7 @@ impl Health {
         self.state == ClusterState::Fail
     }
 
-    pub(crate) const fn set_withheld(&mut self, forced_down: bool) {
+    pub(crate) const fn set_forced_down(&mut self, forced_down: bool) {
         self.forced_down = forced_down;
     }
 

@@ -8,6 +8,7 @@ mod admin;
 mod auth;
 mod blacklist;
 mod cluster;
+mod compat;
 mod config;
 mod context;
 mod dirty;
@@ -51,6 +52,9 @@ pub mod wire;
 
 pub use auth::Auth;
 pub use cluster::{Cluster, SlotCounts};
+#[doc(hidden)]
+#[allow(deprecated, reason = "old names stay reachable")]
+pub use compat::AuthMode;
 pub use config::{Announce, Config, Limits};
 pub use epochs::Bump;
 pub use error::{
@@ -64,8 +68,6 @@ pub use notice::{NodeLabel, Notice};
 pub use open_slots::SetSlot;
 pub use peer::{Address, Liveness, Peer};
 pub use prefetch::Prefetch;
-/// The former name of [`ClusterAuth`].
-pub use shoal_slots::ClusterAuth as AuthMode;
 pub use shoal_slots::{ClusterAuth, NamedPlace};
 pub use stats::{PACKET_NAMES, PACKET_TYPES, Stats};
 pub use timers::Timing;

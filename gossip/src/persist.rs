@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::epochs::Epochs;
 use crate::error::RestoreError;
 use crate::handshake::role_of;
-use crate::nodes_conf::{AuxFields, NodeLine, NodesConf, SlotMark};
+use crate::nodes_conf::{AuxFields, NodeLine, NodesConf, OpenSlot};
 use crate::peer::{Liveness, Peer};
 use crate::wire::{IpText, Name, NodeFlags};
 
@@ -81,11 +81,11 @@ fn restore_relations(cluster: &mut Cluster, conf: &NodesConf) {
 fn restore_open_slots(cluster: &mut Cluster, conf: &NodesConf) {
     for open in conf.myself().into_iter().flat_map(|line| &line.marks) {
         match *open {
-            SlotMark::Migrating { slot, to } => {
+            OpenSlot::Migrating { slot, to } => {
                 ensure_known(cluster, to);
                 cluster.slots.open.migrate_to(slot, to);
             }
-            SlotMark::Importing { slot, from } => {
+            OpenSlot::Importing { slot, from } => {
                 ensure_known(cluster, from);
                 cluster.slots.open.import_from(slot, from);
             }
@@ -142,9 +142,9 @@ pub(crate) fn describe(cluster: &Cluster, peer: &Peer, line: &mut NodeLine) {
     line.marks.clear();
     if mine {
         let migrating = slots.open.migrating().iter();
-        let migrating = migrating.map(|(&slot, &to)| SlotMark::Migrating { slot, to });
+        let migrating = migrating.map(|(&slot, &to)| OpenSlot::Migrating { slot, to });
         let importing = slots.open.importing().iter();
-        let importing = importing.map(|(&slot, &from)| SlotMark::Importing { slot, from });
+        let importing = importing.map(|(&slot, &from)| OpenSlot::Importing { slot, from });
         line.marks = migrating.chain(importing).collect();
         line.marks.sort_by_key(|open| open.slot());
     }

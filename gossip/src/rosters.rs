@@ -24,7 +24,7 @@ use crate::nodes::NodeTable;
 use crate::peer::Peer;
 use crate::slot_table::SlotTable;
 use crate::wire::{
-    Abilities, ClusterTag, Extension, Header, IpText, NO_REVISION, NodeFlags, Roster,
+    Capabilities, ClusterTag, Extension, Header, IpText, NO_REVISION, NodeFlags, Roster,
 };
 
 /// The number of roster arrival times to keep. This is an upper bound on [`exchanges`], which is
@@ -280,7 +280,7 @@ struct Announced {
     ports: [u16; 3],
     flags: NodeFlags,
     cluster: ClusterTag,
-    abilities: Abilities,
+    abilities: Capabilities,
     /// The heartbeat's extensions. Usually there is only the shard ID, which is stored inline.
     extensions: SmallVec<[Extension; 1]>,
 }

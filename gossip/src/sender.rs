@@ -13,8 +13,8 @@ use crate::cluster::Cluster;
 use crate::event::LinkId;
 use crate::gossip_section;
 use crate::wire::{
-    Abilities, Body, Extension, Header, Heartbeat, IpText, MessageFlags, Name, NodeFlags, Packet,
-    kind,
+    Body, Capabilities, Extension, Header, Heartbeat, IpText, MessageFlags, Name, NodeFlags,
+    Packet, kind,
 };
 
 /// This node's most recent vote request.
@@ -258,12 +258,12 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     let shown = cluster.my_primary().unwrap_or(me);
     let paused = cluster.roles.is_paused() && me.is_primary();
     mflags.set(MessageFlags::PAUSED, paused);
-    let mut abilities = Abilities::empty();
-    abilities.set(Abilities::ROSTER, config.rosters);
+    let mut abilities = Capabilities::empty();
+    abilities.set(Capabilities::ROSTER, config.rosters);
     let all = config.dialect.always_flags_extensions();
-    abilities.set(Abilities::EXTENSIONS, all);
+    abilities.set(Capabilities::EXTENSIONS, all);
     let has_macs = config.auth.mode != ClusterAuth::Off;
-    abilities.set(Abilities::NAMED_SEALS, has_macs);
+    abilities.set(Capabilities::RECEIVER_ID_IN_MAC, has_macs);
     let ip = config.announce.ip.as_deref().and_then(IpText::new);
     Header {
         port: me.address.port,

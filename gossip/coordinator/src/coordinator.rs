@@ -15,7 +15,7 @@ use shoal_replication::{
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Role, SlotSet};
 
 use crate::failover_context;
-use crate::input::{Answer, DataStatus, Input, Options, Order, Refusal};
+use crate::input::{Command, CommandError, DataStatus, Input, Options, Reply};
 use crate::output::{Notice, Output};
 
 /// One node's cluster membership and failover logic, combined into a single state machine. See the
@@ -114,7 +114,7 @@ impl Coordinator {
         match input {
             Input::Packet { link, packet } => return self.gossip.handle_packet(now, link, packet),
             Input::Link { link, change } => self.gossip.handle_link(now, link, change),
-            Input::LookedUp { place, ips } => self.gossip.looked_up(now, place, ips),
+            Input::LookedUp { place, ips } => self.gossip.handle_dns_result(now, place, ips),
             Input::Timeout => self.handle_timeout(),
             Input::Options(membership, options) => self.set_options(*membership, options),
             Input::Data(status) => self.handle_data_status(status),
@@ -128,16 +128,16 @@ impl Coordinator {
                 self.mute_if_stuck();
                 self.gossip.adopt_loaded_slots(now, slots);
             }
-            Input::DataLost(lost) => self.gossip.set_withheld(lost),
+            Input::DataLost(lost) => self.gossip.set_forced_down(lost),
             Input::WritesPaused(offset) => {
                 self.gossip.set_offset(offset);
                 self.manual.paused_at(now, offset);
             }
             Input::PrimaryEnds => self.take_over_on_shutdown(),
             Input::PrimarySetsSlot { slot, action } => {
-                self.gossip.follow_set_slot(now, slot, action);
+                self.gossip.apply_replicated_set_slot(now, slot, action);
             }
-            Input::Copied => self.gossip.forget_open_slots(now),
+            Input::Copied => self.gossip.clear_open_slots(now),
             Input::Publish {
                 channel,
                 message,
@@ -151,21 +151,21 @@ impl Coordinator {
     /// client.
     ///
     /// # Errors
-    /// Returns a [`Refusal`] and leaves the state unchanged.
-    pub fn execute(&mut self, now: Now, order: Order<'_>) -> Result<Answer, Refusal> {
+    /// Returns a [`CommandError`] and leaves the state unchanged.
+    pub fn execute(&mut self, now: Now, command: Command<'_>) -> Result<Reply, CommandError> {
         self.now = now;
-        match order {
-            Order::Meet {
+        match command {
+            Command::Meet {
                 host,
                 port,
                 bus_port,
             } => self.gossip.meet(now, host, port, bus_port)?,
-            Order::Forget(node) => self.gossip.forget(now, node)?,
-            Order::Replicate { node, has_keys } => {
+            Command::Forget(node) => self.gossip.forget(now, node)?,
+            Command::Replicate { node, has_keys } => {
                 self.gossip.replicate(now, node, has_keys)?;
                 self.manual.end(ManualEnd::Aborted);
             }
-            Order::Reset { hard, has_keys } => {
+            Command::Reset { hard, has_keys } => {
                 self.gossip.reset(now, hard, has_keys)?;
                 self.election.reset();
                 self.manual.end(ManualEnd::Aborted);
@@ -173,36 +173,36 @@ impl Coordinator {
                     self.voter.reset();
                 }
             }
-            Order::Failover(kind) => {
+            Command::Failover(kind) => {
                 let context = failover_context::manual(&self.gossip);
                 self.manual.request(now, kind, &context)?;
                 self.notify(Notice::ManualAccepted(kind));
             }
-            Order::SetConfigEpoch(epoch) => self.gossip.set_config_epoch(now, epoch)?,
-            Order::BumpEpoch => return Ok(Answer::Epoch(self.gossip.bump_epoch())),
-            Order::AddSlots(slots) => self.gossip.add_slots(now, slots)?,
-            Order::DelSlots(slots) => self.gossip.del_slots(now, slots)?,
-            Order::FlushSlots { keys } => self.gossip.flush_slots(now, keys)?,
-            Order::SetSlot { slot, action } => self.gossip.set_slot(now, slot, action)?,
-            Order::BeginImport { slots, source } => {
+            Command::SetConfigEpoch(epoch) => self.gossip.set_config_epoch(now, epoch)?,
+            Command::BumpEpoch => return Ok(Reply::Epoch(self.gossip.bump_epoch())),
+            Command::AddSlots(slots) => self.gossip.add_slots(now, slots)?,
+            Command::DelSlots(slots) => self.gossip.del_slots(now, slots)?,
+            Command::FlushSlots { keys } => self.gossip.flush_slots(now, keys)?,
+            Command::SetSlot { slot, action } => self.gossip.set_slot(now, slot, action)?,
+            Command::BeginImport { slots, source } => {
                 self.gossip.begin_import(now, slots, &source)?;
             }
-            Order::EndImport(slots) => self.gossip.end_import(now, slots),
-            Order::TakeImport { slots, source } => {
-                let epoch = self.gossip.take_import(now, slots, &source)?;
-                return Ok(Answer::Epoch(Bump::Bumped(epoch)));
+            Command::EndImport(slots) => self.gossip.abort_import(now, slots),
+            Command::TakeImport { slots, source } => {
+                let epoch = self.gossip.commit_import(now, slots, &source)?;
+                return Ok(Reply::Epoch(Bump::Bumped(epoch)));
             }
-            Order::DropPackets(kind) => self.gossip.drop_packets(kind),
-            Order::CutLinks { node, direction } => self.gossip.cut_links(now, node, direction)?,
+            Command::DropPackets(kind) => self.gossip.drop_packets(kind),
+            Command::CutLinks { node, direction } => self.gossip.cut_links(now, node, direction)?,
         }
-        Ok(Answer::Done)
+        Ok(Reply::Done)
     }
 
     /// Implements `CLUSTER COUNT-FAILURE-REPORTS`, and removes expired reports.
     ///
     /// # Errors
-    /// Returns [`Refusal::UnknownNode`] if `node` is not in the node table.
-    pub fn count_failure_reports(&mut self, now: Now, node: &str) -> Result<usize, Refusal> {
+    /// Returns [`CommandError::UnknownNode`] if `node` is not in the node table.
+    pub fn count_failure_reports(&mut self, now: Now, node: &str) -> Result<usize, CommandError> {
         Ok(self.gossip.count_failure_reports(now, node)?)
     }
 
@@ -298,7 +298,7 @@ impl Coordinator {
         // link to the previous primary.
         let is_current = status.primary.is_some() && status.primary == self.gossip.myself().primary;
         if is_current && matches!(status.link, PrimaryLink::Up { .. }) {
-            self.gossip.set_data_copied();
+            self.gossip.clear_foreign_data();
         }
         self.gossip.set_offset(self.offset());
         self.report_progress();
@@ -407,7 +407,9 @@ impl Coordinator {
             // When several primaries fail together, their replicas stagger their elections so that
             // they do not compete for votes. Count PFAIL primaries too, because they are about to
             // be flagged FAIL.
-            context.failed_primaries.extend(self.gossip.unwell_voters());
+            context
+                .failed_primaries
+                .extend(self.gossip.suspected_or_failed_voters());
         }
         self.election.handle_timeout(self.now, &context);
         let refusal = self

@@ -11,19 +11,19 @@ use crate::coordinator::Coordinator;
 
 impl Coordinator {
     /// Resets the random number generator to its initial state.
-    pub fn forget_chance(&mut self) {
-        self.gossip.forget_chance();
+    pub fn reset_rng(&mut self) {
+        self.gossip.reset_rng();
     }
 
     /// Flags `node` PFAIL, as if it had been unresponsive for the node timeout.
-    pub fn wait_is_over(&mut self, now: Now, node: &NodeId) {
+    pub fn expire_node_timeout(&mut self, now: Now, node: &NodeId) {
         self.now = now;
-        self.gossip.wait_is_over(now, node);
+        self.gossip.expire_node_timeout(now, node);
     }
 
     /// Lets this replica start an election now, as if its election delay or retry delay had
     /// elapsed.
-    pub fn delay_is_over(&mut self, now: Now) {
+    pub fn expire_election_delay(&mut self, now: Now) {
         self.now = now;
         let timing = self.options.timing;
         let mut no_delay = timing;
@@ -38,7 +38,7 @@ impl Coordinator {
     #[must_use]
     pub fn heartbeat(&self, to: NodeId) -> Option<Bytes> {
         let mut gossip = self.gossip.clone();
-        gossip.forget_chance();
+        gossip.reset_rng();
         gossip.ping(self.now, to);
         core::iter::from_fn(|| gossip.poll_output()).find_map(|output| match output {
             shoal_gossip::Output::Transmit(transmit) => Some(transmit.packet),

@@ -122,7 +122,7 @@ pub enum Input<'a> {
 
 /// An administrative command, such as a `CLUSTER` subcommand, with its unvalidated arguments.
 #[derive(Clone, Copy, Debug)]
-pub enum Order<'a> {
+pub enum Command<'a> {
     /// `MEET host port [bus-port]`
     Meet {
         /// An address literal.
@@ -197,46 +197,46 @@ pub enum Order<'a> {
     },
 }
 
-/// The result of a successful administrative [`Order`].
+/// The result of a successful administrative [`Command`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Answer {
+pub enum Reply {
     /// The command succeeded.
     Done,
     /// The command succeeded, and this is the node's config epoch.
     Epoch(Bump),
 }
 
-/// The error from a rejected [`Order`], which leaves the state unchanged. The messages match Redis.
+/// The error from a rejected [`Command`], which leaves the state unchanged. The messages match Redis.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum Refusal {
-    /// [`Order::Meet`] failed.
+pub enum CommandError {
+    /// [`Command::Meet`] failed.
     #[error(transparent)]
     Meet(#[from] MeetError),
-    /// [`Order::Forget`] failed.
+    /// [`Command::Forget`] failed.
     #[error(transparent)]
     Forget(#[from] ForgetError),
-    /// [`Order::Replicate`] failed.
+    /// [`Command::Replicate`] failed.
     #[error(transparent)]
     Replicate(#[from] ReplicateError),
-    /// [`Order::Reset`] failed.
+    /// [`Command::Reset`] failed.
     #[error(transparent)]
     Reset(#[from] ResetError),
-    /// [`Order::Failover`] failed.
+    /// [`Command::Failover`] failed.
     #[error(transparent)]
     Failover(#[from] ManualRefusal),
-    /// [`Order::SetConfigEpoch`] failed.
+    /// [`Command::SetConfigEpoch`] failed.
     #[error(transparent)]
     SetConfigEpoch(#[from] SetConfigEpochError),
-    /// [`Order::AddSlots`] or [`Order::DelSlots`] failed.
+    /// [`Command::AddSlots`] or [`Command::DelSlots`] failed.
     #[error(transparent)]
     Slots(#[from] SlotsError),
-    /// [`Order::FlushSlots`] failed.
+    /// [`Command::FlushSlots`] failed.
     #[error(transparent)]
     FlushSlots(#[from] FlushSlotsError),
-    /// [`Order::SetSlot`] failed.
+    /// [`Command::SetSlot`] failed.
     #[error(transparent)]
     SetSlot(#[from] SetSlotError),
-    /// [`Order::BeginImport`] or [`Order::TakeImport`] failed.
+    /// [`Command::BeginImport`] or [`Command::TakeImport`] failed.
     #[error(transparent)]
     Import(#[from] ImportError),
     /// The command names a node that is not in the node table.

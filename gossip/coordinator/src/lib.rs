@@ -3,6 +3,7 @@
 #![no_std]
 extern crate alloc;
 
+mod compat;
 mod coordinator;
 #[cfg(feature = "explore")]
 mod explore;
@@ -10,6 +11,9 @@ mod failover_context;
 mod input;
 mod output;
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "old names stay reachable")]
+pub use compat::{Answer, Order, Refusal};
 pub use coordinator::Coordinator;
-pub use input::{Answer, DataStatus, Input, Options, Order, Refusal};
+pub use input::{Command, CommandError, DataStatus, Input, Options, Reply};
 pub use output::{Notice, Output};

@@ -2,7 +2,7 @@
 
 use shoal_replication::ManualKind;
 
-use crate::member::Order;
+use crate::member::Command;
 use crate::nodes::{A, B, C, D, E};
 use crate::scenario::{Limits, Scenario};
 
@@ -45,7 +45,7 @@ impl Scenario {
     /// Returns a scenario in which primary A has crashed and its replicas run up to `tries`
     /// elections. A may restart at any time with its outdated nodes.conf.
     #[must_use]
-    pub fn return_of_the_primary(tries: u8) -> Self {
+    pub fn primary_restart(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
         scenario.name = "return of the primary";
         scenario.known = true;
@@ -66,7 +66,7 @@ impl Scenario {
     /// Returns a scenario in which primary A has crashed and its replicas run up to `tries`
     /// elections. Primary B, which votes in them, may crash and restart up to `crashes` times.
     #[must_use]
-    pub fn forgetful_voter(tries: u8, crashes: u8) -> Self {
+    pub fn voter_restart(tries: u8, crashes: u8) -> Self {
         let mut scenario = Self::election(tries);
         scenario.name = "forgetful voter";
         scenario.known = true;
@@ -78,11 +78,11 @@ impl Scenario {
     /// Returns a scenario in which primary A has crashed and its replicas run up to `tries`
     /// elections. Meanwhile an operator assigns one of A's slots to primary B.
     #[must_use]
-    pub fn slot_of_the_dead(tries: u8) -> Self {
+    pub fn reassign_failed_primary_slot(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
         scenario.name = "slot of the dead";
         scenario.known = true;
-        scenario.orders.push((B, Order::Owner(SLOT, B)));
+        scenario.orders.push((B, Command::Owner(SLOT, B)));
         scenario
     }
 
@@ -91,8 +91,8 @@ impl Scenario {
     #[must_use]
     pub fn manual_failover(first: ManualKind, second: Option<ManualKind>) -> Self {
         let mut scenario = Self::new("manual failover");
-        scenario.orders.push((D, Order::Failover(first)));
-        let second = second.map(|kind| (E, Order::Failover(kind)));
+        scenario.orders.push((D, Command::Failover(first)));
+        let second = second.map(|kind| (E, Command::Failover(kind)));
         scenario.orders.extend(second);
         scenario
     }
@@ -112,11 +112,11 @@ impl Scenario {
     pub fn slot_migration() -> Self {
         let mut scenario = Self::new("slot migration");
         scenario.orders = vec![
-            (B, Order::Importing(SLOT, A)),
-            (A, Order::Migrating(SLOT, B)),
-            (B, Order::Owner(SLOT, B)),
-            (A, Order::Owner(SLOT, B)),
-            (C, Order::Owner(SLOT, B)),
+            (B, Command::Importing(SLOT, A)),
+            (A, Command::Migrating(SLOT, B)),
+            (B, Command::Owner(SLOT, B)),
+            (A, Command::Owner(SLOT, B)),
+            (C, Command::Owner(SLOT, B)),
         ];
         scenario
     }
@@ -149,7 +149,7 @@ impl Scenario {
         scenario.name = "slot migration with a failover";
         scenario
             .orders
-            .insert(3, (D, Order::Failover(ManualKind::Plain)));
+            .insert(3, (D, Command::Failover(ManualKind::Plain)));
         scenario
     }
 
@@ -159,14 +159,14 @@ impl Scenario {
     pub fn two_slot_migrations() -> Self {
         let mut scenario = Self::new("two slot migrations");
         scenario.orders = vec![
-            (C, Order::Importing(OTHER_SLOT, B)),
-            (B, Order::Migrating(OTHER_SLOT, C)),
-            (B, Order::Importing(SLOT, A)),
-            (A, Order::Migrating(SLOT, B)),
-            (C, Order::Owner(OTHER_SLOT, C)),
-            (B, Order::Owner(SLOT, B)),
-            (B, Order::Owner(OTHER_SLOT, C)),
-            (A, Order::Owner(SLOT, B)),
+            (C, Command::Importing(OTHER_SLOT, B)),
+            (B, Command::Migrating(OTHER_SLOT, C)),
+            (B, Command::Importing(SLOT, A)),
+            (A, Command::Migrating(SLOT, B)),
+            (C, Command::Owner(OTHER_SLOT, C)),
+            (B, Command::Owner(SLOT, B)),
+            (B, Command::Owner(OTHER_SLOT, C)),
+            (A, Command::Owner(SLOT, B)),
         ];
         scenario
     }

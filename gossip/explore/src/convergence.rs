@@ -6,7 +6,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 
 use crate::invariants;
-use crate::nodes::{SIZE, Who};
+use crate::nodes::{NodeName, SIZE};
 use crate::state::State;
 use crate::world::{Key, MemberId, PacketId, World};
 
@@ -26,7 +26,7 @@ impl Convergent {
         &mut self,
         world: &mut World,
         state: State,
-        mortal: &[Who],
+        mortal: &[NodeName],
     ) -> Result<(), String> {
         if self.0.contains(&state.members) {
             return Ok(());
@@ -83,7 +83,7 @@ fn round(world: &mut World, mut members: Members) -> Result<Members, String> {
     Ok(members)
 }
 
-fn arrival(world: &World, packet: PacketId) -> (Who, Key) {
+fn arrival(world: &World, packet: PacketId) -> (NodeName, Key) {
     (world.envelope(packet).to, Key::Packet(packet))
 }
 

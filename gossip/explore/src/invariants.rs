@@ -8,16 +8,16 @@ use shoal_gossip::Gossip;
 use shoal_slots::{Epoch, Slot, SlotSet};
 
 use crate::member::{Member, name};
-use crate::nodes::{SIZE, Who};
+use crate::nodes::{NodeName, SIZE};
 use crate::record::Record;
 
 /// The parts of a node's state that the invariants depend on.
 #[derive(Clone, Debug)]
 pub(crate) struct Summary {
-    pub(crate) node: Who,
+    pub(crate) node: NodeName,
     pub(crate) alive: bool,
     pub(crate) epoch: Epoch,
-    pub(crate) primary: Option<Who>,
+    pub(crate) primary: Option<NodeName>,
     /// The slots that this node owns in its own view.
     pub(crate) serves: SlotSet,
     /// The epochs in which this node was elected.
@@ -59,7 +59,7 @@ impl Summary {
             owners.push(format!("{owner}@{epoch} has {}", ranges(&slots)));
         }
         let primary = gossip.my_primary();
-        summary.primary = primary.and_then(|primary| Who::of(&primary.id));
+        summary.primary = primary.and_then(|primary| NodeName::of(&primary.id));
         summary.epoch = gossip.config_epoch();
         summary.serves = gossip.slots_of(&gossip.my_id()).clone();
         summary.table = table.finish();
@@ -112,7 +112,7 @@ pub(crate) fn ranges(slots: &SlotSet) -> String {
 /// an error message if one fails. Its shard must own slots, it must own the slots that were
 /// migrated to it, and no owner with an older epoch may have taken slots that it won in an
 /// election.
-fn final_violation(node: Who, gossip: &Gossip, record: &Record) -> Option<String> {
+fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<String> {
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);
     if !gossip.is_voter(&head) && !record.empty {

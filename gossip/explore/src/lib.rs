@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod builtin;
+mod compat;
 mod convergence;
 mod digest;
 mod invariants;
@@ -14,9 +15,12 @@ mod state;
 mod trace;
 mod world;
 
-pub use member::Order;
-pub use nodes::{A, B, C, D, E, Who};
+#[doc(hidden)]
+#[allow(deprecated, reason = "old names stay reachable")]
+pub use compat::{Fault, Order, Who};
+pub use member::Command;
+pub use nodes::{A, B, C, D, E, NodeName};
 pub use scenario::{Limits, Scenario};
-pub use search::{Fault, Report};
+pub use search::{Counterexample, Report};
 pub use shoal_replication::ManualKind;
 pub use shoal_slots::{Rule, Rules};

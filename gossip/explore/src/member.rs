@@ -8,7 +8,7 @@ use shoal_gossip::{Gossip, LinkChange, LinkId, SetSlot};
 use shoal_replication::{ManualKind, PrimaryLink, Timing};
 use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset, Slot};
 
-use crate::nodes::{SIZE, Who, config};
+use crate::nodes::{NodeName, SIZE, config};
 use crate::record::{Outcome, Record};
 
 /// The replication offset of every node. It is constant because the model has no writes.
@@ -21,17 +21,17 @@ const NEVER: Duration = Duration::from_secs(3600);
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Event<'a> {
     /// A packet arrives on the inbound link from its sender.
-    Packet(Who, &'a [u8]),
+    Packet(NodeName, &'a [u8]),
     /// A PONG arrives on the outbound link to its sender.
-    Pong(Who, &'a [u8]),
+    Pong(NodeName, &'a [u8]),
     /// The node timeout expires for this peer.
-    PeerTimeout(Who),
+    PeerTimeout(NodeName),
     /// The election delay or the retry delay expires.
     Delay,
     /// An operator sends a command.
-    Order(&'a Order),
+    Command(&'a Command),
     /// The primary replicates a command that it is about to execute.
-    Replicated(&'a Order),
+    Replicated(&'a Command),
     /// The process crashes and loses its in-memory state.
     Crash,
     /// The process restarts.
@@ -40,25 +40,25 @@ pub(crate) enum Event<'a> {
         newest: bool,
     },
     /// This peer has restarted, so the links to it are reopened.
-    PeerRestarted(Who),
+    PeerRestarted(NodeName),
 }
 
 /// A command that the operator sends to a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Order {
+pub enum Command {
     /// `CLUSTER FAILOVER`
     Failover(ManualKind),
     /// `CLUSTER SETSLOT slot IMPORTING node`
-    Importing(u16, Who),
+    Importing(u16, NodeName),
     /// `CLUSTER SETSLOT slot MIGRATING node`
-    Migrating(u16, Who),
+    Migrating(u16, NodeName),
     /// `CLUSTER SETSLOT slot NODE node`
-    Owner(u16, Who),
+    Owner(u16, NodeName),
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
-    pub(crate) node: Who,
+    pub(crate) node: NodeName,
     /// `None` between a crash and the next start.
     pub(crate) process: Option<Process>,
     pub(crate) record: Record,
@@ -88,7 +88,7 @@ fn timing() -> Timing {
 }
 
 impl Member {
-    pub(crate) fn new(node: Who, conf: &NodesConf) -> Self {
+    pub(crate) fn new(node: NodeName, conf: &NodesConf) -> Self {
         let mut member = Self {
             node,
             process: None,
@@ -108,14 +108,16 @@ impl Member {
             return outcome;
         };
         let before = process.epoch();
-        process.coordinator.forget_chance();
+        process.coordinator.reset_rng();
         match event {
             Event::Packet(from, bytes) => process.receive(from, bytes, false),
             Event::Pong(from, bytes) => process.receive(from, bytes, true),
-            Event::PeerTimeout(about) => process.coordinator.wait_is_over(process.now, &about.id()),
-            Event::Delay => process.coordinator.delay_is_over(process.now),
-            Event::Order(order) => process.execute(*order, &mut self.record, &mut outcome),
-            Event::Replicated(order) => process.follow(*order),
+            Event::PeerTimeout(about) => process
+                .coordinator
+                .expire_node_timeout(process.now, &about.id()),
+            Event::Delay => process.coordinator.expire_election_delay(process.now),
+            Event::Command(command) => process.execute(*command, &mut self.record, &mut outcome),
+            Event::Replicated(command) => process.follow(*command),
             Event::PeerRestarted(node) => process.redial(&[node]),
             Event::Crash => {
                 self.process = None;
@@ -135,7 +137,7 @@ impl Member {
     }
 
     /// Returns the heartbeat that this node would send to `to` now.
-    pub(crate) fn heartbeat(&self, to: Who) -> Option<bytes::Bytes> {
+    pub(crate) fn heartbeat(&self, to: NodeName) -> Option<bytes::Bytes> {
         self.process.as_ref()?.coordinator.heartbeat(to.id())
     }
 
@@ -155,7 +157,7 @@ impl Member {
             now,
         };
         process.complete_sync();
-        let others: Vec<Who> = Who::all().filter(|node| *node != self.node).collect();
+        let others: Vec<NodeName> = NodeName::all().filter(|node| *node != self.node).collect();
         process.redial(&others);
         process.drain_outputs(&mut self.record, outcome);
         self.process = Some(process);
@@ -173,7 +175,7 @@ impl Process {
         debug_assert!(taken.is_ok(), "{taken:?}");
     }
 
-    fn receive(&mut self, from: Who, packet: &[u8], answer: bool) {
+    fn receive(&mut self, from: NodeName, packet: &[u8], answer: bool) {
         let (outbound, inbound) = self.links[from.index()];
         if let Some(link) = if answer { outbound } else { inbound } {
             // Packets from modeled nodes always parse.
@@ -196,7 +198,7 @@ impl Process {
 
     /// Reconnects to `peers`: closes the existing links, accepts a new inbound link from each, and
     /// runs ticks until the node has requested new outbound links.
-    fn redial(&mut self, peers: &[Who]) {
+    fn redial(&mut self, peers: &[NodeName]) {
         for node in peers {
             let (outbound, inbound) = core::mem::take(&mut self.links[node.index()]);
             for link in [outbound, inbound].into_iter().flatten() {
@@ -214,7 +216,7 @@ impl Process {
         }
         // Run several ticks, because the node backs off after a failed connection attempt.
         for _ in 0..10 {
-            self.now.instant += config(Who(0)).timing.tick;
+            self.now.instant += config(NodeName(0)).timing.tick;
             self.report(Input::Timeout);
         }
     }
@@ -223,7 +225,7 @@ impl Process {
         while let Some(output) = self.coordinator.poll_output() {
             match output {
                 Output::Transmit(transmit) => {
-                    let recipient = Who::all().find(|node| {
+                    let recipient = NodeName::all().find(|node| {
                         let (outbound, inbound) = self.links[node.index()];
                         outbound == Some(transmit.link) || inbound == Some(transmit.link)
                     });
@@ -233,7 +235,7 @@ impl Process {
                     }
                 }
                 Output::Connect { link, port, .. } => {
-                    if let Some(node) = Who::of_bus(port) {
+                    if let Some(node) = NodeName::of_bus(port) {
                         self.links[node.index()].0 = Some(link);
                         let local_ip = String::new();
                         let change = LinkChange::Connected { local_ip };
@@ -284,26 +286,26 @@ impl Process {
         }
     }
 
-    fn execute(&mut self, order: Order, record: &mut Record, outcome: &mut Outcome) {
-        let answer = match order {
-            Order::Failover(kind) => self
+    fn execute(&mut self, command: Command, record: &mut Record, outcome: &mut Outcome) {
+        let answer = match command {
+            Command::Failover(kind) => self
                 .coordinator
-                .execute(self.now, shoal_coordinator::Order::Failover(kind)),
-            Order::Importing(slot, node)
-            | Order::Migrating(slot, node)
-            | Order::Owner(slot, node) => {
+                .execute(self.now, shoal_coordinator::Command::Failover(kind)),
+            Command::Importing(slot, node)
+            | Command::Migrating(slot, node)
+            | Command::Owner(slot, node) => {
                 let id = node.id();
-                let Some((slot, action)) = order.set_slot(slot, id.as_str()) else {
+                let Some((slot, action)) = command.set_slot(slot, id.as_str()) else {
                     return;
                 };
-                let order = shoal_coordinator::Order::SetSlot { slot, action };
-                self.coordinator.execute(self.now, order)
+                let command = shoal_coordinator::Command::SetSlot { slot, action };
+                self.coordinator.execute(self.now, command)
             }
         };
         outcome.refused = answer.is_err();
-        match (order, answer) {
+        match (command, answer) {
             (_, Err(refusal)) => outcome.note(|| format!("refuses: {refusal}")),
-            (Order::Owner(slot, owner), Ok(_))
+            (Command::Owner(slot, owner), Ok(_))
                 if owner.id() == self.coordinator.gossip().my_id() =>
             {
                 record.moved_here.extend(Slot::new(slot));
@@ -312,21 +314,21 @@ impl Process {
         }
     }
 
-    fn follow(&mut self, order: Order) {
-        let (Order::Importing(slot, node)
-        | Order::Migrating(slot, node)
-        | Order::Owner(slot, node)) = order
+    fn follow(&mut self, command: Command) {
+        let (Command::Importing(slot, node)
+        | Command::Migrating(slot, node)
+        | Command::Owner(slot, node)) = command
         else {
             return;
         };
         let id = node.id();
-        if let Some((slot, action)) = order.set_slot(slot, id.as_str()) {
+        if let Some((slot, action)) = command.set_slot(slot, id.as_str()) {
             self.report(Input::PrimarySetsSlot { slot, action });
         }
     }
 }
 
-impl Order {
+impl Command {
     /// Converts to `CLUSTER SETSLOT` arguments, if applicable. Assumes that all keys were migrated.
     fn set_slot(self, slot: u16, id: &str) -> Option<(Slot, SetSlot<'_>)> {
         let action = match self {
@@ -340,5 +342,5 @@ impl Order {
 }
 
 pub(crate) fn name(id: &NodeId) -> String {
-    Who::of(id).map_or_else(|| id.to_string(), |node| node.to_string())
+    NodeName::of(id).map_or_else(|| id.to_string(), |node| node.to_string())
 }

@@ -16,20 +16,20 @@ const BUS: u16 = 17000;
 
 /// The name of one of the five modeled nodes.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct Who(pub(crate) u8);
+pub struct NodeName(pub(crate) u8);
 
 /// The primary that has two replicas.
-pub const A: Who = Who(0);
+pub const A: NodeName = NodeName(0);
 /// The second primary, which has no replicas.
-pub const B: Who = Who(1);
+pub const B: NodeName = NodeName(1);
 /// The third primary, which has no replicas.
-pub const C: Who = Who(2);
+pub const C: NodeName = NodeName(2);
 /// The first replica of primary [`A`].
-pub const D: Who = Who(3);
+pub const D: NodeName = NodeName(3);
 /// The second replica of primary [`A`].
-pub const E: Who = Who(4);
+pub const E: NodeName = NodeName(4);
 
-impl Who {
+impl NodeName {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         [A, B, C, D, E].into_iter()
     }
@@ -60,7 +60,7 @@ impl Who {
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for NodeName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", char::from(b'A' + self.0))
     }
@@ -68,7 +68,7 @@ impl fmt::Display for Who {
 
 /// Returns a node configuration whose timeouts never expire. The model checker triggers timeouts
 /// explicitly instead.
-pub(crate) fn config(node: Who) -> Config {
+pub(crate) fn config(node: NodeName) -> Config {
     let mut config = Config::new(PORT + u16::from(node.0), BUS + u16::from(node.0));
     config.node_timeout = Duration::from_secs(3600);
     let mut timing = Timing::default();
@@ -84,8 +84,8 @@ pub(crate) fn config(node: Who) -> Config {
 }
 
 /// Returns a node's initial nodes.conf, in which each primary has a distinct config epoch.
-pub(crate) fn initial_conf(node: Who) -> NodesConf {
-    let others = Who::all().filter(|other| *other != node);
+pub(crate) fn initial_conf(node: NodeName) -> NodesConf {
+    let others = NodeName::all().filter(|other| *other != node);
     let nodes = core::iter::once(node).chain(others);
     NodesConf {
         nodes: nodes.map(|listed| line(listed, listed == node)).collect(),
@@ -95,7 +95,7 @@ pub(crate) fn initial_conf(node: Who) -> NodesConf {
     }
 }
 
-fn line(node: Who, myself: bool) -> NodeLine {
+fn line(node: NodeName, myself: bool) -> NodeLine {
     let primary = node.initial_primary();
     let head = primary.unwrap_or(node);
     let mut line = NodeLine::new(node.id());
@@ -108,7 +108,7 @@ fn line(node: Who, myself: bool) -> NodeLine {
         Some(_) => NodeFlags::REPLICA,
     };
     line.flags.set(NodeFlags::MYSELF, myself);
-    line.primary = primary.map(Who::id);
+    line.primary = primary.map(NodeName::id);
     // Give primary A the highest config epoch, so that a node that takes one of A's slots needs a
     // new epoch to keep it.
     line.config_epoch = Epoch(u64::from(3 - head.0));

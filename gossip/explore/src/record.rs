@@ -8,13 +8,13 @@ use shoal_gossip::nodes_conf::NodesConf;
 use shoal_gossip::wire::{Body, Dialect, NodeFlags, Packet};
 use shoal_slots::{Epoch, Slot, SlotSet, UnixMillis};
 
-use crate::nodes::Who;
+use crate::nodes::NodeName;
 
 /// The effects of one event on a node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
     /// The packets sent, other than heartbeats, with their recipients.
-    pub(crate) sent: Vec<(Who, Bytes)>,
+    pub(crate) sent: Vec<(NodeName, Bytes)>,
     pub(crate) violation: Option<String>,
     pub(crate) refused: bool,
     /// Annotations for the counterexample trace.
@@ -32,7 +32,7 @@ impl Outcome {
 
     /// Records a sent packet, unless it is a heartbeat. Heartbeats need not be stored, because the
     /// search lets any node receive another node's current heartbeat at any time.
-    pub(crate) fn send(&mut self, to: Who, packet: Bytes) {
+    pub(crate) fn send(&mut self, to: NodeName, packet: Bytes) {
         if !is_heartbeat(&packet) {
             self.sent.push((to, packet));
         }
@@ -85,7 +85,7 @@ pub(crate) struct Record {
     synced: Saved,
     /// The last nodes.conf saved, which may only be in the page cache.
     last: Saved,
-    votes: BTreeMap<Epoch, Who>,
+    votes: BTreeMap<Epoch, NodeName>,
     /// The epochs in which this node was elected.
     pub(crate) elected: BTreeSet<Epoch>,
     /// The epoch and slots of the last election that this node won.
@@ -129,7 +129,7 @@ impl Record {
     }
 
     /// Checks that the packet's epochs and vote are on disk, and that no vote is cast twice.
-    pub(crate) fn check_packet(&mut self, to: Who, packet: &[u8], outcome: &mut Outcome) {
+    pub(crate) fn check_packet(&mut self, to: NodeName, packet: &[u8], outcome: &mut Outcome) {
         let Ok(Packet { header, body }) = Packet::parse(packet, Dialect::Redis72) else {
             return outcome.violation("a packet cannot be read".into());
         };

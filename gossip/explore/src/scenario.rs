@@ -1,7 +1,7 @@
 //! The definition and bounds of a scenario.
 
-use crate::member::Order;
-use crate::nodes::Who;
+use crate::member::Command;
+use crate::nodes::NodeName;
 
 /// The operator commands and faults to explore in every order, within `limits`.
 #[derive(Clone, Debug)]
@@ -9,15 +9,15 @@ pub struct Scenario {
     /// The name shown in the report.
     pub name: &'static str,
     /// The operator's commands and their targets. They run in this order, at any time.
-    pub orders: Vec<(Who, Order)>,
+    pub orders: Vec<(NodeName, Command)>,
     /// The nodes that other nodes may flag PFAIL at any time, whether or not they are really down.
-    pub doubted: Vec<Who>,
+    pub doubted: Vec<NodeName>,
     /// Whether the search starts with the `dead` nodes already flagged FAIL by all other nodes.
     pub known: bool,
     /// The nodes that may crash and restart.
-    pub mortal: Vec<Who>,
+    pub mortal: Vec<NodeName>,
     /// The nodes that are down in the initial state.
-    pub dead: Vec<Who>,
+    pub dead: Vec<NodeName>,
     /// The bounds that keep the search finite.
     pub limits: Limits,
     /// Has no effect; kept for compatibility. The protocol's safety rules cannot be disabled.

@@ -8,8 +8,8 @@ use hashbrown::HashTable;
 
 use crate::convergence::Convergent;
 use crate::invariants;
-use crate::member::Order;
-use crate::nodes::Who;
+use crate::member::Command;
+use crate::nodes::NodeName;
 use crate::scenario::Scenario;
 use crate::state::{Action, State};
 use crate::trace;
@@ -34,12 +34,12 @@ pub struct Report {
     /// Whether the search was exhaustive.
     pub complete: bool,
     /// The first violation found, if any.
-    pub fault: Option<Fault>,
+    pub fault: Option<Counterexample>,
 }
 
 /// An invariant violation and the trace that leads to it.
 #[derive(Clone, Debug)]
-pub struct Fault {
+pub struct Counterexample {
     /// A description of the violation.
     pub what: String,
     /// The trace, with one line per event.
@@ -61,7 +61,7 @@ struct Search {
     convergent: Convergent,
     /// Whether all new config epochs come from elections, which makes them unique.
     unique_epochs: bool,
-    mortal: Vec<Who>,
+    mortal: Vec<NodeName>,
 }
 
 impl Scenario {
@@ -106,8 +106,9 @@ impl Scenario {
     /// `CLUSTER SETSLOT` and `CLUSTER FAILOVER TAKEOVER` take epochs without one.
     fn has_unique_epochs(&self) -> bool {
         use shoal_replication::ManualKind::Takeover;
-        let elects = |order: &Order| matches!(order, Order::Failover(kind) if *kind != Takeover);
-        self.orders.iter().all(|(_, order)| elects(order))
+        let elects =
+            |command: &Command| matches!(command, Command::Failover(kind) if *kind != Takeover);
+        self.orders.iter().all(|(_, command)| elects(command))
     }
 }
 
@@ -126,7 +127,7 @@ impl Search {
         search.enter(Reached {
             state,
             before: 0,
-            by: Action::Order,
+            by: Action::Command,
             depth: 0,
         });
         search
@@ -171,7 +172,7 @@ impl Search {
         true
     }
 
-    fn fault(&mut self, last: usize, action: Action, what: String) -> Fault {
+    fn fault(&mut self, last: usize, action: Action, what: String) -> Counterexample {
         let mut actions = vec![action];
         let mut index = last;
         while index != 0 {
@@ -180,7 +181,7 @@ impl Search {
         }
         actions.reverse();
         let first = self.reached[0].state;
-        Fault {
+        Counterexample {
             what,
             story: trace::format_trace(&mut self.world, first, &actions),
         }

@@ -2,7 +2,7 @@
 
 use crate::invariants::Summary;
 use crate::member::Member;
-use crate::nodes::{SIZE, Who};
+use crate::nodes::{NodeName, SIZE};
 use crate::scenario::Scenario;
 use crate::world::{Key, MemberId, PacketId, PacketSetId, World};
 
@@ -12,7 +12,7 @@ pub(crate) struct State {
     /// The packets sent so far. Each may arrive at any time, repeatedly or never, which models
     /// delay, duplication, loss and reordering.
     pub(crate) in_flight: PacketSetId,
-    pub(crate) orders: u8,
+    pub(crate) commands: u8,
     pub(crate) tries: u8,
     pub(crate) crashes: u8,
 }
@@ -24,22 +24,22 @@ pub(crate) enum Action {
     Arrive(PacketId),
     /// `to` receives the current heartbeat of `from`.
     Heartbeat {
-        from: Who,
-        to: Who,
+        from: NodeName,
+        to: NodeName,
     },
     /// Node `node` times out on node `about`, and flags it PFAIL.
     PeerTimeout {
-        node: Who,
-        about: Who,
+        node: NodeName,
+        about: NodeName,
     },
     /// A replica starts an election.
-    StartElection(Who),
+    StartElection(NodeName),
     /// The operator sends the next command.
-    Order,
-    Crash(Who),
+    Command,
+    Crash(NodeName),
     /// A node restarts. `newest` is whether its nodes.conf writes without fsync survived the crash.
     Start {
-        node: Who,
+        node: NodeName,
         newest: bool,
     },
 }
@@ -47,7 +47,7 @@ pub(crate) enum Action {
 impl State {
     /// Returns the initial state, in which all nodes have exchanged heartbeats.
     pub(crate) fn first(world: &mut World, scenario: &Scenario) -> Self {
-        let members = Who::all().map(|node| {
+        let members = NodeName::all().map(|node| {
             let conf = crate::nodes::initial_conf(node);
             world.intern(Member::new(node, &conf))
         });
@@ -55,7 +55,7 @@ impl State {
         let mut state = Self {
             members: members.try_into().unwrap_or_default(),
             in_flight: 0,
-            orders: 0,
+            commands: 0,
             tries: 0,
             crashes: 0,
         };
@@ -83,7 +83,7 @@ impl State {
 
     pub(crate) fn actions(&self, world: &World, scenario: &Scenario) -> Vec<Action> {
         let living = world.living(&self.members);
-        let lives = |node: &Who| living.contains(node);
+        let lives = |node: &NodeName| living.contains(node);
         let mut actions = Vec::new();
         let packets = world.in_flight(self.in_flight).iter().copied();
         actions.extend(packets.map(Action::Arrive));
@@ -102,9 +102,9 @@ impl State {
         if self.tries < scenario.limits.tries {
             actions.extend(living.iter().copied().map(Action::StartElection));
         }
-        let next = world.orders().get(usize::from(self.orders));
+        let next = world.commands().get(usize::from(self.commands));
         if next.is_some_and(|(node, _)| lives(node)) {
-            actions.push(Action::Order);
+            actions.push(Action::Command);
         }
         for node in &scenario.mortal {
             if !lives(node) {
@@ -140,7 +140,7 @@ impl State {
                 self.tries += u8::from(self != before);
                 violation
             }
-            Action::Order => self.run_next_command(world),
+            Action::Command => self.run_next_command(world),
             Action::Crash(node) => {
                 self.crashes += 1;
                 self.drop_packets_to(world, node);
@@ -148,9 +148,9 @@ impl State {
             }
             Action::Start { node, newest } => self.start(world, node, newest),
         };
-        let changed = |node: &Who| self.members[node.index()] != before.members[node.index()];
+        let changed = |node: &NodeName| self.members[node.index()] != before.members[node.index()];
         let living = world.living(&self.members).into_iter();
-        let changed: Vec<Who> = living.filter(changed).collect();
+        let changed: Vec<NodeName> = living.filter(changed).collect();
         let respond = |()| {
             changed
                 .iter()
@@ -166,7 +166,7 @@ impl State {
     /// This shrinks the search. A packet in flight may never arrive, so a state with the extra
     /// packet can do everything that the state without it can, and only the former needs to be
     /// explored.
-    fn send_responses(&mut self, world: &mut World, changed: Who) -> Result<(), String> {
+    fn send_responses(&mut self, world: &mut World, changed: NodeName) -> Result<(), String> {
         let mut due = Vec::new();
         for other in world.living(&self.members) {
             if other != changed {
@@ -195,7 +195,7 @@ impl State {
         Ok(())
     }
 
-    fn apply(&mut self, world: &mut World, node: Who, key: Key) -> Result<(), String> {
+    fn apply(&mut self, world: &mut World, node: NodeName, key: Key) -> Result<(), String> {
         let member = &mut self.members[node.index()];
         let step = world.step(*member, key);
         *member = step.next;
@@ -212,8 +212,8 @@ impl State {
     /// Runs the next operator command. If the target is a primary, its replicas apply the command
     /// first, as they do with `CLUSTER SETSLOT` on a real node.
     fn run_next_command(&mut self, world: &mut World) -> Result<(), String> {
-        let number = self.orders;
-        let Some((node, _)) = world.orders().get(usize::from(number)).copied() else {
+        let number = self.commands;
+        let Some((node, _)) = world.commands().get(usize::from(number)).copied() else {
             return Ok(());
         };
         let original = *self;
@@ -221,16 +221,16 @@ impl State {
             self.apply(world, replica, Key::Replicated(number))?;
         }
         let refused = world
-            .step(self.members[node.index()], Key::Order(number))
+            .step(self.members[node.index()], Key::Command(number))
             .refused;
         if refused {
             *self = original;
         }
-        self.orders += 1;
-        self.apply(world, node, Key::Order(number))
+        self.commands += 1;
+        self.apply(world, node, Key::Command(number))
     }
 
-    fn drop_packets_to(&mut self, world: &mut World, to: Who) {
+    fn drop_packets_to(&mut self, world: &mut World, to: NodeName) {
         let in_flight = world.in_flight(self.in_flight).clone();
         let left = in_flight
             .iter()
@@ -240,7 +240,7 @@ impl State {
         self.in_flight = world.add_packets(0, &left);
     }
 
-    fn start(&mut self, world: &mut World, node: Who, newest: bool) -> Result<(), String> {
+    fn start(&mut self, world: &mut World, node: NodeName, newest: bool) -> Result<(), String> {
         self.apply(world, node, Key::Start(newest))?;
         for other in world.living(&self.members) {
             if other != node {
@@ -251,7 +251,11 @@ impl State {
     }
 
     /// Returns this state with all restartable nodes running again.
-    pub(crate) fn restart_all(mut self, world: &mut World, mortal: &[Who]) -> Result<Self, String> {
+    pub(crate) fn restart_all(
+        mut self,
+        world: &mut World,
+        mortal: &[NodeName],
+    ) -> Result<Self, String> {
         for node in mortal {
             if !world.summary(self.members[node.index()]).alive {
                 self.start(world, *node, false)?;

@@ -4,7 +4,7 @@ use shoal_gossip::wire::{Body, Dialect, Packet};
 use shoal_replication::ManualKind;
 
 use crate::invariants::ranges;
-use crate::member::{Order, name};
+use crate::member::{Command, name};
 use crate::state::{Action, State};
 use crate::world::{Envelope, Key, World};
 
@@ -45,8 +45,10 @@ fn event(world: &World, state: &State, action: Action) -> String {
             format!("{node} has not heard of {about} for too long")
         }
         Action::StartElection(node) => format!("{node} may stand for election now"),
-        Action::Order => match world.orders().get(usize::from(state.orders)) {
-            Some((node, order)) => format!("the operator tells {node}: {}", command_text(*order)),
+        Action::Command => match world.commands().get(usize::from(state.commands)) {
+            Some((node, command)) => {
+                format!("the operator tells {node}: {}", command_text(*command))
+            }
             None => "the operator says nothing".into(),
         },
         Action::Crash(node) => format!("{node} crashes"),
@@ -64,8 +66,8 @@ fn notes(world: &mut World, state: &State, action: Action) -> Vec<String> {
         Action::Heartbeat { from, to } => (to, Key::Heartbeat(state.members[from.index()])),
         Action::PeerTimeout { node, about } => (node, Key::PeerTimeout(about)),
         Action::StartElection(node) => (node, Key::Delay),
-        Action::Order => match world.orders().get(usize::from(state.orders)) {
-            Some((node, _)) => (*node, Key::Order(state.orders)),
+        Action::Command => match world.commands().get(usize::from(state.commands)) {
+            Some((node, _)) => (*node, Key::Command(state.commands)),
             None => return Vec::new(),
         },
         Action::Crash(_) | Action::Start { .. } => return Vec::new(),
@@ -80,14 +82,14 @@ fn notes(world: &mut World, state: &State, action: Action) -> Vec<String> {
     notes
 }
 
-fn command_text(order: Order) -> String {
-    match order {
-        Order::Failover(ManualKind::Plain) => "CLUSTER FAILOVER".into(),
-        Order::Failover(ManualKind::Force) => "CLUSTER FAILOVER FORCE".into(),
-        Order::Failover(ManualKind::Takeover) => "CLUSTER FAILOVER TAKEOVER".into(),
-        Order::Importing(slot, node) => format!("CLUSTER SETSLOT {slot} IMPORTING {node}"),
-        Order::Migrating(slot, node) => format!("CLUSTER SETSLOT {slot} MIGRATING {node}"),
-        Order::Owner(slot, node) => format!("CLUSTER SETSLOT {slot} NODE {node}"),
+fn command_text(command: Command) -> String {
+    match command {
+        Command::Failover(ManualKind::Plain) => "CLUSTER FAILOVER".into(),
+        Command::Failover(ManualKind::Force) => "CLUSTER FAILOVER FORCE".into(),
+        Command::Failover(ManualKind::Takeover) => "CLUSTER FAILOVER TAKEOVER".into(),
+        Command::Importing(slot, node) => format!("CLUSTER SETSLOT {slot} IMPORTING {node}"),
+        Command::Migrating(slot, node) => format!("CLUSTER SETSLOT {slot} MIGRATING {node}"),
+        Command::Owner(slot, node) => format!("CLUSTER SETSLOT {slot} NODE {node}"),
     }
 }
 

@@ -12,8 +12,8 @@ use hashbrown::HashMap;
 
 use crate::digest::digest;
 use crate::invariants::Summary;
-use crate::member::{Event, Member, Order};
-use crate::nodes::{SIZE, Who};
+use crate::member::{Command, Event, Member};
+use crate::nodes::{NodeName, SIZE};
 use crate::record::{Outcome, as_pong};
 
 /// The index of an interned node state.
@@ -31,13 +31,13 @@ pub(crate) enum Key {
     Packet(PacketId),
     /// The node receives the current heartbeat of a sender that is in the given state.
     Heartbeat(MemberId),
-    PeerTimeout(Who),
+    PeerTimeout(NodeName),
     Delay,
-    Order(u8),
+    Command(u8),
     Replicated(u8),
     Crash,
     Start(bool),
-    PeerRestarted(Who),
+    PeerRestarted(NodeName),
 }
 
 /// The cached result of a node transition.
@@ -52,8 +52,8 @@ pub(crate) struct Step {
 /// A packet with its sender and recipient.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Envelope {
-    pub(crate) from: Who,
-    pub(crate) to: Who,
+    pub(crate) from: NodeName,
+    pub(crate) to: NodeName,
     pub(crate) bytes: Bytes,
 }
 
@@ -66,8 +66,8 @@ pub(crate) struct World {
     packet_sets: Vec<Rc<[PacketId]>>,
     packet_set_ids: Map<Rc<[PacketId]>, PacketSetId>,
     steps: Map<(MemberId, Key), Step>,
-    heartbeats: Map<(MemberId, Who), Bytes>,
-    orders: Vec<(Who, Order)>,
+    heartbeats: Map<(MemberId, NodeName), Bytes>,
+    commands: Vec<(NodeName, Command)>,
     /// The node states that were discarded because a state with the same hash was already interned.
     /// A test checks that both behave identically.
     #[cfg(test)]
@@ -75,7 +75,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(orders: Vec<(Who, Order)>) -> Self {
+    pub(crate) fn new(commands: Vec<(NodeName, Command)>) -> Self {
         let nothing: Rc<[PacketId]> = Rc::from([]);
         let mut packet_set_ids = Map::default();
         packet_set_ids.insert(nothing.clone(), 0);
@@ -88,7 +88,7 @@ impl World {
             packet_set_ids,
             steps: Map::default(),
             heartbeats: Map::default(),
-            orders,
+            commands,
             #[cfg(test)]
             duplicates: Vec::new(),
         }
@@ -110,8 +110,8 @@ impl World {
         &self.packet_sets[id as usize]
     }
 
-    pub(crate) fn orders(&self) -> &[(Who, Order)] {
-        &self.orders
+    pub(crate) fn commands(&self) -> &[(NodeName, Command)] {
+        &self.commands
     }
 
     /// Returns the numbers of node states, node transitions and packets.
@@ -197,8 +197,8 @@ impl World {
             }
             Key::PeerTimeout(about) => member.handle(Event::PeerTimeout(about)),
             Key::Delay => member.handle(Event::Delay),
-            Key::Order(number) => member.handle(Event::Order(&self.order(number))),
-            Key::Replicated(number) => member.handle(Event::Replicated(&self.order(number))),
+            Key::Command(number) => member.handle(Event::Command(&self.command(number))),
+            Key::Replicated(number) => member.handle(Event::Replicated(&self.command(number))),
             Key::Crash => member.handle(Event::Crash),
             Key::Start(newest) => member.handle(Event::Start { newest }),
             Key::PeerRestarted(node) => member.handle(Event::PeerRestarted(node)),
@@ -206,11 +206,11 @@ impl World {
         (member, outcome)
     }
 
-    fn order(&self, number: u8) -> Order {
-        self.orders[usize::from(number)].1
+    fn command(&self, number: u8) -> Command {
+        self.commands[usize::from(number)].1
     }
 
-    fn heartbeat(&mut self, sender: MemberId, to: Who) -> Bytes {
+    fn heartbeat(&mut self, sender: MemberId, to: NodeName) -> Bytes {
         if let Some(bytes) = self.heartbeats.get(&(sender, to)) {
             return bytes.clone();
         }
@@ -230,14 +230,18 @@ impl World {
         id
     }
 
-    pub(crate) fn replicas_of(&self, members: &[MemberId; SIZE], primary: Who) -> Vec<Who> {
-        let copies = |node: &Who| self.summary(members[node.index()]).primary == Some(primary);
-        Who::all().filter(copies).collect()
+    pub(crate) fn replicas_of(
+        &self,
+        members: &[MemberId; SIZE],
+        primary: NodeName,
+    ) -> Vec<NodeName> {
+        let copies = |node: &NodeName| self.summary(members[node.index()]).primary == Some(primary);
+        NodeName::all().filter(copies).collect()
     }
 
-    pub(crate) fn living(&self, members: &[MemberId; SIZE]) -> Vec<Who> {
-        let lives = |node: &Who| self.summary(members[node.index()]).alive;
-        Who::all().filter(lives).collect()
+    pub(crate) fn living(&self, members: &[MemberId; SIZE]) -> Vec<NodeName> {
+        let lives = |node: &NodeName| self.summary(members[node.index()]).alive;
+        NodeName::all().filter(lives).collect()
     }
 }
 

@@ -48,12 +48,12 @@ fn partitioned_primary_yields_to_elected_replica() {
 
 #[test]
 fn restarted_primary_becomes_replica_after_failover() {
-    assert_holds(Scenario::return_of_the_primary(1));
+    assert_holds(Scenario::primary_restart(1));
 }
 
 #[test]
 fn restarted_voter_votes_once_per_epoch() {
-    assert_holds(Scenario::forgetful_voter(2, 1));
+    assert_holds(Scenario::voter_restart(2, 1));
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn slot_migration_completes_despite_crashes() {
 
 #[test]
 fn slot_migration_completes_when_source_fails() {
-    assert_holds(Scenario::slot_of_the_dead(1));
+    assert_holds(Scenario::reassign_failed_primary_slot(1));
     assert_holds(Scenario::slot_migration_with_failure(1));
 }
 

@@ -154,8 +154,8 @@ impl<P> Network<P> {
     ///
     /// This speeds up networks with hundreds of hosts, because a host's state stays in the CPU
     /// cache between its arrivals. In exchange, fewer event orders are tested.
-    pub fn set_grain(&mut self, grain: Duration) {
-        self.queue.set_grain(grain);
+    pub fn set_granularity(&mut self, granularity: Duration) {
+        self.queue.set_granularity(granularity);
     }
 
     /// Makes `host` accept connections on `port`.
@@ -298,13 +298,13 @@ impl<P> Network<P> {
 
     /// Returns `true` if traffic is blocked between any two hosts.
     #[must_use]
-    pub fn is_cut(&self) -> bool {
+    pub fn is_partitioned(&self) -> bool {
         self.links.any_blocked()
     }
 
     /// Returns `true` if traffic between the two hosts is unblocked in both directions.
     #[must_use]
-    pub fn joins(&self, one: HostId, other: HostId) -> bool {
+    pub fn can_communicate(&self, one: HostId, other: HostId) -> bool {
         !self.links.is_blocked(one, other) && !self.links.is_blocked(other, one)
     }
 

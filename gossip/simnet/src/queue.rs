@@ -13,7 +13,7 @@ pub(crate) struct EventQueue<T> {
     batches: BTreeMap<Instant, Batch<T>>,
     /// Time granularity in microseconds. If nonzero, times are rounded up to a multiple of it, and
     /// simultaneous events are grouped by host.
-    grain: u64,
+    granularity: u64,
 }
 
 /// All events due at one instant. Never empty.
@@ -27,16 +27,16 @@ impl<T> EventQueue<T> {
     pub(crate) const fn new() -> Self {
         Self {
             batches: BTreeMap::new(),
-            grain: 0,
+            granularity: 0,
         }
     }
 
-    pub(crate) fn set_grain(&mut self, grain: Duration) {
-        self.grain = u64::try_from(grain.as_micros()).unwrap_or(u64::MAX);
+    pub(crate) fn set_granularity(&mut self, granularity: Duration) {
+        self.granularity = u64::try_from(granularity.as_micros()).unwrap_or(u64::MAX);
     }
 
     pub(crate) fn add(&mut self, at: Instant, host: HostId, event: T) {
-        let at = match at.as_micros().checked_next_multiple_of(self.grain) {
+        let at = match at.as_micros().checked_next_multiple_of(self.granularity) {
             Some(micros) => Instant::from_micros(micros),
             None => at,
         };
@@ -61,7 +61,7 @@ impl<T> EventQueue<T> {
     pub(crate) fn take(&mut self, now: Instant) -> Option<(Instant, T)> {
         let mut first = self.batches.first_entry().filter(|it| *it.key() <= now)?;
         let (at, batch) = (*first.key(), first.get_mut());
-        if !core::mem::replace(&mut batch.has_begun, true) && self.grain > 0 {
+        if !core::mem::replace(&mut batch.has_begun, true) && self.granularity > 0 {
             // The sort is stable, so each host's events keep their insertion order.
             let events = batch.events.make_contiguous();
             events.sort_by_key(|(host, _)| *host);
@@ -78,9 +78,9 @@ impl<T> EventQueue<T> {
 mod tests {
     use super::*;
 
-    fn order(grain: u64) -> Vec<(u64, char)> {
+    fn order(granularity: u64) -> Vec<(u64, char)> {
         let mut queue = EventQueue::new();
-        queue.set_grain(Duration::from_micros(grain));
+        queue.set_granularity(Duration::from_micros(granularity));
         for (at, host, name) in [(7, 2, 'a'), (7, 1, 'b'), (3, 2, 'c'), (11, 0, 'd')] {
             queue.add(Instant::from_micros(at), HostId(host), name);
         }

@@ -7,7 +7,7 @@ use shoal_slots::{NodeId, ShardId, Slot, UnixMillis, parse_range};
 use super::error::{NodesConfError, NodesConfErrorKind as Kind};
 use super::tokens::{Token, tokens};
 use super::write::is_valid_aux_value;
-use super::{AuxFields, NodeLine, SlotMark};
+use super::{AuxFields, NodeLine, OpenSlot};
 use crate::wire::{IpText, Name, NodeFlags};
 
 /// The number of fields before the slots.
@@ -164,15 +164,15 @@ fn parse_slot_token(token: Token<'_>, node: &mut NodeLine) -> Result<(), NodesCo
     Ok(())
 }
 
-fn parse_open_slot(text: &str) -> Option<SlotMark> {
+fn parse_open_slot(text: &str) -> Option<OpenSlot> {
     let inner = text.strip_prefix('[')?.strip_suffix(']')?;
     let (slot, rest) = inner.split_once('-')?;
     let slot = Slot::new(slot.parse().ok()?)?;
     let (arrow, id) = rest.split_once('-')?;
     let id = NodeId::parse(id.as_bytes()).ok()?;
     match arrow {
-        ">" => Some(SlotMark::Migrating { slot, to: id }),
-        "<" => Some(SlotMark::Importing { slot, from: id }),
+        ">" => Some(OpenSlot::Migrating { slot, to: id }),
+        "<" => Some(OpenSlot::Importing { slot, from: id }),
         _ => None,
     }
 }

@@ -19,6 +19,9 @@ use shoal_slots::{Epoch, NodeId, ShardId, Slot, SlotSet, UnixMillis};
 
 use crate::wire::{IpText, Name, NodeFlags};
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "old names stay reachable")]
+pub use crate::compat::SlotMark;
 pub use error::{NodesConfError, NodesConfErrorKind};
 pub use parse::parse_nodes;
 pub use text::NodesConfText;
@@ -83,7 +86,7 @@ pub struct NodeLine {
     /// The slots that the node owns.
     pub slots: SlotSet,
     /// The migrating and importing slots in slot order. Only the `myself` line has any.
-    pub marks: Vec<SlotMark>,
+    pub marks: Vec<OpenSlot>,
 }
 
 /// The auxiliary `name=value` fields after the hostname. Fields that are `None` are not written.
@@ -105,7 +108,7 @@ pub struct AuxFields {
 
 /// The migrating or importing state of a slot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum SlotMark {
+pub enum OpenSlot {
     /// A migrating slot, written as `[slot->-to]`.
     Migrating {
         /// The slot.
@@ -170,7 +173,7 @@ impl NodeLine {
     }
 }
 
-impl SlotMark {
+impl OpenSlot {
     /// Returns the slot.
     #[must_use]
     pub const fn slot(self) -> Slot {

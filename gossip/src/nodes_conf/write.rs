@@ -6,7 +6,7 @@ use core::fmt::{self, Display};
 
 use shoal_slots::Epoch;
 
-use super::{AuxFields, NodeLine, NodesConf, SlotMark};
+use super::{AuxFields, NodeLine, NodesConf, OpenSlot};
 use crate::wire::{Dialect, Name};
 
 /// The output format of a node line.
@@ -135,8 +135,8 @@ impl Writer {
         for open in &node.marks {
             self.number(" [", open.slot().get());
             match open {
-                SlotMark::Migrating { to, .. } => self.token("->-", to.as_bytes()),
-                SlotMark::Importing { from, .. } => self.token("-<-", from.as_bytes()),
+                OpenSlot::Migrating { to, .. } => self.token("->-", to.as_bytes()),
+                OpenSlot::Importing { from, .. } => self.token("-<-", from.as_bytes()),
             }
             self.text.push(b']');
         }

@@ -91,12 +91,12 @@ bitflags! {
     /// The Shoal-specific capabilities of the sender. Redis and Valkey leave this header byte zero
     /// and never read it, so it is safe to send to any peer.
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
-    pub struct Abilities: u8 {
+    pub struct Capabilities: u8 {
         /// Supports the [`Roster`](super::Roster) extension.
         const ROSTER = 1;
         /// Supports packet MACs that include the receiver's node ID. Set only while `cluster-auth`
         /// is enabled.
-        const NAMED_SEALS = 2;
+        const RECEIVER_ID_IN_MAC = 2;
         /// Supports [`Extension`](super::Extension)s other than the hostname. Other servers show
         /// this by sending such an extension, or by setting EXT_DATA without any extension.
         const EXTENSIONS = 4;

@@ -7,7 +7,7 @@ use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, SlotSet};
 
 use super::error::PacketError;
 use super::field::Field;
-use super::flags::{Abilities, MessageFlags, NodeFlags};
+use super::flags::{Capabilities, MessageFlags, NodeFlags};
 use super::light::checked_header;
 use super::tag::ClusterTag;
 use super::text::IpText;
@@ -40,7 +40,7 @@ const EXTENSIONS: At<2214, 2> = At::new();
 pub(super) const AUTH_NONCE: At<2216, 8> = At::new();
 pub(super) const AUTH_MAC: At<2224, 16> = At::new();
 const CLUSTER: At<2240, 5> = At::new();
-const ABILITIES: At<2245, 1> = At::new();
+const CAPABILITIES: At<2245, 1> = At::new();
 const PPORT: At<2246, 2> = At::new();
 const CPORT: At<2248, 2> = At::new();
 const FLAGS: At<2250, 2> = At::new();
@@ -67,8 +67,8 @@ const _: () = {
     assert!(AUTH_NONCE.start() == EXTENSIONS.end());
     assert!(AUTH_MAC.start() == AUTH_NONCE.end());
     assert!(CLUSTER.start() == AUTH_MAC.end());
-    assert!(ABILITIES.start() == CLUSTER.end());
-    assert!(PPORT.start() == ABILITIES.end());
+    assert!(CAPABILITIES.start() == CLUSTER.end());
+    assert!(PPORT.start() == CAPABILITIES.end());
     assert!(CPORT.start() == PPORT.end());
     assert!(FLAGS.start() == CPORT.end());
     assert!(STATE.start() == FLAGS.end());
@@ -111,7 +111,7 @@ pub struct Header {
     /// Redis or Valkey.
     pub cluster: ClusterTag,
     /// The sender's Shoal-specific capabilities. Empty if the sender is Redis or Valkey.
-    pub abilities: Abilities,
+    pub abilities: Capabilities,
 }
 
 /// The header fields that describe the body: the type, the gossip count and the extension count.
@@ -147,10 +147,13 @@ impl Header {
     }
 
     /// Reads only the sender's ID and capabilities from an unvalidated packet.
-    pub(crate) fn peek_sender(packet: &[u8]) -> Option<(NodeId, Abilities)> {
+    pub(crate) fn peek_sender(packet: &[u8]) -> Option<(NodeId, Capabilities)> {
         let raw = packet.first_chunk::<HEADER_LEN>()?;
         let sender = NodeId::parse(&SENDER.read(raw)).ok()?;
-        Some((sender, Abilities::from_bits_retain(ABILITIES.get(raw))))
+        Some((
+            sender,
+            Capabilities::from_bits_retain(CAPABILITIES.get(raw)),
+        ))
     }
 
     /// Reads only the IDs of the sender and its primary from an unvalidated packet.
@@ -192,7 +195,7 @@ impl Header {
             state,
             mflags: MessageFlags::from_bits_retain(MFLAGS.get(raw)),
             cluster: ClusterTag(CLUSTER.read(raw)),
-            abilities: Abilities::from_bits_retain(ABILITIES.get(raw)),
+            abilities: Capabilities::from_bits_retain(CAPABILITIES.get(raw)),
         })
     }
 
@@ -223,7 +226,7 @@ impl Header {
         IP.write(raw, self.ip.as_bytes());
         EXTENSIONS.put(raw, envelope.extensions);
         CLUSTER.write(raw, self.cluster.0);
-        ABILITIES.put(raw, self.abilities.bits());
+        CAPABILITIES.put(raw, self.abilities.bits());
         PPORT.put(raw, self.pport);
         CPORT.put(raw, self.cport);
         FLAGS.put(raw, self.flags.bits());

@@ -30,7 +30,7 @@ mod update;
 pub use dialect::Dialect;
 pub use error::PacketError;
 pub use ext::{Extension, ExtensionKind};
-pub use flags::{Abilities, MessageFlags, NodeFlags};
+pub use flags::{Capabilities, MessageFlags, NodeFlags};
 pub use framer::{Framer, frame_len};
 pub use header::{HEADER_LEN, Header};
 pub use heartbeat::{GOSSIP_ENTRY_LEN, GossipEntry, Heartbeat};
@@ -45,3 +45,7 @@ pub(crate) use roster::{NO_REVISION, Revision, TOO_OLD, Unit};
 pub use tag::ClusterTag;
 pub use text::{IpText, Name};
 pub use update::Update;
+
+#[doc(hidden)]
+#[allow(deprecated, reason = "old names stay reachable")]
+pub use crate::compat::Abilities;

@@ -4,7 +4,7 @@
 //! Redis spreads last-seen times in 104-byte gossip entries, which cover a tenth of the nodes per
 //! heartbeat. If both sides know the same nodes, the IDs and addresses can be omitted. A roster has
 //! only a one-byte age and a two-byte [`Revision`] for each node, in ID order. It is sent only to
-//! nodes that announce [`Abilities::ROSTER`](super::Abilities::ROSTER).
+//! nodes that announce [`Capabilities::ROSTER`](super::Capabilities::ROSTER).
 //!
 //! A *bare* roster has no per-node data, only a hash of the known node IDs and the sender's
 //! revision.

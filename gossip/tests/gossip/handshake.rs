@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use shoal_gossip::nodes_conf::NodesConf;
 use shoal_gossip::wire::{
-    Abilities, Body, Dialect, Extension, Heartbeat, MessageFlags, Name, Packet,
+    Body, Capabilities, Dialect, Extension, Heartbeat, MessageFlags, Name, Packet,
 };
 use shoal_gossip::{ClusterAuth, Config, Event, Gossip, LinkChange, LinkId, Notice, Output};
 use shoal_simnet::{Faults, HostId, Transport};
@@ -367,7 +367,7 @@ fn peer_that_supports_only_hostname_extension_is_sent_no_other_extension() {
     ];
     for (mflags, extensions, expected) in cases {
         packet.header.mflags = mflags;
-        packet.header.abilities = Abilities::empty();
+        packet.header.abilities = Capabilities::empty();
         packet.body = Body::Ping(Heartbeat {
             extensions,
             ..Heartbeat::new()

@@ -24,7 +24,7 @@ fn committed_atomic_import_moves_all_slots_to_target_in_every_nodes_table() {
         assert!(!file.contains("-<-"), "it does not outlive us: {file}");
         let epochs: Vec<Epoch> = (0..3).map(|n| cluster.gossip(n).config_epoch()).collect();
         let epoch = cluster
-            .call(0, |g, now| g.take_import(now, &slots, &source))
+            .call(0, |g, now| g.commit_import(now, &slots, &source))
             .unwrap();
         assert!(epochs.iter().skip(1).all(|other| epoch > *other));
         cluster.run_for(Duration::from_millis(300));
@@ -41,7 +41,7 @@ fn atomic_import_fails_if_not_begun_or_if_source_does_not_own_the_slots() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (source, slots) = (cluster.id(1), some_slots());
     let first = slots.first().unwrap();
-    let unprepared = cluster.call(0, |g, now| g.take_import(now, &slots, &source));
+    let unprepared = cluster.call(0, |g, now| g.commit_import(now, &slots, &source));
     assert_eq!(unprepared, Err(ImportError::NotPrepared(first)));
     let other = cluster.id(2);
     let foreign = cluster.call(0, |g, now| g.begin_import(now, &slots, &other));
@@ -58,7 +58,7 @@ fn atomic_import_fails_if_not_begun_or_if_source_does_not_own_the_slots() {
     let gone: Vec<Slot> = slots.iter().skip(50).collect();
     cluster.call(0, |g, now| g.del_slots(now, &gone)).unwrap();
     assert!(!cluster.gossip(0).can_import(&slots, &source));
-    let late = cluster.call(0, |g, now| g.take_import(now, &slots, &source));
+    let late = cluster.call(0, |g, now| g.commit_import(now, &slots, &source));
     assert_eq!(late, Err(ImportError::NotOfSource(gone[0])));
     assert!(
         !cluster

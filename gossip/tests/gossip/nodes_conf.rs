@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 use shoal_gossip::nodes_conf::{
-    LineForm, NodesConf, NodesConfErrorKind as Kind, SlotMark, parse_nodes,
+    LineForm, NodesConf, NodesConfErrorKind as Kind, OpenSlot, parse_nodes,
 };
 use shoal_gossip::wire::{Dialect, Name, NodeFlags};
 use shoal_slots::Epoch;
@@ -123,7 +123,7 @@ fn node_line_parses_all_fields() {
     assert_eq!(node.slots.to_string(), "1 3-5");
     assert!(matches!(
         node.marks[..],
-        [SlotMark::Migrating { .. }, SlotMark::Importing { .. }]
+        [OpenSlot::Migrating { .. }, OpenSlot::Importing { .. }]
     ));
 }
 

@@ -19,7 +19,7 @@ fn replica_ignores_replicated_setslot_node_if_new_owner_is_known_as_replica() {
         id: &promoted,
         keys_here: 0,
     };
-    cluster.call(3, |g, now| g.follow_set_slot(now, slot, action));
+    cluster.call(3, |g, now| g.apply_replicated_set_slot(now, slot, action));
     assert_eq!(cluster.gossip(3).slot_owner(slot), Some(owner));
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use shoal_gossip::nodes_conf::NodesConf;
 use shoal_gossip::wire::{
-    Abilities, Body, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
+    Body, Capabilities, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
     Message, MessageFlags, Name, NodeFlags, Packet, Publication, Update,
 };
 use shoal_gossip::{Config, Event, Gossip, LinkChange, LinkId, Output, SetSlot};
@@ -365,7 +365,7 @@ impl<'a> Chaos<'a> {
             state: ClusterState::Ok,
             mflags: MessageFlags::from_bits_retain(self.input.byte() & 7),
             cluster: ClusterTag::default(),
-            abilities: Abilities::default(),
+            abilities: Capabilities::default(),
         }
     }
 

@@ -452,7 +452,7 @@ impl Cluster {
                     .map(|host| host.to_string().parse().unwrap())
                     .collect();
                 let now = self.clock();
-                self.nodes[n].gossip.looked_up(now, &place, &ips);
+                self.nodes[n].gossip.handle_dns_result(now, &place, &ips);
             }
             Event::ConfigChanged { .. } => {
                 self.nodes[n].saved = self.nodes[n].gossip.nodes_conf().to_text(Dialect::Redis72);

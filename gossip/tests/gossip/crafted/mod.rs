@@ -3,7 +3,7 @@
 #![allow(dead_code, reason = "each test file uses a part of this")]
 
 use shoal_gossip::wire::{
-    Abilities, Body, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
+    Body, Capabilities, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
     Message, MessageFlags, NodeFlags, Packet, PacketError,
 };
 use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset};
@@ -35,7 +35,7 @@ pub(crate) fn header() -> Header {
         state: ClusterState::Ok,
         mflags: MessageFlags::EXT_DATA,
         cluster: ClusterTag::default(),
-        abilities: Abilities::default(),
+        abilities: Capabilities::default(),
     }
 }
 
