@@ -157,11 +157,11 @@ impl Cluster {
         let me = self.nodes.me();
         debug_assert!(
             !me.handshake && !me.noaddr && me.is_alive(),
-            "no peer marks me in my own table"
+            "this node must not be flagged handshake, noaddr, PFAIL or FAIL"
         );
         debug_assert!(
             me.is_primary() || !self.slots.has_slots(&me.id),
-            "a replica owns nothing"
+            "a replica must not own slots"
         );
         let statuses = self.nodes.statuses();
         for (index, peer) in self.nodes.iter().enumerate() {
@@ -170,7 +170,7 @@ impl Cluster {
         for (owner, _) in self.slots.owners() {
             debug_assert!(
                 self.nodes.known(owner).is_some_and(Peer::is_primary),
-                "owners are known primaries"
+                "every slot owner must be a known primary"
             );
         }
     }

@@ -83,7 +83,7 @@ pub enum SetSlotError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum ImportError {
     /// This node is a replica.
-    #[error("A replica takes no slots")]
+    #[error("A replica cannot import slots")]
     OnReplica,
     /// The source is unknown or is this node.
     #[error("I don't know about node {0}")]
@@ -164,7 +164,7 @@ pub enum SetConfigEpochError {
 #[non_exhaustive]
 pub enum RestoreError {
     /// No line has the `myself` flag.
-    #[error("no node is marked as myself")]
+    #[error("no node has the `myself` flag")]
     NoMyself,
     /// Two lines have the same node ID.
     #[error("node {0} is listed twice")]

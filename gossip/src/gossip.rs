@@ -246,7 +246,7 @@ impl Gossip {
         let text = self.saved.text(&self.cluster, dialect, dirty);
         debug_assert!(
             saved_lines::equal_ignoring_link_fields(&text.concat(), &self.nodes_conf_text(dialect)),
-            "a line is outdated: {text:?}"
+            "a cached nodes.conf line is outdated: {text:?}"
         );
         text
     }

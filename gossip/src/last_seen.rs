@@ -284,7 +284,11 @@ mod tests {
         }
         assert!(ours.merge(&theirs.roster([1, 1], at(120), LONGEST), at(130)));
         assert_eq!(ours.seen(0), Some(at(109)));
-        assert_eq!(ours.seen(1), None, "it has something new to say");
+        assert_eq!(
+            ours.seen(1),
+            None,
+            "a time with a different revision must be ignored"
+        );
         // An older time does not overwrite a newer one.
         ours.record(2, at(128));
         assert!(ours.merge(&theirs.roster([1, 1], at(121), LONGEST), at(130)));

@@ -490,9 +490,12 @@ impl NodeTable {
             debug_assert_eq!(id, &peer.id);
             debug_assert!(
                 peer.role == Role::Replica || peer.primary.is_none(),
-                "a primary copies no node"
+                "a primary must not have a primary"
             );
-            debug_assert!(peer.primary != Some(*id), "no node copies itself");
+            debug_assert!(
+                peer.primary != Some(*id),
+                "a node must not be its own primary"
+            );
             if let Some(primary) = &peer.primary {
                 debug_assert!(self.get(primary).is_some_and(|p| p.replicas.contains(id)));
             }

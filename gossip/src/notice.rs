@@ -140,13 +140,13 @@ impl fmt::Display for Notice {
             Self::HandshakeTimedOut { address } => {
                 write!(
                     f,
-                    "Handshake with {address} timed out: nothing answered there as a cluster node"
+                    "Handshake with {address} timed out: no cluster node replied; check that the cluster bus port is reachable"
                 )
             }
             Self::WrongId { expected, seen } => {
                 write!(
                     f,
-                    "Node {expected} is not at its address any more: {seen} answered there"
+                    "Node {seen} replied at the address of node {expected}; marking that address as unknown (noaddr)"
                 )
             }
             Self::EpochCollision { with, epoch } => {
@@ -158,7 +158,7 @@ impl fmt::Display for Notice {
             Self::EpochImplausible { from, epoch } => {
                 write!(
                     f,
-                    "Ignoring a packet of {from}: epoch {epoch} is too far ahead to be true"
+                    "Ignoring a packet from node {from}: epoch {epoch} is implausibly far ahead of currentEpoch"
                 )
             }
             Self::LostNodeFailed { node } => write!(
@@ -179,44 +179,52 @@ impl fmt::Display for Notice {
             Self::ImportsClosed { count } => {
                 write!(
                     f,
-                    "Took {count} slots that were being imported and that no node claims any more"
+                    "Took ownership of {count} importing slots that no node claims any longer"
                 )
             }
             Self::Reported { node, by, failing } => {
-                let what = if *failing {
+                let status = if *failing {
                     "as not reachable"
                 } else {
                     "is back online"
                 };
-                write!(f, "Node {by} reported node {node} {what}.")
+                write!(f, "Node {by} reported node {node} {status}.")
             }
             Self::ReachedMyself {
                 address,
                 node: Some(node),
             } => write!(
                 f,
-                "At {address}, where node {node} says it is, I reach myself: check its cluster-announce-ip and ports"
+                "Node {node} announces {address}, which is this node's own address; check its cluster-announce-ip and ports"
             ),
             Self::ReachedMyself {
                 address,
                 node: None,
-            } => write!(f, "The node to meet at {address} is I myself"),
+            } => write!(
+                f,
+                "CLUSTER MEET target {address} is this node's own address"
+            ),
             Self::KeptOut { node, ip } => write!(
                 f,
-                "Node {node} at {ip} has another cluster-name and is not let in"
+                "Rejecting node {node} at {ip}: it has a different cluster-name"
             ),
             Self::Unproven { ip } => write!(
                 f,
-                "A packet of {ip} is not sealed with the cluster's secret (cluster-auth)"
+                "A packet from {ip} failed cluster bus authentication; check cluster-auth and the secret on both nodes"
             ),
-            Self::TableFull => f.write_str("The node table is full: a node was not added"),
+            Self::TableFull => f.write_str(
+                "Cannot add a node: the limit on known nodes or concurrent handshakes is reached",
+            ),
             Self::ForgottenByPeer { node, told_by } => {
-                write!(f, "Forgetting node {node}, as told by {told_by}")
+                write!(
+                    f,
+                    "Removing node {node}: node {told_by} reports that it was removed with CLUSTER FORGET"
+                )
             }
             Self::SendBufferExceeded { node } => {
                 write!(
                     f,
-                    "Freeing the link to {node}: its send buffer is over the limit"
+                    "Closing the cluster bus link to node {node}: its send buffer exceeds cluster-link-sendbuf-limit"
                 )
             }
         }

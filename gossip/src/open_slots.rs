@@ -303,10 +303,16 @@ impl OpenSlots {
 
     pub(crate) fn check(&self, nodes: &NodeTable) {
         for (slot, target) in &self.migrating {
-            debug_assert!(nodes.contains(target), "{slot} migrates to a stranger");
+            debug_assert!(
+                nodes.contains(target),
+                "slot {slot} is migrating to an unknown node"
+            );
         }
         for (slot, source) in &self.importing {
-            debug_assert!(nodes.contains(source), "{slot} comes from a stranger");
+            debug_assert!(
+                nodes.contains(source),
+                "slot {slot} is importing from an unknown node"
+            );
         }
     }
 }

@@ -604,7 +604,10 @@ mod tests {
         table.give(nodes, slot(2), &a);
         table.unclaimed.insert(slot(2));
         table.give(nodes, slot(2), &b);
-        assert!(!table.unclaimed.contains(slot(2)), "a new owner claims it");
+        assert!(
+            !table.unclaimed.contains(slot(2)),
+            "a reassigned slot must not stay unclaimed"
+        );
         assert_eq!(
             (table.count_of(&a), table.count_of(&b), table.assigned()),
             (1, 1, 2)

@@ -175,7 +175,7 @@ impl fmt::Display for Notice {
             }
             Self::OwnIdSeen { ip } => write!(
                 f,
-                "A node at {ip} uses my id: was nodes.conf copied? Its packets are ignored."
+                "Ignoring packets from {ip}, which uses this node's ID; check whether nodes.conf was copied"
             ),
             Self::BecameReplica { primary } => {
                 write!(f, "Reconfiguring myself as a replica of {primary}")
@@ -208,7 +208,10 @@ impl fmt::Display for Notice {
                 write!(f, "Manual failover requested by replica {by}.")
             }
             Self::ManualIgnored { by, why } => {
-                write!(f, "Manual failover of {by} ignored: {why}")
+                write!(
+                    f,
+                    "Ignoring the manual failover request from node {by}: {why}"
+                )
             }
             Self::ManualTimedOut => f.write_str("Manual failover timed out."),
         }

@@ -4,7 +4,7 @@
 //! by prefix.
 
 #![forbid(unsafe_code)]
-#![allow(clippy::print_stdout, reason = "that is what it is for")]
+#![allow(clippy::print_stdout, reason = "the example prints its reports")]
 
 use shoal_explore::{ManualKind, Scenario};
 

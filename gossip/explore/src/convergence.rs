@@ -42,7 +42,7 @@ impl Convergent {
             }
             if path.len() > ROUNDS_MAX {
                 return Err(format!(
-                    "the nodes never settle: {}",
+                    "the nodes do not converge: {}",
                     slot_maps(world, &now)
                 ));
             }
@@ -91,7 +91,7 @@ fn slot_maps(world: &World, members: &Members) -> String {
     let living = world.living(members).into_iter();
     let slot_maps = living.map(|node| {
         let owners = &world.summary(members[node.index()]).owners;
-        format!("{node} says {owners}")
+        format!("{node} sees {owners}")
     });
     slot_maps.collect::<Vec<_>>().join("; ")
 }

@@ -56,7 +56,7 @@ impl Summary {
             let slots = gossip.slots_of(&node.id);
             (node.id, &slots).hash(&mut table);
             let (owner, epoch) = (name(&node.id), node.config_epoch);
-            owners.push(format!("{owner}@{epoch} has {}", ranges(&slots)));
+            owners.push(format!("{owner}@{epoch} owns {}", ranges(&slots)));
         }
         let primary = gossip.my_primary();
         summary.primary = primary.and_then(|primary| NodeName::of(&primary.id));
@@ -80,7 +80,7 @@ pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Res
         for other in members.iter().skip(index + 1) {
             if let Some(epoch) = one.elected.intersection(&other.elected).next() {
                 return Err(format!(
-                    "{} and {} are both elected in epoch {epoch}",
+                    "{} and {} were both elected in epoch {epoch}",
                     one.node, other.node
                 ));
             }
@@ -88,7 +88,7 @@ pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Res
             if unique_epochs && both {
                 let epoch = one.epoch;
                 return Err(format!(
-                    "{} and {} serve one slot with epoch {epoch}",
+                    "{} and {} serve the same slot with epoch {epoch}",
                     one.node, other.node
                 ));
             }
@@ -116,9 +116,7 @@ fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<S
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);
     if !gossip.is_voter(&head) && !record.empty {
-        return Some(format!(
-            "{node} is left alone: no node serves the data that it has"
-        ));
+        return Some(format!("{node} is left in a shard that owns no slots"));
     }
     if let Some(slot) = record
         .moved_here
@@ -126,7 +124,7 @@ fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<S
         .find(|slot| gossip.slot_owner(**slot) != Some(me.id))
     {
         return Some(format!(
-            "{node} loses slot {slot}, whose keys were moved to it"
+            "{node} lost slot {slot}, whose keys were migrated to it"
         ));
     }
     let (epoch, won) = record.won.as_ref()?;
@@ -135,7 +133,7 @@ fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<S
         .find(|peer| peer.config_epoch < *epoch && gossip.slots_of(&peer.id).intersects(won))?;
     let owner = name(&older.id);
     Some(format!(
-        "{node} was elected in epoch {epoch}, and {owner} takes its slots with epoch {}",
+        "{node} was elected in epoch {epoch}, but {owner} owns its slots with the older epoch {}",
         older.config_epoch
     ))
 }
@@ -148,7 +146,7 @@ pub(crate) fn agreement(members: [&Summary; SIZE]) -> Result<(), String> {
     };
     if !first.covered {
         return Err(format!(
-            "for {} there are slots without an owner: {}",
+            "{} sees slots without an owner: {}",
             first.node, first.owners
         ));
     }
@@ -159,7 +157,7 @@ pub(crate) fn agreement(members: [&Summary; SIZE]) -> Result<(), String> {
     }
     match living.find(|other| other.table != first.table) {
         Some(other) => Err(format!(
-            "{} and {} never agree who owns what: {} or {}",
+            "{} and {} never agree on the slot owners: {} versus {}",
             first.node, other.node, first.owners, other.owners
         )),
         None => Ok(()),

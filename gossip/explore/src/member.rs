@@ -129,7 +129,7 @@ impl Member {
         let after = process.epoch();
         if after < before {
             outcome.violation(format!(
-                "{}'s epoch falls from {before} to {after}",
+                "{}'s currentEpoch decreased from {before} to {after}",
                 self.node
             ));
         }
@@ -266,9 +266,9 @@ impl Process {
     fn take_notice(&self, notice: &Notice, record: &mut Record, outcome: &mut Outcome) {
         let gossip = self.coordinator.gossip();
         match notice {
-            Notice::NodeFailed(id) => outcome.note(|| format!("marks {} as failed", name(id))),
+            Notice::NodeFailed(id) => outcome.note(|| format!("flags {} FAIL", name(id))),
             Notice::VoteDenied { to, why } => {
-                outcome.note(|| format!("does not vote for {}: {why}", name(to)));
+                outcome.note(|| format!("denies its vote to {}: {why}", name(to)));
             }
             Notice::Elected { epoch } => {
                 record.elected.insert(*epoch);
@@ -280,7 +280,7 @@ impl Process {
                 } else {
                     record.empty = !gossip.is_voter(&gossip.my_id());
                 }
-                outcome.note(|| format!("takes over, with epoch {epoch}"));
+                outcome.note(|| format!("is promoted with config epoch {epoch}"));
             }
             _ => {}
         }
@@ -304,7 +304,7 @@ impl Process {
         };
         outcome.refused = answer.is_err();
         match (command, answer) {
-            (_, Err(refusal)) => outcome.note(|| format!("refuses: {refusal}")),
+            (_, Err(refusal)) => outcome.note(|| format!("rejects the command: {refusal}")),
             (Command::Owner(slot, owner), Ok(_))
                 if owner.id() == self.coordinator.gossip().my_id() =>
             {

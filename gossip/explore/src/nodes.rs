@@ -40,7 +40,8 @@ impl NodeName {
 
     /// Returns the node ID. IDs sort in the same order as names.
     pub(crate) fn id(self) -> NodeId {
-        NodeId::parse(&[b'a' + self.0; 40]).unwrap_or_else(|_| unreachable!("letters make an id"))
+        NodeId::parse(&[b'a' + self.0; 40])
+            .unwrap_or_else(|_| unreachable!("40 letters are a valid node ID"))
     }
 
     pub(crate) fn of(id: &NodeId) -> Option<Self> {

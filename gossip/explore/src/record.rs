@@ -131,7 +131,7 @@ impl Record {
     /// Checks that the packet's epochs and vote are on disk, and that no vote is cast twice.
     pub(crate) fn check_packet(&mut self, to: NodeName, packet: &[u8], outcome: &mut Outcome) {
         let Ok(Packet { header, body }) = Packet::parse(packet, Dialect::Redis72) else {
-            return outcome.violation("a packet cannot be read".into());
+            return outcome.violation("a sent packet cannot be parsed".into());
         };
         let (current, mine) = (header.current_epoch, header.config_epoch);
         if header.flags.contains(NodeFlags::PRIMARY) && mine > self.synced.mine {
@@ -139,12 +139,14 @@ impl Record {
         }
         match body {
             Body::AuthRequest if current > self.synced.current => {
-                outcome.violation(format!("epoch {current} is stood for before it is on disk"));
+                outcome.violation(format!(
+                    "votes are requested in epoch {current} before that epoch is on disk"
+                ));
             }
             Body::AuthAck => {
                 if current > self.synced.last_vote {
                     outcome.violation(format!(
-                        "the vote of epoch {current} is sent before it is on disk"
+                        "the vote in epoch {current} is sent before it is on disk"
                     ));
                 }
                 let first = *self.votes.entry(current).or_insert(to);

@@ -191,19 +191,19 @@ impl Search {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let end = if self.complete {
-            "all of them"
+            "exhaustive"
         } else {
-            "there are more"
+            "not exhaustive"
         };
         writeln!(
             f,
-            "{}: {} states ({end}), {} events, at most {} after the beginning; {} states and {} steps of single nodes",
+            "{}: {} states ({end}), {} events, depth {}; {} single-node states, {} single-node transitions",
             self.name, self.states, self.events, self.depth, self.members, self.steps
         )?;
         let Some(fault) = &self.fault else {
-            return writeln!(f, "  nothing is wrong in any of them");
+            return writeln!(f, "  no violation found");
         };
-        writeln!(f, "  WRONG: {}", fault.what)?;
+        writeln!(f, "  VIOLATION: {}", fault.what)?;
         for (number, line) in fault.story.iter().enumerate() {
             writeln!(f, "  {:2}. {line}", number + 1)?;
         }

@@ -31,7 +31,7 @@ fn event(world: &World, state: &State, action: Action) -> String {
         Action::Arrive(packet) => {
             let envelope = world.envelope(packet);
             format!(
-                "{} gets from {}: {}",
+                "{} receives from {}: {}",
                 envelope.to,
                 envelope.from,
                 content(envelope)
@@ -39,22 +39,25 @@ fn event(world: &World, state: &State, action: Action) -> String {
         }
         Action::Heartbeat { from, to } => {
             let sender = world.summary(state.members[from.index()]);
-            format!("{to} hears a heartbeat of {from} (epoch {})", sender.epoch)
+            format!(
+                "{to} receives a heartbeat from {from} (epoch {})",
+                sender.epoch
+            )
         }
         Action::PeerTimeout { node, about } => {
-            format!("{node} has not heard of {about} for too long")
+            format!("{node} times out waiting for {about}")
         }
-        Action::StartElection(node) => format!("{node} may stand for election now"),
+        Action::StartElection(node) => format!("{node}'s election delay expires"),
         Action::Command => match world.commands().get(usize::from(state.commands)) {
             Some((node, command)) => {
-                format!("the operator tells {node}: {}", command_text(*command))
+                format!("the operator sends to {node}: {}", command_text(*command))
             }
-            None => "the operator says nothing".into(),
+            None => "the operator has no commands left".into(),
         },
         Action::Crash(node) => format!("{node} crashes"),
-        Action::Start { node, newest: true } => format!("{node} starts again"),
+        Action::Start { node, newest: true } => format!("{node} restarts"),
         Action::Start { node, .. } => {
-            format!("{node} starts again, with the last nodes.conf that was synced")
+            format!("{node} restarts from the last fsynced nodes.conf")
         }
     }
 }
@@ -77,7 +80,7 @@ fn notes(world: &mut World, state: &State, action: Action) -> Vec<String> {
     let mut notes = outcome.notes;
     let after = crate::invariants::Summary::of(&member).owners;
     if after != before {
-        notes.push(format!("{node} now says: {after}"));
+        notes.push(format!("{node} now sees: {after}"));
     }
     notes
 }
@@ -95,20 +98,20 @@ fn command_text(command: Command) -> String {
 
 fn content(envelope: &Envelope) -> String {
     let Ok(packet) = Packet::parse(&envelope.bytes, Dialect::Redis72) else {
-        return "nonsense".into();
+        return "a malformed packet".into();
     };
     let epoch = packet.header.current_epoch;
     match packet.body {
-        Body::Fail(node) => format!("{} has failed (epoch {epoch})", name(&node)),
-        Body::AuthRequest => format!("vote for me in epoch {epoch}"),
-        Body::AuthAck => format!("my vote of epoch {epoch}"),
-        Body::MfStart => "help me to take over".into(),
+        Body::Fail(node) => format!("FAIL for {} (epoch {epoch})", name(&node)),
+        Body::AuthRequest => format!("vote request for epoch {epoch}"),
+        Body::AuthAck => format!("vote for epoch {epoch}"),
+        Body::MfStart => "manual failover request (MFSTART)".into(),
         Body::Update(update) => format!(
-            "{} has {} since epoch {}",
+            "UPDATE: {} owns {} with config epoch {}",
             name(&update.node),
             ranges(&update.slots),
             update.config_epoch
         ),
-        _ => "something else".into(),
+        _ => "a packet of another type".into(),
     }
 }

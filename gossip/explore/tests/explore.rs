@@ -1,7 +1,10 @@
 //! Checks the protocol's invariants under every order of events. The patches in `fuzz/mutants`
 //! remove safety rules and expect these tests to fail.
 
-#![allow(clippy::print_stderr, reason = "what was visited is worth reading")]
+#![allow(
+    clippy::print_stderr,
+    reason = "the tests print the size of each search"
+)]
 
 use shoal_explore::{ManualKind, Report, Scenario};
 

@@ -124,7 +124,7 @@ fn crashed_host_closes_its_connections_and_refuses_new_ones() {
     assert_eq!(
         payloads(&seen),
         [9],
-        "what was sent before arrives before the end"
+        "data sent before the crash must arrive before the close"
     );
     assert!(matches!(seen.last(), Some((_, Arrival::Closed { host, .. })) if *host == A));
     net.dial(seconds(3), A, B, 1, Transport::Stream);

@@ -33,78 +33,78 @@ pub enum NodesConfErrorKind {
     #[error("the file is empty")]
     Empty,
     /// The last line has no newline, so the file is truncated.
-    #[error("the last line is not finished: the file was cut off")]
+    #[error("the file is truncated: the last line has no newline")]
     Unfinished,
     /// The `vars` line with the epochs is missing or incomplete, so the file is truncated.
     #[error("the line `vars currentEpoch … lastVoteEpoch …` is missing")]
     NoVars,
     /// The file has a second `vars` line.
-    #[error("a second `vars` line; the first is line {first}")]
+    #[error("duplicate `vars` line; the first is line {first}")]
     SecondVars {
         /// The number of the first `vars` line.
         first: usize,
     },
     /// A name in the `vars` line has no value.
-    #[error("a variable without a value")]
+    #[error("a variable in the `vars` line has no value")]
     VarWithoutValue,
     /// No line has the `myself` flag.
-    #[error("no node is `myself`")]
+    #[error("no node has the `myself` flag")]
     NoMyself,
     /// Two lines have the `myself` flag.
-    #[error("a second `myself`; the first is in line {first}")]
+    #[error("duplicate `myself` flag; the first is on line {first}")]
     SecondMyself {
         /// The number of the first line with the `myself` flag.
         first: usize,
     },
     /// Two lines have the same node ID.
-    #[error("the node of line {first} again")]
+    #[error("duplicate node ID; the first is on line {first}")]
     SecondLine {
         /// The number of the first line with this node ID.
         first: usize,
     },
     /// A node line has fewer than eight fields.
-    #[error("{got} fields instead of at least 8")]
+    #[error("expected at least 8 fields, found {got}")]
     TooFewFields {
         /// The number of fields found.
         got: usize,
     },
     /// A node ID is not 40 characters of 0-9 and a-z.
-    #[error("not a node id")]
+    #[error("invalid node ID")]
     BadId,
     /// An address is not of the form `ip:port@cport`.
-    #[error("not an address of the form ip:port@cport")]
+    #[error("invalid address; expected ip:port@cport")]
     BadAddress,
     /// A hostname is invalid.
-    #[error("not a host name")]
+    #[error("invalid hostname")]
     BadHostname,
     /// An auxiliary field is not of the form `name=value`, or its value is invalid.
-    #[error("not a field of the form name=value, or a value that the name does not allow")]
+    #[error("invalid auxiliary field; expected name=value with a valid value")]
     BadAux,
     /// An auxiliary field has an empty name.
-    #[error("unknown field")]
+    #[error("auxiliary field without a name")]
     UnknownAux,
     /// A flag name is unknown.
     #[error("unknown flag")]
     BadFlag,
     /// A node is both a primary and a replica, or is a replica of itself.
-    #[error("contradictory role")]
+    #[error("the node is both a master and a replica, or is its own replica")]
     BadRole,
     /// A number is malformed or out of range.
-    #[error("not a number in range")]
+    #[error("invalid or out-of-range number")]
     BadNumber,
     /// The link state is neither `connected` nor `disconnected`.
-    #[error("neither `connected` nor `disconnected`")]
+    #[error("invalid link state; expected `connected` or `disconnected`")]
     BadLinkState,
     /// A token is not a slot, a slot range, or a migrating or importing slot.
-    #[error("not a slot, a range of slots or a slot on the move")]
+    #[error("expected a slot, a slot range, or a migrating or importing slot")]
     BadSlot,
     /// A slot is assigned twice.
-    #[error("slot {slot} has an owner already")]
+    #[error("slot {slot} is assigned more than once")]
     SlotTaken {
         /// The slot.
         slot: u16,
     },
     /// A line other than `myself` has a migrating or importing slot.
-    #[error("a slot on the move in the line of another node")]
+    #[error("only the `myself` line can have migrating or importing slots")]
     ForeignMark,
 }

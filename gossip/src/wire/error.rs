@@ -12,7 +12,7 @@ pub enum PacketError {
         got: [u8; 4],
     },
     /// The declared length is below the minimum message length.
-    #[error("claimed length {got} is below the minimum of {min}")]
+    #[error("declared length {got} is below the minimum of {min}")]
     TooShort {
         /// The declared length.
         got: u32,
@@ -20,7 +20,7 @@ pub enum PacketError {
         min: u32,
     },
     /// The declared length exceeds the receiver's limit.
-    #[error("claimed length {got} exceeds the limit of {max}")]
+    #[error("declared length {got} exceeds the limit of {max}")]
     TooLong {
         /// The declared length.
         got: u32,
@@ -28,7 +28,7 @@ pub enum PacketError {
         max: usize,
     },
     /// The declared length differs from the length of the input slice.
-    #[error("claimed length {claimed}, but {have} bytes are there")]
+    #[error("declared length is {claimed}, but the packet has {have} bytes")]
     Truncated {
         /// The declared length.
         claimed: u32,
@@ -36,13 +36,13 @@ pub enum PacketError {
         have: usize,
     },
     /// The protocol version is not supported.
-    #[error("protocol version {got}")]
+    #[error("unsupported protocol version {got}")]
     Version {
         /// The version field.
         got: u16,
     },
     /// The length does not match the message type and its count fields.
-    #[error("message of type {kind} has {got} bytes where {expected} are expected")]
+    #[error("message of type {kind} has {got} bytes, expected {expected}")]
     BodyLength {
         /// The message type.
         kind: u16,
@@ -52,13 +52,13 @@ pub enum PacketError {
         got: usize,
     },
     /// The message has Valkey's light header, which only Pub/Sub messages may use.
-    #[error("light message of type {kind}")]
+    #[error("message type {kind} cannot have a light header")]
     LightKind {
         /// The message type, without the bit that marks a light header.
         kind: u16,
     },
     /// A node or shard ID has characters other than 0-9 and a-z.
-    #[error("malformed id at offset {at}")]
+    #[error("malformed ID at offset {at}")]
     BadId {
         /// The byte offset of the ID.
         at: usize,
@@ -78,13 +78,13 @@ pub enum PacketError {
         at: usize,
     },
     /// The extension count is nonzero, but the EXT_DATA flag is not set.
-    #[error("{count} extensions announced without the flag for them")]
+    #[error("header declares {count} extensions, but the EXT_DATA flag is not set")]
     UnflaggedExtensions {
         /// The count in the header.
         count: u16,
     },
     /// An extension's length is below its header size, not a multiple of 8, or above 65535.
-    #[error("extension at offset {at} has the impossible length {length}")]
+    #[error("extension at offset {at} has invalid length {length}")]
     ExtensionLength {
         /// The byte offset of the extension.
         at: usize,
@@ -92,7 +92,7 @@ pub enum PacketError {
         length: u32,
     },
     /// An extension extends past the end of the packet.
-    #[error("extension at offset {at} has {length} bytes, but the packet only {left} more")]
+    #[error("extension at offset {at} has {length} bytes, but only {left} remain in the packet")]
     ExtensionBeyondEnd {
         /// The byte offset of the extension.
         at: usize,

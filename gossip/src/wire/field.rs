@@ -7,7 +7,12 @@ pub(crate) struct Field<const AT: usize, const LEN: usize, const TOTAL: usize>;
 
 impl<const AT: usize, const LEN: usize, const TOTAL: usize> Field<AT, LEN, TOTAL> {
     pub(crate) const fn new() -> Self {
-        const { assert!(AT + LEN <= TOTAL, "the field reaches beyond its structure") };
+        const {
+            assert!(
+                AT + LEN <= TOTAL,
+                "the field extends past the end of its structure"
+            )
+        };
         Self
     }
 

@@ -110,7 +110,7 @@ impl Packet {
         debug_assert_eq!(
             out.len(),
             total,
-            "the length is known before the body is written"
+            "the encoded length must match the computed length"
         );
         out.freeze()
     }

@@ -241,7 +241,7 @@ fn replicate_rejects_invalid_targets_and_switches_replica_to_valid_primary() {
     assert_eq!(
         replicas,
         [c.id(2), c.id(3)],
-        "in the order in which they were learnt"
+        "replicas must be listed in the order of discovery"
     );
     assert_eq!(
         c.gossip(0).replicas_of(&replica).unwrap_err().to_string(),

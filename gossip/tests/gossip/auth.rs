@@ -235,7 +235,7 @@ fn connection(gossip: &mut Gossip, now: shoal_slots::Now, listens: bool) -> Link
                 return link;
             }
         }
-        panic!("it connects again");
+        panic!("the node did not reconnect");
     }
     let link = LinkId::inbound(1 << 50);
     gossip.handle_link(now, link, LinkChange::Accepted { peer_ip, local_ip });

@@ -168,7 +168,10 @@ fn row_12_bad_signature_version_or_length_is_rejected() {
         set16(&mut bad, 8, version);
         let error = refused(&bad);
         assert_eq!(error, PacketError::Version { got: version });
-        assert!(!error.is_fatal(), "the connection stays");
+        assert!(
+            !error.is_fatal(),
+            "a wrong version must not close the connection"
+        );
     }
     for claimed in [0, 16, 2255, 2257, u32::MAX] {
         let mut bad = good.clone();
@@ -294,7 +297,7 @@ proptest! {
         bytes.truncate(bytes.len() - cut % bytes.len());
         for dialect in DIALECTS {
             if let Ok(message) = Message::parse(&bytes, dialect) {
-                let again = Message::parse(&message.encode(), dialect).expect("what was written is read");
+                let again = Message::parse(&message.encode(), dialect).expect("an encoded message must parse");
                 prop_assert_eq!(again.encode(), message.encode());
             }
         }

@@ -26,13 +26,13 @@ fn isolated_node_is_flagged_fail_by_all_others() {
             for other in 1..5 {
                 assert!(
                     !cluster.sees_fail(n, other),
-                    "{n} failed {other}, seed {seed}"
+                    "{n} flagged {other} FAIL, seed {seed}"
                 );
             }
         }
         assert!(
             !cluster.nodes[0].happened(|e| matches!(e, Event::NodeFailed(_))),
-            "a minority fails nobody"
+            "an isolated node must not flag any node FAIL"
         );
     }
 }
@@ -240,13 +240,13 @@ fn failed_replica_loses_fail_flag_when_promoted() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
         cluster.isolate(3);
-        cluster.run_until("it has failed", |cluster| {
+        cluster.run_until("replica flagged FAIL", |cluster| {
             cluster.all(|cluster, n| n == 3 || cluster.sees_fail(n, 3))
         });
         cluster.heal();
         cluster.call(3, |g, now| g.promote_self(now, Epoch(50)));
         let (elected, mut informed) = (cluster.id(3), BTreeSet::new());
-        cluster.run_until("everybody knows", |cluster| {
+        cluster.run_until("promotion known to all nodes", |cluster| {
             for n in [0, 1, 2, 4, 5] {
                 let node = cluster.gossip(n).node(&elected).unwrap();
                 if node.is_primary() && informed.insert(n) {

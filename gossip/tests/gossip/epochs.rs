@@ -28,7 +28,11 @@ fn config_epoch_collisions_resolve_and_node_with_greatest_id_keeps_its_epoch() {
             "seed {seed}"
         );
         let current: BTreeSet<_> = (0..5).map(|n| cluster.gossip(n).current_epoch()).collect();
-        assert_eq!(current.len(), 1, "everybody has seen the highest");
+        assert_eq!(
+            current.len(),
+            1,
+            "all nodes must have the same currentEpoch"
+        );
         assert_eq!(current, epochs.into_iter().max().into_iter().collect());
     }
 }
@@ -102,7 +106,7 @@ fn failover_vote_is_sent_on_inbound_link_when_outbound_link_is_missing() {
     cluster.kill(1);
     cluster.run_for(Duration::from_millis(20));
     cluster.restart(1);
-    cluster.run_until("only the candidate has dialled", |c| {
+    cluster.run_until("only the candidate has reconnected", |c| {
         let peer = c.gossip(2).node(&candidate).unwrap();
         peer.inbound.is_some() && peer.outbound.is_none()
     });

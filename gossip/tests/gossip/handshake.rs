@@ -339,8 +339,12 @@ fn own_address_is_relearned_after_announce_ip_is_unset() {
     announce(&mut cluster, Some("192.0.2.1"), "zero");
     cluster.run_until("announced", |c| seen(c, "192.0.2.1"));
     announce(&mut cluster, None, "");
-    assert_eq!(cluster.gossip(0).myself().address.ip, announced, "at once");
-    cluster.run_until("found anew", |c| {
+    assert_eq!(
+        cluster.gossip(0).myself().address.ip,
+        announced,
+        "the own address must change immediately"
+    );
+    cluster.run_until("address relearned", |c| {
         let nameless = |n| {
             let node = c.gossip(n).node(&id).unwrap();
             node.hostname.is_empty() && node.human_name.is_empty()
@@ -413,7 +417,7 @@ fn link_over_send_buffer_limit_is_closed_and_reopened() {
             .node(&other)
             .and_then(|node| node.outbound)
     };
-    let first = link(&cluster).expect("they are connected");
+    let first = link(&cluster).expect("the nodes must be connected");
     for (bytes, stays) in [(1000, true), (1001, false)] {
         cluster.call(0, |gossip, now| {
             gossip.config_mut().link_sendbuf_limit = 1000;

@@ -300,7 +300,7 @@ fn row_12_forged_replica_slot_claims_and_replication_cycles_leave_cluster_ok() {
     assert_eq!(
         cluster.gossip(0).node(&a).unwrap().role,
         Role::Primary,
-        "nobody copies itself"
+        "a node that names itself as its primary must stay a primary"
     );
 
     forged.primary = Some(b);

@@ -21,7 +21,10 @@ fn committed_atomic_import_moves_all_slots_to_target_in_every_nodes_table() {
             .call(0, |g, now| g.begin_import(now, &slots, &source))
             .unwrap();
         let file = cluster.gossip(0).nodes_conf().to_string();
-        assert!(!file.contains("-<-"), "it does not outlive us: {file}");
+        assert!(
+            !file.contains("-<-"),
+            "an atomic import must not be saved: {file}"
+        );
         let epochs: Vec<Epoch> = (0..3).map(|n| cluster.gossip(n).config_epoch()).collect();
         let epoch = cluster
             .call(0, |g, now| g.commit_import(now, &slots, &source))

@@ -2,7 +2,11 @@
 //!
 //! All files form one test binary, because linking takes longer than most of the tests.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "tests report failures by panicking"
+)]
 
 mod common;
 mod crafted;

@@ -61,12 +61,12 @@ fn all_nodes_learn_new_owner_of_migrated_slot() {
         assert!(cluster.gossip(0).importing().next().is_none());
         assert!(
             cluster.gossip(0).config_epoch().0 > 4,
-            "a closed import takes a new epoch"
+            "completing an import must take a new epoch"
         );
         assert_eq!(
             cluster.gossip(3).migrating().count(),
             0,
-            "the source sees that it is done"
+            "the source must clear its migrating state"
         );
         // redis-cli still sends SETSLOT NODE to the source, which must succeed.
         set_owner(&mut cluster, 16383, 3, 0);
@@ -361,7 +361,7 @@ fn replica_keeps_its_primary_when_another_node_forgets_that_primary() {
     assert!(cluster.gossip(2).node(&primary).is_none());
     assert!(
         cluster.gossip(0).node(&primary).is_some(),
-        "nobody forgets himself"
+        "a node must not forget itself"
     );
 }
 
@@ -398,7 +398,7 @@ fn soft_reset_keeps_id_and_epoch() {
     assert_eq!(
         cluster.gossip(1).nodes().len(),
         1,
-        "pings of strangers are answered, not believed"
+        "a PING from an unknown node must not add that node"
     );
     assert!(
         cluster

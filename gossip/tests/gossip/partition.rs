@@ -24,7 +24,7 @@ fn minority_partition_stops_serving_after_node_timeout_and_recovers_when_healed(
         cluster.run_for(T);
         assert!(
             (2..5).all(|n| cluster.state(n) == Fail),
-            "its slots are uncovered on the other side"
+            "the majority must be down because the minority's slots are uncovered"
         );
         cluster.heal();
         cluster.run_until("healed", |c| c.all(|c, n| c.state(n) == Healthy));
@@ -93,7 +93,10 @@ fn majority_promotes_replica_and_old_primary_follows_it() {
             (1..6).all(|n| c.gossip(n).slots_of(&new) == slots)
         });
         cluster.run_until("serving", |c| (1..6).all(|n| c.state(n) == Healthy));
-        assert!(cluster.gossip(0).slots_of(&old) == slots, "it cannot know");
+        assert!(
+            cluster.gossip(0).slots_of(&old) == slots,
+            "the isolated primary must still claim its slots"
+        );
         cluster.heal();
         cluster.run_until("demoted", |c| {
             c.all(|c, n| {
@@ -115,7 +118,11 @@ fn node_that_can_receive_but_not_send_is_flagged_fail() {
     }
     cluster.run_for(3 * T);
     assert!((1..5).all(|n| cluster.sees_fail(n, 0)));
-    assert_eq!(cluster.state(0), Fail, "its pings stay unanswered");
+    assert_eq!(
+        cluster.state(0),
+        Fail,
+        "node 0 must be down because its pings are unanswered"
+    );
 }
 
 #[test]
@@ -127,7 +134,7 @@ fn node_that_stops_sending_is_flagged_fail_and_recovers() {
     cluster.run_until("back", |c| c.all(|c, n| c.state(n) == Healthy));
     assert!(
         (1..4).all(|n| !cluster.sees_fail(0, n)),
-        "silence is no reason to blame others"
+        "a node that stopped sending must not flag its peers FAIL"
     );
-    cluster.run_until("forgiven", |c| (1..4).all(|n| !c.sees_fail(n, 0)));
+    cluster.run_until("FAIL cleared", |c| (1..4).all(|n| !c.sees_fail(n, 0)));
 }

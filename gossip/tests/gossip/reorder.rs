@@ -31,7 +31,10 @@ fn play(mut gossip: Gossip, now: Now, packets: &[&(LinkId, Bytes)], last: &Packe
     for (link, packet) in packets.iter().copied().chain(last) {
         let before = gossip.current_epoch();
         let _ = gossip.handle_packet(now, *link, packet);
-        assert!(gossip.current_epoch() >= before, "epochs only grow");
+        assert!(
+            gossip.current_epoch() >= before,
+            "currentEpoch must not decrease"
+        );
         while let Some(output) = gossip.poll_output() {
             // Outputs are discarded; packets on a link that the node has closed are ignored.
             drop::<Output>(output);
@@ -73,13 +76,13 @@ fn row_10_swapping_any_two_packets_of_a_failover_yields_same_roles_and_slots() {
     let last = last_packets(&packets);
     let straight: Vec<_> = packets.iter().collect();
     let expected = table(&play(observer.clone(), now, &straight, &last));
-    assert!(packets.len() > 20, "the cluster talked");
+    assert!(packets.len() > 20, "too few packets were recorded");
     for i in 0..packets.len() {
         for j in i + 1..packets.len() {
             let mut order = straight.clone();
             order.swap(i, j);
             let gossip = play(observer.clone(), now, &order, &last);
-            assert!(table(&gossip) == expected, "packets {i} and {j} exchanged");
+            assert!(table(&gossip) == expected, "packets {i} and {j} swapped");
         }
     }
 }

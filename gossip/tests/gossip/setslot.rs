@@ -60,12 +60,12 @@ fn losing_a_slot_fsyncs_nodes_conf_unless_slot_was_migrating_to_new_owner() {
             keys_here: 0,
         };
         cluster.call(1, |g, now| g.set_slot(now, slot, take).unwrap());
-        cluster.run_until("the source has heard of it", |cluster| {
+        cluster.run_until("the source sees the new owner", |cluster| {
             cluster.gossip(0).slot_owner(slot) == Some(target)
         });
         let mut events = cluster.nodes[0].events.iter();
         let synced = events.any(|(_, it)| matches!(it, Event::ConfigChanged { fsync: true }));
-        assert_eq!(synced, is_synced, "marked for {migrating_to:?}");
+        assert_eq!(synced, is_synced, "migrating to {migrating_to:?}");
     }
 }
 

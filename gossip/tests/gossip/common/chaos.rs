@@ -437,10 +437,10 @@ impl<'a> Chaos<'a> {
                 Output::Transmit(transmit) => {
                     assert!(
                         self.open.contains(&transmit.link),
-                        "sent to a link that is not there"
+                        "packet sent on a link that is not open"
                     );
                     Message::parse(&transmit.packet, Dialect::Redis72)
-                        .expect("what we send can be read");
+                        .expect("a sent packet must parse");
                 }
                 Output::Event(event) => self.handle_event(event, first),
             }
@@ -449,11 +449,11 @@ impl<'a> Chaos<'a> {
         assert!(self.gossip.nodes().len() <= NODES_MAX);
         assert!(
             self.gossip.current_epoch() >= self.epoch,
-            "epochs only grow"
+            "currentEpoch must not decrease"
         );
         assert!(
             self.gossip.current_epoch().0 < u64::MAX / 2,
-            "nobody exhausts the counter"
+            "no input may exhaust the epoch counter"
         );
         self.epoch = self.gossip.current_epoch();
         assert!(
@@ -468,7 +468,7 @@ impl<'a> Chaos<'a> {
             Event::Connect { link, .. } => {
                 assert!(
                     !link.is_inbound() && self.used.insert(link),
-                    "link ids are never used twice"
+                    "outbound link IDs must not be reused"
                 );
                 self.pending.insert(link);
             }
@@ -491,8 +491,9 @@ impl<'a> Chaos<'a> {
         let view = self.gossip.view();
         assert_eq!(view.me().id, self.gossip.my_id());
         let text = self.gossip.nodes_conf().to_text(Dialect::Redis72);
-        let conf = NodesConf::parse(&text).expect("own file");
-        let mut again = Gossip::restore(config(), conf, 1, self.now).expect("own file");
+        let conf = NodesConf::parse(&text).expect("the node's own nodes.conf must be valid");
+        let mut again = Gossip::restore(config(), conf, 1, self.now)
+            .expect("the node's own nodes.conf must be valid");
         assert_eq!(again.my_id(), self.gossip.my_id());
         assert_eq!(
             again.slots_of(&again.my_id()),

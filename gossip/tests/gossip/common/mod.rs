@@ -6,7 +6,7 @@
 #![allow(
     dead_code,
     unreachable_pub,
-    reason = "every test file uses another part of it"
+    reason = "each test file uses only some of these helpers"
 )]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -294,7 +294,7 @@ impl Cluster {
         while !done(self) {
             assert!(
                 self.step(end),
-                "not {what} after 100 s, seed {}:\n{}",
+                "condition `{what}` not reached after 100 s, seed {}:\n{}",
                 self.seed,
                 self.dump_nodes()
             );
@@ -514,7 +514,7 @@ impl Cluster {
             let epoch = node.gossip.current_epoch();
             assert!(
                 epoch >= node.highest || epoch == Epoch(0),
-                "epochs only grow, seed {}",
+                "currentEpoch must not decrease, seed {}",
                 self.seed
             );
             node.highest = epoch;

@@ -1,6 +1,6 @@
 //! Builders for valid packets, and helpers to corrupt them.
 
-#![allow(dead_code, reason = "each test file uses a part of this")]
+#![allow(dead_code, reason = "each test file uses only some of these helpers")]
 
 use shoal_gossip::wire::{
     Body, Capabilities, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
@@ -99,7 +99,7 @@ pub(crate) fn fix_length(bytes: &mut [u8]) {
 }
 
 pub(crate) fn refused(bytes: &[u8]) -> PacketError {
-    let error = Packet::parse(bytes, Dialect::Valkey8).expect_err("accepted");
+    let error = Packet::parse(bytes, Dialect::Valkey8).expect_err("the packet must be rejected");
     for dialect in DIALECTS {
         let _ = Message::parse(bytes, dialect);
     }
