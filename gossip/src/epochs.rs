@@ -104,8 +104,8 @@ impl Epochs {
         };
         peer.repl_offset = header.offset;
         peer.repl_offset_at = Some(cx.now.instant);
-        // A primary that was replaced in a failover sends its successor's configEpoch. Outside
-        // heartbeats, therefore accept the epoch only if the sender is still a primary and its
+        // A primary that was replaced in a failover sends its successor's configEpoch. If the
+        // packet is not a heartbeat, accept the epoch only if the sender is still a primary and its
         // slots are unchanged.
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
         if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {

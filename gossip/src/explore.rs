@@ -40,7 +40,8 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
     slots.unclaimed().hash(state);
     slots.open.digest(state);
     (epochs.current(), epochs.last_vote()).hash(state);
-    // `has_foreign_data` is not hashed. It only affects whether a replica may run for election.
+    // `has_foreign_data` is not hashed, because it matters only to a replica that runs for
+    // election.
     (health.is_failing(), roles.is_paused(), roles.requester()).hash(state);
     detector.has_suspected().hash(state);
 }

@@ -131,7 +131,8 @@ pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEnt
     entry.flags.contains(NodeFlags::PFAIL) && failed().is_some_and(is_silent)
 }
 
-/// Removes the expired failure reports about a node and counts the remaining ones from voters.
+/// Removes the expired failure reports about a node, and counts the remaining reports that come
+/// from voters (primaries with slots).
 pub(crate) fn count_reports(
     nodes: &mut NodeTable,
     slots: &SlotTable,

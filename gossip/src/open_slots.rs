@@ -56,8 +56,8 @@ pub(crate) struct OpenSlots {
     /// Importing slots and their sources.
     importing: BTreeMap<Slot, NodeId>,
     /// The slots being imported by an atomic slot migration, and their source nodes. Unlike
-    /// `importing`, this state is neither announced nor persisted. It also never lets this node
-    /// keep a slot that another node has won.
+    /// `importing`, this state is neither announced nor persisted. It has no influence on which
+    /// node's claim wins a slot.
     atomic_imports: BTreeMap<Slot, NodeId>,
     /// On a replica: the slots that its primary is about to take with `CLUSTER SETSLOT NODE`. If
     /// the replica is promoted before the primary announces them, it takes these slots itself.

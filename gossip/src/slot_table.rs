@@ -514,7 +514,8 @@ impl SlotTable {
     ///
     /// This completes a migration in which only the source received `CLUSTER SETSLOT NODE`.
     /// Otherwise source and target would redirect clients to each other forever. A slot is taken
-    /// only after every other live primary has sent a packet without claiming it.
+    /// only if every other primary that is not FAIL has sent a packet since, and so had a chance to
+    /// claim it.
     pub(crate) fn take_unclaimed_imports(
         &mut self,
         nodes: &mut NodeTable,

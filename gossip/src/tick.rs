@@ -246,7 +246,8 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let (timeout, half) = (config.node_timeout, config.node_timeout / 2);
     let interval = config.ping_interval();
     let link = peer.outbound.and_then(|link| links.get(link));
-    // The timeout runs from the ping or from the last received packet, whichever is later.
+    // The node timeout runs from the pending ping or from the last received packet, whichever is
+    // later.
     let waits = peer.ping_sent.map(|sent| match peer.data_received {
         Some(received) => received.max(sent),
         None => sent,

@@ -59,7 +59,7 @@ pub enum Command {
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) node: NodeName,
-    /// `None` between a crash and the next start.
+    /// The running process, or `None` between a crash and the next start.
     pub(crate) process: Option<Process>,
     pub(crate) record: Record,
 }

@@ -58,8 +58,8 @@ fn old_id_of_hard_reset_node_is_flagged_fail_after_node_timeout() {
     }
 }
 
-/// Redis nodes never report a NOADDR node as failing. The test imitates them by giving the other
-/// primaries a very long node timeout.
+/// Redis nodes never report a NOADDR node as failing. The test imitates them by giving all
+/// remaining nodes but one a very long node timeout.
 #[test]
 fn noaddr_primary_is_flagged_fail_without_failure_reports() {
     for seed in 0..10 {
