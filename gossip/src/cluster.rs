@@ -264,14 +264,16 @@ impl Cluster {
         nodes(Status::Suspected).chain(nodes(Status::Failed))
     }
 
-    /// Returns the IDs of the PFAIL nodes in order. Faster than [`Self::suspected_or_failed`] for many nodes.
+    /// Returns the IDs of the PFAIL nodes in order. Faster than [`Self::suspected_or_failed`] for
+    /// many nodes.
     pub fn suspected_ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes
             .ids_with_status(Status::Suspected)
             .map(|(id, _)| id)
     }
 
-    /// Returns the IDs of the FAIL nodes in order. Faster than [`Self::suspected_or_failed`] for many nodes.
+    /// Returns the IDs of the FAIL nodes in order. Faster than [`Self::suspected_or_failed`] for
+    /// many nodes.
     pub fn failed_ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes.ids_with_status(Status::Failed).map(|(id, _)| id)
     }

@@ -152,8 +152,8 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
 }
 
 /// Handles a request for a node's address, which the sender expresses as a gossip entry with the
-/// NOADDR flag ([`crate::address_requests`]). If this node can reach the requested node, its next heartbeat to
-/// the sender includes the address.
+/// NOADDR flag ([`crate::address_requests`]). If this node can reach the requested node, its next
+/// heartbeat to the sender includes the address.
 pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
     let is_request = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
     let asked = gossip.iter().filter(is_request);

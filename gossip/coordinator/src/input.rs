@@ -206,7 +206,8 @@ pub enum Reply {
     Epoch(Bump),
 }
 
-/// The error from a rejected [`Command`], which leaves the state unchanged. The messages match Redis.
+/// The error from a rejected [`Command`], which leaves the state unchanged. The messages match
+/// Redis.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum CommandError {
     /// [`Command::Meet`] failed.
