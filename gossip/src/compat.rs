@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use shoal_slots::{Epoch, NodeId, Now, Slot, SlotSet};
 
 use crate::wire::Capabilities;
-use crate::{Cluster, Gossip, ImportError, NamedPlace, Peer, SetSlot};
+use crate::{Cluster, Gossip, ImportError, Peer, SetSlot, UnresolvedAddress};
 
 #[doc(hidden)]
 #[deprecated = "renamed to `OpenSlot`"]
@@ -16,6 +16,10 @@ pub use crate::wire::Capabilities as Abilities;
 #[doc(hidden)]
 #[deprecated = "renamed to `ClusterAuth`"]
 pub use shoal_slots::ClusterAuth as AuthMode;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `UnresolvedAddress`"]
+pub type NamedPlace = UnresolvedAddress;
 
 impl Capabilities {
     #[doc(hidden)]
@@ -47,7 +51,7 @@ impl Cluster {
 impl Gossip {
     #[doc(hidden)]
     #[deprecated = "renamed to `handle_dns_result`"]
-    pub fn looked_up(&mut self, now: Now, target: &NamedPlace, ips: &[IpAddr]) {
+    pub fn looked_up(&mut self, now: Now, target: &UnresolvedAddress, ips: &[IpAddr]) {
         self.handle_dns_result(now, target, ips);
     }
 

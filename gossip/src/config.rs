@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use shoal_slots::{NamedPlace, RouteOptions, Rules};
+use shoal_slots::{RouteOptions, Rules, UnresolvedAddress};
 
 use crate::auth::Auth;
 use crate::timers::Timing;
@@ -26,7 +26,7 @@ pub struct Config {
     /// The addresses and names that this node announces.
     pub announce: Announce,
     /// `cluster-seeds`: hosts to resolve in order to find members whose address has changed.
-    pub seeds: Vec<NamedPlace>,
+    pub seeds: Vec<UnresolvedAddress>,
     /// `cluster-name`: unknown nodes with a different cluster name are refused.
     pub cluster: ClusterTag,
     /// `cluster-auth` and its secrets.

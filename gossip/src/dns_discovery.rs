@@ -9,7 +9,7 @@ use alloc::string::ToString;
 use core::net::IpAddr;
 use core::time::Duration;
 
-use shoal_slots::{Instant, NamedPlace, NodeId};
+use shoal_slots::{Instant, NodeId, UnresolvedAddress};
 
 use crate::context::Context;
 use crate::event::Event;
@@ -79,7 +79,7 @@ impl SeedLookups {
             delay: schedule.delay.saturating_mul(2).min(longest),
         });
         if !peer.hostname.is_empty() {
-            cx.out.event(Event::LookUp(NamedPlace {
+            cx.out.event(Event::LookUp(UnresolvedAddress {
                 host: peer.hostname.clone(),
                 port: peer.address.port,
                 bus_port: peer.address.bus_port,
@@ -98,7 +98,7 @@ impl SeedLookups {
 pub(crate) fn probe_address(
     nodes: &mut NodeTable,
     cx: &mut Context,
-    target: &NamedPlace,
+    target: &UnresolvedAddress,
     ip: &IpAddr,
 ) {
     let own = &cx.config.announce;

@@ -9,7 +9,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 
 use bytes::Bytes;
-use shoal_slots::{ClusterState, Epoch, NamedPlace, NodeId, ReplOffset, SlotSet};
+use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, SlotSet, UnresolvedAddress};
 
 use crate::notice::Notice;
 
@@ -118,7 +118,7 @@ pub enum Event {
     },
     /// Resolve a hostname through DNS to find an unreachable member, and pass the addresses to
     /// [`Gossip::handle_dns_result`](crate::Gossip::handle_dns_result).
-    LookUp(NamedPlace),
+    LookUp(UnresolvedAddress),
     /// [`Cluster::nodes_conf`](crate::Cluster::nodes_conf) changed and must be saved.
     ConfigChanged {
         /// Whether the file must be synced to disk before any later packet is sent.
@@ -193,7 +193,7 @@ pub trait EventHandler {
     /// Closes a connection ([`Event::Close`]).
     fn close(&mut self, link: LinkId);
     /// Resolves a hostname through DNS ([`Event::LookUp`]).
-    fn look_up(&mut self, target: NamedPlace);
+    fn look_up(&mut self, target: UnresolvedAddress);
     /// Saves nodes.conf ([`Event::ConfigChanged`]).
     fn config_changed(&mut self, fsync: bool);
     /// Handles a change of the nodes or slot owners ([`Event::ViewChanged`]).

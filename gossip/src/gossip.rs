@@ -15,7 +15,7 @@ use core::ops::Deref;
 
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
-use shoal_slots::{Epoch, Instant, NamedPlace, NodeId, Now, ShardId, SlotSet};
+use shoal_slots::{Epoch, Instant, NodeId, Now, ShardId, SlotSet, UnresolvedAddress};
 
 use crate::auth::AuthResult;
 use crate::cluster::Cluster;
@@ -289,7 +289,7 @@ impl Gossip {
 
     /// Handles the result of the DNS lookup that an [`Event::LookUp`] requested. Starts a handshake
     /// with each new address, to find out whether an unreachable member has moved there.
-    pub fn handle_dns_result(&mut self, now: Now, target: &NamedPlace, ips: &[IpAddr]) {
+    pub fn handle_dns_result(&mut self, now: Now, target: &UnresolvedAddress, ips: &[IpAddr]) {
         self.begin(now);
         let Cluster { cx, nodes, .. } = &mut self.cluster;
         for ip in ips {

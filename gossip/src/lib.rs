@@ -54,7 +54,7 @@ pub use auth::Auth;
 pub use cluster::{Cluster, SlotCounts};
 #[doc(hidden)]
 #[allow(deprecated, reason = "old names stay reachable")]
-pub use compat::AuthMode;
+pub use compat::{AuthMode, NamedPlace};
 pub use config::{Announce, Config, Limits};
 pub use epochs::Bump;
 pub use error::{
@@ -68,6 +68,6 @@ pub use notice::{NodeLabel, Notice};
 pub use open_slots::SetSlot;
 pub use peer::{Address, Liveness, Peer};
 pub use prefetch::Prefetch;
-pub use shoal_slots::{ClusterAuth, NamedPlace};
+pub use shoal_slots::{ClusterAuth, UnresolvedAddress};
 pub use stats::{PACKET_NAMES, PACKET_TYPES, Stats};
 pub use timers::Timing;

@@ -7,7 +7,7 @@ use alloc::string::String;
 use bytes::Bytes;
 use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::wire::{Dialect, PacketError};
-use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, NamedPlace, Peer, VoteRequest};
+use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, Peer, UnresolvedAddress, VoteRequest};
 use shoal_replication::{
     Election, ElectionHandler, ElectionRefusal, ManualEnd, ManualFailover, ManualHandler,
     ManualKind, Migration, PrimaryLink, VoteRefusal, Voter, VoterAction,
@@ -482,7 +482,7 @@ impl EventHandler for Handler<'_> {
         self.0.outputs.push_back(Output::Close { link });
     }
 
-    fn look_up(&mut self, target: NamedPlace) {
+    fn look_up(&mut self, target: UnresolvedAddress) {
         self.0.outputs.push_back(Output::LookUp(target));
     }
 

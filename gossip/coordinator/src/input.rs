@@ -7,8 +7,8 @@ use core::time::Duration;
 use bytes::Bytes;
 use shoal_gossip::{
     Bump, Config, FlushSlotsError, ForgetError, ImportError, LinkChange, LinkDirection, LinkId,
-    MeetError, NamedPlace, ReplicateError, ResetError, SetConfigEpochError, SetSlot, SetSlotError,
-    SlotsError, UnknownNode,
+    MeetError, ReplicateError, ResetError, SetConfigEpochError, SetSlot, SetSlotError, SlotsError,
+    UnknownNode, UnresolvedAddress,
 };
 use shoal_replication::{ManualKind, ManualRefusal, PrimaryLink, Timing};
 use shoal_slots::{Instant, NodeId, ReplOffset, Slot, SlotSet};
@@ -71,7 +71,7 @@ pub enum Input<'a> {
     /// The DNS lookup requested by [`Output::LookUp`](crate::Output::LookUp) has completed.
     LookedUp {
         /// The name that was resolved.
-        place: &'a NamedPlace,
+        place: &'a UnresolvedAddress,
         /// The resolved addresses.
         ips: &'a [IpAddr],
     },

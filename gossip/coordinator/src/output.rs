@@ -5,7 +5,7 @@ use alloc::string::String;
 use core::fmt;
 
 use bytes::Bytes;
-use shoal_gossip::{LinkId, NamedPlace, Transmit};
+use shoal_gossip::{LinkId, Transmit, UnresolvedAddress};
 use shoal_replication::{ElectionRefusal, ManualKind, ManualRefusal, PauseRefusal, VoteRefusal};
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, ReplOffset, SlotSet};
 
@@ -30,7 +30,7 @@ pub enum Output {
         link: LinkId,
     },
     /// Resolve a peer's host name, then report [`Input::LookedUp`](crate::Input::LookedUp).
-    LookUp(NamedPlace),
+    LookUp(UnresolvedAddress),
     /// Save nodes.conf.
     Save {
         /// Whether the file must be synced to disk before any later output is executed.

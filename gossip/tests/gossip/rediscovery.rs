@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use shoal_gossip::wire::{IpText, NodeFlags};
-use shoal_gossip::{ClusterAuth, Event, NamedPlace};
+use shoal_gossip::{ClusterAuth, Event, UnresolvedAddress};
 use shoal_simnet::{Faults, HostId};
 use shoal_slots::ClusterState;
 
@@ -98,9 +98,9 @@ fn nodes_restarted_at_new_ips_find_each_other_through_one_seed_dns_name() {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         for n in 0..COUNT {
             let host = "cluster.example".into();
-            let seeds = vec![NamedPlace {
+            let seeds = vec![UnresolvedAddress {
                 host,
-                ..NamedPlace::default()
+                ..UnresolvedAddress::default()
             }];
             cluster.call(n, |gossip, _| gossip.config_mut().seeds = seeds);
         }
