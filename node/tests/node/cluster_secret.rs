@@ -29,7 +29,7 @@ fn node_without_secret_cannot_join_and_rotation_keeps_cluster_healthy() {
     outsider.ok(&["CLUSTER", "MEET", &ip, &port]);
     wait_long("the log to tell of it", || {
         let log = cluster.nodes[0].log();
-        log.contains("is not sealed with the cluster's secret")
+        log.contains("failed cluster bus authentication")
     });
     set_everywhere(&cluster, &["cluster-auth-other-secret", "second"]);
     let swap = [
