@@ -11,18 +11,20 @@ pub(crate) fn below<R: Rng>(rng: &mut R, bound: usize) -> usize {
     ((u128::from(rng.next_u64()) * bound as u128) >> 64) as usize
 }
 
-/// Samples `count` items with replacement, and passes each to `visit` until it breaks.
+/// Draws `count` random items from `all` with replacement and passes each to `f`. Stops early if
+/// `f` returns `Break`.
 pub(crate) fn draw_repeating<R: Rng, T: Copy>(
     all: &[T],
     count: u64,
     rng: &mut R,
-    visit: impl FnMut(T) -> ControlFlow<()>,
+    f: impl FnMut(T) -> ControlFlow<()>,
 ) {
     let mut drawn = (0..count).map_while(|_| all.get(below(rng, all.len())).copied());
-    let _: ControlFlow<()> = drawn.try_for_each(visit);
+    let _: ControlFlow<()> = drawn.try_for_each(f);
 }
 
-/// Samples up to `count` of `len` items without replacement, preserving their order.
+/// Selects `count` random items from `items`, which must yield `len` items, without replacement.
+/// The selected items keep their order.
 pub(crate) fn draw_some<R: Rng, I: Iterator>(
     items: I,
     len: usize,
@@ -30,11 +32,12 @@ pub(crate) fn draw_some<R: Rng, I: Iterator>(
     rng: &mut R,
 ) -> impl Iterator<Item = I::Item> {
     let mut selection = Selection::new(count.min(len), len);
-    items.filter(move |_| selection.takes(rng))
+    items.filter(move |_| selection.select_next(rng))
 }
 
-/// Selection sampling: decides item by item, and picks a uniformly random subset of `wanted` out of
-/// `left` items.
+/// The state of selection sampling, which picks a uniformly random subset in a single pass.
+///
+/// `wanted` items remain to be selected among the `left` items that have not been considered yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Selection {
     wanted: usize,
@@ -46,19 +49,21 @@ impl Selection {
         Self { wanted, left }
     }
 
-    /// Returns `true` if the next item is selected.
-    pub(crate) fn takes<R: Rng>(&mut self, rng: &mut R) -> bool {
-        let takes = below(rng, self.left) < self.wanted;
+    /// Decides at random whether the next item belongs to the sample, and returns `true` if it
+    /// does.
+    pub(crate) fn select_next<R: Rng>(&mut self, rng: &mut R) -> bool {
+        let selected = below(rng, self.left) < self.wanted;
         self.left = self.left.saturating_sub(1);
-        self.wanted -= usize::from(takes);
-        takes
+        self.wanted -= usize::from(selected);
+        selected
     }
 }
 
 /// Returns `count` distinct random numbers below `bound`, or all of them if there are fewer.
 pub(crate) fn distinct_below<R: Rng>(rng: &mut R, bound: usize, count: usize) -> BTreeSet<usize> {
     let mut chosen = BTreeSet::new();
-    // Floyd's algorithm. Invariant: `chosen` is a uniform sample of the numbers below `last`.
+    // This is Floyd's sampling algorithm. At the start of each iteration, `chosen` is a uniformly
+    // random subset of `0..last`.
     for last in bound.saturating_sub(count)..bound {
         let number = below(rng, last + 1);
         if !chosen.insert(number) {
@@ -75,13 +80,14 @@ mod tests {
 
     use super::*;
 
-    /// Asserts that each of the ten pairs of five items occurs 850 to 1150 times in 10,000 rounds.
-    /// A uniform sampler passes with a probability above 0.9999.
+    /// Asserts that `round`, which samples two of five items, is unbiased: in 10,000 calls, each of
+    /// the ten possible pairs must occur 850 to 1150 times. A uniform sampler passes with a
+    /// probability above 0.9999.
     fn assert_fair(mut round: impl FnMut(&mut Pcg64Mcg) -> Vec<usize>) {
         let (mut rng, mut counts) = (Pcg64Mcg::seed_from_u64(5), [0; 25]);
         for _ in 0..10_000 {
             let [a, b] = round(&mut rng)[..] else {
-                panic!("not a pair");
+                panic!("expected exactly two sampled items");
             };
             counts[a.min(b) * 5 + a.max(b)] += 1;
         }
@@ -94,21 +100,21 @@ mod tests {
     }
 
     #[test]
-    fn sampled_pairs_are_uniformly_distributed() {
+    fn sampling_two_of_five_items_returns_each_pair_equally_often() {
         assert_fair(|rng| distinct_below(rng, 5, 2).into_iter().collect());
         assert_fair(|rng| {
             let mut selection = Selection::new(2, 5);
-            (0..5).filter(|_| selection.takes(rng)).collect()
+            (0..5).filter(|_| selection.select_next(rng)).collect()
         });
     }
 
     #[test]
-    fn sampling_handles_empty_and_full_selections() {
+    fn sampling_from_empty_or_too_small_population_returns_only_available_items() {
         let mut rng = Pcg64Mcg::seed_from_u64(6);
         assert_eq!(below(&mut rng, 0), 0);
         assert_eq!(distinct_below(&mut rng, 3, 10).len(), 3);
         assert_eq!(distinct_below(&mut rng, 0, 1).len(), 0);
-        assert!(!Selection::new(0, 4).takes(&mut rng));
-        assert!(Selection::new(4, 4).takes(&mut rng));
+        assert!(!Selection::new(0, 4).select_next(&mut rng));
+        assert!(Selection::new(4, 4).select_next(&mut rng));
     }
 }

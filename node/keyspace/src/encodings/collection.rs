@@ -13,7 +13,8 @@ use crate::value::Value;
 
 /// A value type that contains elements: a hash, list, set, sorted set or stream.
 pub(crate) trait Collection: Default {
-    /// A read-only view of the collection, whether it is boxed or packed inside its entry.
+    /// A read-only view of the collection. It covers both a large collection in its own allocation
+    /// and a small one that is stored inline with its key.
     type View<'a>;
 
     /// Returns a view of the entry's value, or `None` if the value has another type.
@@ -38,11 +39,12 @@ pub(crate) struct Updated<R> {
 }
 
 impl Keyspace {
-    /// Modifies the collection of `key`. `location` must be the key's location, and must not hold a
-    /// value of another type.
+    /// Calls `change` to modify the collection stored at `key`. `location` must be the result of
+    /// looking up `key`, which must not hold a value of another type.
     ///
-    /// Creates a missing key unless the collection stays empty, and deletes the key if the
-    /// collection becomes empty. Invalidates `location`.
+    /// If the key does not exist, `change` receives an empty collection, and the key is created
+    /// only if `change` adds elements. If an existing collection becomes empty, its key is deleted.
+    /// `location` must not be used after this call.
     pub(crate) fn update<C: Collection, R: Default>(
         &mut self,
         access: Access,
@@ -66,7 +68,9 @@ impl Keyspace {
     }
 
     /// Modifies the metadata of an existing collection, such as the consumer groups of a stream.
-    /// The change is reported to migrations, but not to `WATCH` or tracking.
+    ///
+    /// A migration of the key sees this as a modification. Unlike a normal write, it does not abort
+    /// transactions that `WATCH` the key or invalidate client-side caches.
     pub(crate) fn update_metadata<C: Collection, R: Default>(
         &mut self,
         location: Location,
@@ -82,13 +86,13 @@ impl Keyspace {
         .0
     }
 
-    /// Modifies an existing collection and records the change with `note`. Also returns whether the
-    /// collection is now empty.
+    /// Calls `change` on an existing collection. Returns its result, and whether the collection is
+    /// now empty. `record_change` is called to record that the key was modified.
     fn edit_collection<C: Collection, R: Default>(
         &mut self,
         location: Location,
         now: UnixMillis,
-        note: impl FnOnce(&mut Signals, u64, usize, &[u8]),
+        record_change: impl FnOnce(&mut Signals, u64, usize, &[u8]),
         change: impl FnOnce(&mut C, Tools<'_>) -> R,
     ) -> (R, bool) {
         let tools = Tools {
@@ -99,7 +103,7 @@ impl Keyspace {
         let signals = &mut self.signals;
         let changed = self.databases.edit(location, |entry| {
             if !signals.is_idle() {
-                note(signals, location.hash, location.db, entry.key());
+                record_change(signals, location.hash, location.db, entry.key());
             }
             entry.update_value(&mut self.scratch, |value| {
                 let collection = C::of(value)?;
@@ -107,12 +111,15 @@ impl Keyspace {
                 Some((result, collection.is_empty()))
             })
         });
-        // A value of another type is left unchanged. The caller has already checked the type.
+        // `change` is not called if the value has another type, and the default result is returned.
+        // That does not normally happen, because the caller has already checked the type.
         changed.flatten().flatten().unwrap_or_default()
     }
 
-    /// Tries to modify a small collection in place. Returns the result of `change`; if it is
-    /// `false`, fall back to [`Keyspace::update`]. `location` stays valid.
+    /// Lets `change` edit the bytes of a small collection that is stored inline with its key.
+    ///
+    /// Returns `true` if `change` made the edit. Otherwise, the caller must fall back to the
+    /// general [`Keyspace::update`]. Either way, `location` remains valid.
     pub(crate) fn edit_inline(
         &mut self,
         location: Location,
@@ -157,7 +164,8 @@ impl Keyspace {
 }
 
 impl Ctx<'_> {
-    /// Looks up a collection for reading. Counts a hit or a miss and updates the LRU or LFU clock.
+    /// Looks up a collection for a read command. Counts a keyspace hit or miss and updates the
+    /// key's LRU or LFU data. Fails with `WRONGTYPE` if the key holds another type.
     #[inline]
     pub(crate) fn read_as<C: Collection>(
         &mut self,
@@ -170,7 +178,8 @@ impl Ctx<'_> {
         }
     }
 
-    /// Looks up a collection for writing and checks its type. The key need not exist.
+    /// Looks up `key` for a write command and returns its location, even if the key does not exist
+    /// yet. Fails with `WRONGTYPE` if the key holds a type other than `C`.
     #[inline]
     pub(crate) fn locate_for_write<C: Collection>(
         &mut self,
@@ -185,13 +194,14 @@ impl Ctx<'_> {
         Ok(location)
     }
 
-    /// Returns a view of the collection at a location, without side effects.
+    /// Returns a view of the collection at `location`, without updating statistics or LRU data.
     #[inline]
     pub(crate) fn view_at<C: Collection>(&self, location: Location) -> Option<C::View<'_>> {
         self.keyspace.entry(location).and_then(C::view)
     }
 
-    /// Calls [`Keyspace::update`], and emits the `new` event if that created the key.
+    /// Modifies the collection at `key` with [`Keyspace::update`]. If that creates the key, also
+    /// emits the `new` keyspace notification.
     #[inline]
     pub(crate) fn update<C: Collection, R: Default>(
         &mut self,

@@ -1,5 +1,8 @@
-//! Packs: the elements of a small collection in one buffer, in listpack encoding but without the
-//! header, terminator and back lengths (see [`shoal_rdb::listpack::bare`]).
+//! [`Pack`], the compact encoding of small collections.
+//!
+//! A *pack* is a single buffer of listpack-encoded elements. It omits the listpack's header, its
+//! terminator and the length that follows each element, so it can only be read forward (see
+//! [`shoal_rdb::listpack::bare`]).
 //!
 //! Every lookup scans a pack from its start, so packs suit only collections of a few kilobytes.
 //! Larger collections are converted to an indexed encoding.
@@ -10,10 +13,12 @@ use shoal_rdb::listpack::{Element, ListpackRef, bare, canonical_integer};
 
 use super::sought::EncodedNeedle;
 
-/// Maximum size of a pack in bytes, which keeps it within the 1 GiB limit of a saved listpack.
+/// Maximum size of a [`Pack`] in bytes. Saving converts it to a full listpack, which can be up to
+/// twice as large and must stay within the listpack limit of 1 GiB.
 const BYTES_MAX: usize = 1 << 29;
 
-/// An owned, mutable pack.
+/// The elements of a small collection, stored in one buffer in a compact, forward-only variant of
+/// the listpack encoding.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pack {
     bytes: Vec<u8>,
@@ -28,7 +33,7 @@ pub(crate) struct PackRef<'a> {
     len: Option<u32>,
 }
 
-/// The result of a lookup in a pack of alternating keys and values.
+/// A key-value pair that [`PackRef::find_pair`] found, with its byte offsets in the buffer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pair<'a> {
     /// The byte offset of the key.
@@ -55,7 +60,10 @@ impl<'a> PackRef<'a> {
             .map_or_else(|| bare::count(self.bytes), |len| len as usize)
     }
 
-    /// Returns `true` if there are more than `elements` elements. Skips counting for a short pack.
+    /// Returns `true` if there are more than `elements` elements.
+    ///
+    /// Each element takes at least one byte, so a buffer of at most `elements` bytes needs no
+    /// counting.
     #[inline]
     pub(crate) fn has_more_than(self, elements: usize) -> bool {
         self.bytes.len() > elements && self.len() > elements
@@ -110,7 +118,8 @@ impl<'a> PackRef<'a> {
         }
     }
 
-    /// Finds a key in a pack of alternating keys and values, without decoding the other elements.
+    /// Treats the elements as alternating keys and values, and returns the pair with this `key`.
+    /// Only the matching value is decoded.
     #[inline]
     pub(crate) fn find_pair(self, key: &[u8]) -> Option<Pair<'a>> {
         let wanted = EncodedNeedle::new(key);
@@ -131,13 +140,16 @@ impl<'a> PackRef<'a> {
         }
     }
 
-    /// Converts the pack to a complete listpack, as used in RDB.
+    /// Returns the elements as a standard Redis listpack, as stored in RDB.
     pub(crate) fn to_listpack(self) -> Vec<u8> {
         bare::to_listpack(self.bytes)
     }
 }
 
-/// A search string for decoded elements. Its integer value, if any, is parsed only once.
+/// A string to search for among decoded listpack elements.
+///
+/// A listpack stores numeric strings as integers, so the string is parsed once up front instead of
+/// at every comparison.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Needle<'a> {
     text: &'a [u8],
@@ -168,7 +180,7 @@ impl Pack {
         Self { bytes, len }
     }
 
-    /// Converts a validated listpack.
+    /// Creates a `Pack` with the elements of a standard listpack that has already been validated.
     pub(crate) fn from_listpack(list: ListpackRef<'_>) -> Self {
         Self {
             bytes: bare::from_listpack(list),
@@ -202,7 +214,10 @@ impl Pack {
         len
     }
 
-    /// Returns `true` if there are more than `elements` elements. Skips counting for a short pack.
+    /// Returns `true` if there are more than `elements` elements.
+    ///
+    /// Each element takes at least one byte, so a buffer of at most `elements` bytes needs no
+    /// counting.
     #[inline]
     pub(crate) fn has_more_than(&self, elements: usize) -> bool {
         self.bytes.len() > elements && self.len() > elements
@@ -259,13 +274,15 @@ impl Pack {
         elements.position()
     }
 
-    /// Replaces a byte range with one element, by encoding it at the end and rotating it.
+    /// Replaces the bytes in `start..end` with the encoding of `text`. To avoid a temporary buffer,
+    /// the element is encoded at the end of the buffer and then rotated into place.
     fn splice(&mut self, start: usize, end: usize, text: &[u8]) {
         let old_len = self.bytes.len();
         bare::encode(text, &mut self.bytes);
         let added = self.bytes.len() - old_len;
         if added == end - start {
-            // Fast path: values are often replaced by one of the same size.
+            // The new element has the same size as the old one, which is common, so it can be
+            // copied into place without shifting the following elements.
             self.bytes.copy_within(old_len.., start);
             self.bytes.truncate(old_len);
             return;
@@ -323,7 +340,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pack_matches_vec_model(
+        fn packed_elements_match_vec_after_random_edits(
             edits in proptest::collection::vec((0u8..4, any::<prop::sample::Index>(), text()), 0..40)
         ) {
             let (mut pack, mut model) = (Pack::default(), Vec::<Vec<u8>>::new());
@@ -365,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn find_pair_matches_keys_but_not_values() {
+    fn find_pair_searches_keys_and_ignores_equal_values() {
         let mut pack = Pack::default();
         for text in [&b"a"[..], b"b", b"b", b"17", b"17", b"a"] {
             pack.push(text);

@@ -1,19 +1,21 @@
-//! Fast search for an element in a pack, without decoding.
+//! Fast search for a listpack-encoded element, by comparing encoded bytes instead of decoding each
+//! candidate.
 
 use shoal_rdb::listpack::EncodedElement;
 
-/// Number of leading bytes that are compared as one integer.
+/// Number of leading bytes of an encoded element that are compared at once, as a `u128`.
 const PREFIX_LEN: usize = 16;
 
-/// A search string, encoded as a pack element.
+/// A string to search for, in the encoding of a listpack element.
 ///
-/// The encoded length and the first few bytes distinguish an element from nearly all others, so
-/// that prefix is compared first, as a single integer.
+/// An element's encoded length and first few bytes distinguish it from nearly all other elements.
+/// That prefix is therefore compared first, as a single integer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EncodedNeedle<'a> {
     element: EncodedElement<'a>,
     first: u128,
-    /// The valid bits of `first`, which are all bits unless the element is shorter.
+    /// Selects the bytes of `first` that belong to the element. All bits are set unless the encoded
+    /// element is shorter than [`PREFIX_LEN`].
     mask: u128,
 }
 
@@ -36,13 +38,13 @@ impl<'a> EncodedNeedle<'a> {
         }
     }
 
-    /// Returns `true` if the encoded elements in `row` start with this element.
+    /// Returns `true` if the first element encoded in `bytes` equals the search string.
     #[inline]
-    pub(super) fn is_at(&self, row: &[u8]) -> bool {
-        let Some(first) = row.first_chunk::<PREFIX_LEN>() else {
-            return self.element.is_at(row);
+    pub(super) fn is_at(&self, bytes: &[u8]) -> bool {
+        let Some(first) = bytes.first_chunk::<PREFIX_LEN>() else {
+            return self.element.is_at(bytes);
         };
         let differing = (u128::from_le_bytes(*first) ^ self.first) & self.mask;
-        differing == 0 && (self.element.bare_len() <= PREFIX_LEN || self.element.is_at(row))
+        differing == 0 && (self.element.bare_len() <= PREFIX_LEN || self.element.is_at(bytes))
     }
 }

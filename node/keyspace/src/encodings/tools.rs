@@ -6,7 +6,8 @@ use crate::hashing::KeyHasher;
 use crate::keyspace::{Access, Keyspace};
 use crate::options::Options;
 
-/// The hasher, the encoding limits and the current time, for modifying a collection.
+/// The context that is needed to modify a collection: the hasher, the encoding limits and the
+/// current time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tools<'a> {
     pub(crate) hasher: &'a KeyHasher,
@@ -15,7 +16,8 @@ pub(crate) struct Tools<'a> {
     pub(crate) now: UnixMillis,
 }
 
-/// A time at which no hash field has expired, for loading data and applying replicated commands.
+/// The earliest possible timestamp. Passing it as the current time makes every hash field count as
+/// unexpired, as required when loading data or applying commands from the primary.
 pub(crate) const BEFORE_ANY_EXPIRY: UnixMillis = UnixMillis(i64::MIN);
 
 impl Access {

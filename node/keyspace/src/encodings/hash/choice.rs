@@ -12,8 +12,9 @@ use crate::entry::Entry;
 
 pub(crate) type Pair<'h> = (Element<'h>, Element<'h>);
 
-/// Number of random draws that may hit expired fields before falling back to a full scan.
-const TRIES: usize = 32;
+/// Maximum number of random draws when looking for an unexpired field. If every draw finds an
+/// expired field, the whole hash is scanned instead.
+const MAX_DRAWS: usize = 32;
 
 impl<'a> HashRef<'a> {
     /// Returns a random unexpired field.
@@ -21,7 +22,7 @@ impl<'a> HashRef<'a> {
         match self {
             Self::Pack(pack) => return pack.pairs().nth(below(rng, self.len())),
             Self::Table(table) => {
-                for _ in 0..TRIES {
+                for _ in 0..MAX_DRAWS {
                     let entry = table.table().random(rng)?;
                     if let Some(pair) = pair_of(entry, now) {
                         return Some(pair);
@@ -41,20 +42,22 @@ impl<'a> HashRef<'a> {
         alive
     }
 
-    /// Samples `count` fields with replacement, and passes each to `visit` until it breaks.
+    /// Draws `count` random fields with replacement and passes each, with its value, to `f`. Stops
+    /// early if `f` returns `Break`.
     pub(crate) fn random_repeating<R: Rng>(
         self,
         count: u64,
         now: UnixMillis,
         rng: &mut R,
-        mut visit: impl FnMut(Pair<'a>) -> ControlFlow<()>,
+        mut f: impl FnMut(Pair<'a>) -> ControlFlow<()>,
     ) {
         match self {
-            // Indexing a pack takes linear time, so collect the fields once.
-            Self::Pack(_) | Self::Timed(_) => draw_repeating(&self.alive(now), count, rng, visit),
+            // Accessing a listpack-encoded hash by index takes linear time, so collect the fields
+            // into a vector once instead of scanning for every draw.
+            Self::Pack(_) | Self::Timed(_) => draw_repeating(&self.alive(now), count, rng, f),
             Self::Table(_) => {
                 let mut pairs = (0..count).map_while(|_| self.random(now, rng));
-                let _: ControlFlow<()> = pairs.try_for_each(&mut visit);
+                let _: ControlFlow<()> = pairs.try_for_each(&mut f);
             }
         }
     }

@@ -1,5 +1,8 @@
-//! Hashes. A small hash is a pack of fields and values, plus expiry times if any field has a TTL. A
-//! large hash is a table with one entry per field, whose expiry is the field's TTL.
+//! The in-memory encodings of hashes.
+//!
+//! A small hash is a [`Pack`] (a compact form of listpack) of fields and values, which also holds
+//! expiry times if any field has a TTL. A large hash is a hash table of the same type as the
+//! keyspace, so each field is stored like a key, with its own optional expiry time.
 
 mod choice;
 mod timed;
@@ -46,11 +49,11 @@ impl HashTable {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Hash {
-    /// A few short fields, without TTLs.
+    /// The listpack encoding, for a hash with few, short fields and no field TTLs.
     Pack(Pack),
-    /// A few short fields, of which at least one has a TTL.
+    /// The listpack encoding with expiry times, for a small hash in which some field has a TTL.
     Timed(TimedPack),
-    /// Any larger hash.
+    /// The hash table encoding, for a hash that has exceeded the listpack limits.
     Table(HashTable),
 }
 
@@ -65,7 +68,7 @@ pub(crate) enum HashRef<'a> {
     Table(&'a HashTable),
 }
 
-/// The effect of setting a field on its TTL.
+/// Specifies how a write to a hash field changes the field's TTL.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Lifetime {
     /// Removes the TTL.
@@ -76,7 +79,7 @@ pub(crate) enum Lifetime {
     Kept,
 }
 
-/// The state of a field before it was set.
+/// The state that a hash field was in before a write to it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Before {
     Missing,
@@ -86,7 +89,8 @@ pub(crate) enum Before {
 }
 
 impl Before {
-    /// Returns `true` if the field is new from a client's point of view.
+    /// Returns `true` if the write counts as adding a field, because the field was missing or had
+    /// expired.
     pub(crate) const fn is_new(self) -> bool {
         !matches!(self, Self::Present)
     }
@@ -153,8 +157,10 @@ impl Hash {
         matches!(self, Self::Table(table) if table.0.len() > 64)
     }
 
-    /// Converts the hash to a table if a command is about to set more fields than a pack allows,
-    /// even if some are duplicates. Redis 7.0 instead converts only once the limit is exceeded.
+    /// Prepares for a command that sets `count` fields: converts the hash to a hash table up front
+    /// if `count` exceeds `hash-max-listpack-entries`. Duplicate fields count too.
+    ///
+    /// Does nothing when emulating Redis 7.0, which converts only once the hash exceeds the limit.
     pub(crate) fn expect(&mut self, count: usize, tools: Tools<'_>) {
         let options = tools.options;
         if count > options.hash_max_listpack_entries && !options.encodings_of_7_0 {
@@ -242,7 +248,8 @@ impl Hash {
         }
     }
 
-    /// Converts the hash to a table if `field` or `value` is too long for a pack.
+    /// Converts a listpack-encoded hash to a hash table if `field` or `value` is longer than
+    /// `hash-max-listpack-value`, or if the buffer would exceed its hard size limit.
     pub(crate) fn make_room_for(&mut self, field: &[u8], value: &[u8], tools: Tools<'_>) {
         let max = tools.options.hash_max_listpack_value;
         let pack = match self {
@@ -268,7 +275,7 @@ impl Hash {
         *self = Self::Table(table);
     }
 
-    /// Converts the hash to a plain pack if no field has a TTL any more.
+    /// Converts a small hash back to the encoding without expiry times once no field has a TTL.
     fn drop_unused_ttls(&mut self) {
         if let Self::Timed(timed) = self
             && !timed.has_ttls()
@@ -277,8 +284,10 @@ impl Hash {
         }
     }
 
-    /// Removes a field and returns `true` if it existed. An expired field is left in place, because
-    /// only the primary's expiry cycle removes those.
+    /// Removes a field and returns `true` if it existed.
+    ///
+    /// An expired field counts as missing and is left in place, because only the primary's active
+    /// expiry cycle may delete expired fields.
     pub(crate) fn remove(&mut self, name: &[u8], tools: Tools<'_>) -> bool {
         if let Self::Pack(pack) = self {
             let found = pack.as_ref().find_pair(name).map(|pair| pair.key_at);
@@ -310,7 +319,8 @@ impl Hash {
         names.filter(|name| self.remove(name, tools)).count()
     }
 
-    /// Creates a hash from a loaded pack, which becomes a table if it exceeds the limits.
+    /// Creates a hash from the listpack elements loaded from RDB. Converts it to a hash table if it
+    /// exceeds the `hash-max-listpack-*` limits.
     pub(crate) fn from_pack(pack: Pack, tools: Tools<'_>) -> Self {
         let options = tools.options;
         let max = options.hash_max_listpack_value;
@@ -394,29 +404,29 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// Calls `visit` with the name and the value of each unexpired field.
-    pub(crate) fn for_each(self, now: UnixMillis, mut visit: impl FnMut(Element<'a>, Element<'a>)) {
+    /// Calls `f` with the name and the value of each unexpired field.
+    pub(crate) fn for_each(self, now: UnixMillis, mut f: impl FnMut(Element<'a>, Element<'a>)) {
         self.for_each_field(|name, field| {
             if field.is_alive(now) {
-                visit(name, field.value);
+                f(name, field.value);
             }
         });
     }
 
-    /// Calls `visit` for each field, including expired ones.
-    pub(crate) fn for_each_field(self, mut visit: impl FnMut(Element<'a>, Field<'a>)) {
+    /// Calls `f` for each field, including expired ones.
+    pub(crate) fn for_each_field(self, mut f: impl FnMut(Element<'a>, Field<'a>)) {
         match self {
             Self::Pack(pack) => {
                 let mut pairs = pack.pairs();
                 pairs
                     .by_ref()
-                    .for_each(|(name, value)| visit(name, without_ttl(value)));
+                    .for_each(|(name, value)| f(name, without_ttl(value)));
             }
-            Self::Timed(timed) => timed.fields().for_each(|(name, field)| visit(name, field)),
+            Self::Timed(timed) => timed.fields().for_each(|(name, field)| f(name, field)),
             Self::Table(table) => {
                 for entry in table.0.iter() {
                     if let Some(field) = field_of(entry) {
-                        visit(Element::Str(entry.key()), field);
+                        f(Element::Str(entry.key()), field);
                     }
                 }
             }
@@ -431,7 +441,8 @@ const fn without_ttl(value: Element<'_>) -> Field<'_> {
     }
 }
 
-/// Returns the value and the expiry time of a field that is stored as a table entry.
+/// Returns the value and the expiry time of a field of a large hash, given the field's entry in the
+/// hash table.
 #[inline]
 pub(crate) fn field_of(entry: &Entry) -> Option<Field<'_>> {
     let value = match entry.view() {

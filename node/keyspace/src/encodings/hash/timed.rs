@@ -1,5 +1,7 @@
-//! Small hashes with field TTLs, stored as a pack of (field, value, expiry time) triples. A field
-//! without a TTL has an empty string as its expiry time.
+//! Small hashes with field TTLs.
+//!
+//! Such a hash is a [`Pack`] (a compact form of listpack) of (field, value, expiry time) triples. A
+//! field without a TTL has an empty string as its expiry time.
 
 use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
@@ -21,10 +23,10 @@ impl Field<'_> {
     }
 }
 
-/// Number of pack elements per field.
-const WIDTH: usize = 3;
+/// Number of listpack elements per hash field: its name, its value and its expiry time.
+const ELEMENTS_PER_FIELD: usize = 3;
 
-/// An owned pack of (field, value, expiry time) triples.
+/// A small hash with field TTLs, stored as listpack-encoded (field, value, expiry time) triples.
 #[derive(Clone, Debug)]
 pub(crate) struct TimedPack(Pack);
 
@@ -38,10 +40,11 @@ impl<'a> TimedRef<'a> {
 
     /// Returns the number of fields.
     pub(crate) fn len(self) -> usize {
-        self.0.len() / WIDTH
+        self.0.len() / ELEMENTS_PER_FIELD
     }
 
-    /// Returns the byte offset, the name and the contents of each field.
+    /// Iterates over the fields. Each item has the field's byte offset in the buffer, its name, and
+    /// its value with the expiry time.
     fn triples(self) -> impl Iterator<Item = (usize, Element<'a>, Field<'a>)> {
         let mut elements = self.0.iter();
         core::iter::from_fn(move || {
@@ -76,7 +79,8 @@ impl TimedPack {
         Self(Pack::from_bytes(bytes))
     }
 
-    /// Converts a pack of field-value pairs. No field has a TTL afterwards.
+    /// Converts a small hash from field-value pairs to triples with room for an expiry time.
+    /// Initially no field has a TTL.
     pub(crate) fn of_pairs(pairs: PackRef<'_>) -> Self {
         let mut timed = Self(Pack::default());
         let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
@@ -86,7 +90,7 @@ impl TimedPack {
         timed
     }
 
-    /// Converts to a pack of field-value pairs, dropping the TTLs.
+    /// Converts the hash back to plain field-value pairs, dropping the expiry times.
     pub(crate) fn to_pairs(&self) -> Pack {
         let mut pairs = Pack::default();
         let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
@@ -127,7 +131,7 @@ impl TimedPack {
         let Some((at, _)) = self.as_ref().find(name) else {
             return self.push(name, value, expire_at);
         };
-        self.0.remove(at, WIDTH);
+        self.0.remove(at, ELEMENTS_PER_FIELD);
         let mut digits = itoa::Buffer::new();
         for text in [time_text(expire_at, &mut digits), value, name] {
             self.0.insert(at, text);
@@ -136,7 +140,7 @@ impl TimedPack {
 
     pub(crate) fn remove(&mut self, name: &[u8]) {
         if let Some((at, _)) = self.as_ref().find(name) {
-            self.0.remove(at, WIDTH);
+            self.0.remove(at, ELEMENTS_PER_FIELD);
         }
     }
 }

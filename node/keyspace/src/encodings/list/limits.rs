@@ -6,12 +6,14 @@ use crate::options::Options;
 pub(super) const FRAME: usize = 7;
 /// Redis' estimate of the encoding overhead per element, in bytes.
 const OVERHEAD: usize = 8;
-/// Maximum size in bytes of a node with several elements, when the limit is an element count.
+/// Size limit in bytes of a multi-element node when `list-max-listpack-size` is positive. The
+/// option then limits only the element count, so this keeps nodes with long elements small.
 const SAFE_BYTES: usize = 8192;
-/// The node sizes in bytes for the option values -1 to -5.
+/// The node size limits in bytes for `list-max-listpack-size` values of -1 to -5.
 const SIZES: [usize; 5] = [4096, 8192, 16384, 32768, 65536];
 
-/// The limits of one node, and of a list that is a single listpack.
+/// The size limits of a quicklist node. They also decide when a listpack-encoded list is converted
+/// to a quicklist.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Limits {
     bytes: usize,
@@ -46,7 +48,8 @@ impl Limits {
         count > self.count || bytes > self.bytes.min(self.safe_bytes())
     }
 
-    /// Returns `true` if such a listpack can take another element of `len` bytes.
+    /// Returns `true` if a listpack of `bytes` total bytes and `count` elements stays within the
+    /// limits after adding an element of `len` bytes.
     pub(super) fn has_room(&self, bytes: usize, count: usize, len: usize) -> bool {
         !self.exceeded_by(
             bytes.saturating_add(len).saturating_add(OVERHEAD),
@@ -54,17 +57,21 @@ impl Limits {
         )
     }
 
-    /// Returns `true` if such a listpack is at most half the limit, and thus worth converting.
+    /// Returns `true` if a listpack of `bytes` total bytes and `count` elements is within half the
+    /// limits. This is the threshold for converting a quicklist back to a listpack, and for merging
+    /// sparse nodes.
     pub(super) const fn is_within_half(&self, bytes: usize, count: usize) -> bool {
         bytes <= self.bytes / 2 && count <= self.count / 2
     }
 
-    /// Returns `true` if an element of `len` bytes needs a plain node.
+    /// Returns `true` if an element of `len` bytes is so large that it must be stored unencoded in
+    /// a node of its own (a *plain* node).
     pub(super) const fn is_plain(&self, len: usize) -> bool {
         len >= self.plain
     }
 
-    /// Returns the safety limit in bytes, which applies only if the limit is an element count.
+    /// Returns the extra size limit in bytes that applies when `list-max-listpack-size` is an
+    /// element count. Returns `usize::MAX` when the option is already a size.
     const fn safe_bytes(&self) -> usize {
         if self.bytes == usize::MAX {
             SAFE_BYTES
@@ -86,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn negative_size_limits_bytes() {
+    fn negative_list_max_listpack_size_limits_node_size_in_bytes() {
         for (size, bytes) in [(-1, 4096), (-2, 8192), (-5, 65536), (-6, 65536)] {
             let limits = limits(size);
             assert!(!limits.exceeded_by(bytes, 60_000), "{size}");
@@ -96,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn positive_size_limits_elements_and_caps_at_8_kib() {
+    fn positive_list_max_listpack_size_limits_element_count_and_caps_node_at_8_kib() {
         assert!(!limits(3).exceeded_by(8192, 3));
         assert!(limits(3).exceeded_by(8192, 4));
         assert!(limits(3).exceeded_by(8193, 1));

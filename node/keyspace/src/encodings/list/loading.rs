@@ -4,7 +4,8 @@ use super::{End, Limits, List, Node, Quicklist};
 use crate::encodings::collection::Collection as _;
 
 impl List {
-    /// Appends `count` listpack elements as one node, or one by one if they exceed `limits`.
+    /// Appends a quicklist node loaded from RDB, given as `count` listpack-encoded elements. If the
+    /// node exceeds `limits`, its elements are pushed one by one so that they fill several nodes.
     pub(crate) fn append_encoded(&mut self, row: &[u8], count: usize, limits: &Limits) {
         let node = Node::from_encoded(row, u32::try_from(count).unwrap_or(u32::MAX));
         if limits.exceeded_by(node.listpack_bytes(), count) {
@@ -18,7 +19,7 @@ impl List {
         }
     }
 
-    /// Appends an element that was stored as a plain node.
+    /// Appends an element that the RDB stored unencoded, in a plain quicklist node.
     pub(crate) fn append_plain(&mut self, text: &[u8], limits: &Limits) {
         if limits.is_plain(text.len()) {
             self.append_node(Node::plain(text));

@@ -1,5 +1,8 @@
-//! Lists. A list is a pack while it fits inside its entry, a single node while Redis would store it
-//! as a listpack, and a sequence of nodes beyond that.
+//! The in-memory encodings of lists.
+//!
+//! A tiny list is a [`Pack`], a compact form of listpack that is stored inline with its key. A
+//! larger list is a single [`Node`] as long as Redis would store it as a listpack, and a
+//! [`Quicklist`] of nodes beyond that.
 //!
 //! `OBJECT ENCODING` reports the first two as `listpack` and the last as `quicklist`. As in Redis
 //! 7.2, a list becomes a quicklist before it would exceed `list-max-listpack-size`, and a listpack
@@ -25,18 +28,21 @@ use super::pack::{Needle, Pack, PackRef};
 use crate::entry::{Entry, PackKind, View};
 use crate::value::Value;
 
-/// Maximum size of a packed list in bytes. It is small because reaching the tail takes a full scan.
+/// Maximum size in bytes of a list in the [`List::Pack`] encoding. The limit is low because that
+/// encoding can only be read forward, so every access to the tail scans the whole list.
 const PACKED_LIST_MAX: usize = 512;
-/// Maximum overhead of an element in bytes, for its encoding header and back length.
+/// Maximum number of bytes that the listpack encoding adds to an element, for its header and its
+/// trailing length.
 const ELEMENT_OVERHEAD: usize = 10;
 
 #[derive(Clone, Debug)]
 pub(crate) enum List {
-    /// Few and short elements.
+    /// A tiny list, in a forward-only variant of the listpack encoding.
     Pack(Pack),
-    /// A list that Redis would store as a single listpack.
+    /// A list that Redis would store as a single listpack, but that is too large for
+    /// [`Self::Pack`].
     Listpack(Node),
-    /// Any larger list.
+    /// A list that has exceeded `list-max-listpack-size`, stored as a sequence of listpack nodes.
     Quicklist(Quicklist),
 }
 
@@ -135,7 +141,8 @@ impl List {
         self.shrink(limits);
     }
 
-    /// Inserts an element on the given side of index `pivot`, which must exist.
+    /// Inserts an element before (`End::Left`) or after (`End::Right`) the element at index
+    /// `pivot`, which must exist.
     pub(crate) fn insert(&mut self, pivot: usize, side: End, text: &[u8], limits: &Limits) {
         self.make_room(text.len(), 1, limits);
         self.unpack_for(text);
@@ -147,7 +154,8 @@ impl List {
         }
     }
 
-    /// Moves the element at `from` to `to`. `text` must be a copy of that element.
+    /// Pops the element at the `from` end of the list and pushes it at the `to` end. `text` must be
+    /// a copy of that element.
     pub(crate) fn rotate(&mut self, from: End, to: End, text: &[u8], limits: &Limits) {
         if let Self::Quicklist(list) = self {
             list.drop_outermost(from);
@@ -169,7 +177,8 @@ impl List {
         self.shrink(limits);
     }
 
-    /// Removes the first `max` elements equal to `text` in `direction`. Returns the number removed.
+    /// Removes up to `max` elements equal to `text`, searching in `direction`. Returns the number
+    /// removed.
     pub(crate) fn remove_equal(
         &mut self,
         text: &[u8],
@@ -199,7 +208,8 @@ impl List {
             Self::Listpack(node) => {
                 *self = Self::Quicklist(Quicklist::of_node(core::mem::take(node)))
             }
-            // Adding the back length at most doubles the size of an element.
+            // A `Pack` omits the length that follows each element of a listpack. Those lengths at
+            // most double the size, so if twice the size fits, the exact size is not needed.
             Self::Pack(pack) if !exceeds(2 * pack.as_bytes().len() + limits::FRAME, pack.len()) => {
             }
             Self::Pack(pack) => {
@@ -211,7 +221,8 @@ impl List {
         }
     }
 
-    /// Converts a pack to a listpack node if adding `text` would exceed [`PACKED_LIST_MAX`].
+    /// Converts a tiny list from [`Self::Pack`] to [`Self::Listpack`] if adding `text` would exceed
+    /// [`PACKED_LIST_MAX`].
     #[inline]
     fn unpack_for(&mut self, text: &[u8]) {
         if let Self::Pack(pack) = self
@@ -221,7 +232,7 @@ impl List {
         }
     }
 
-    /// Converts a quicklist to a listpack, and a listpack to a pack, if it is small enough.
+    /// Converts the list to a more compact encoding if it has become small enough.
     #[inline]
     fn shrink(&mut self, limits: &Limits) {
         if let Self::Quicklist(list) = self {
@@ -239,7 +250,9 @@ impl List {
         self.try_pack();
     }
 
-    /// Converts a listpack node to a pack at half the size limit, which avoids flapping.
+    /// Converts the list from [`Self::Listpack`] to the more compact [`Self::Pack`] once it has
+    /// shrunk to half of [`PACKED_LIST_MAX`]. Waiting for half keeps a list near the limit from
+    /// being converted back and forth.
     #[inline]
     fn try_pack(&mut self) {
         if let Self::Listpack(node) = self

@@ -1,4 +1,5 @@
-//! Compares lists with a `VecDeque` model.
+//! Property tests that apply the same operations to a list and a `VecDeque` and compare the
+//! results.
 
 use std::collections::VecDeque;
 
@@ -40,7 +41,7 @@ fn edit() -> impl Strategy<Value = Edit> {
         4 => (index(), any::<bool>(), text()).prop_map(|(at, left, text)| Edit::Insert(at, left, text)),
         1 => (any::<bool>(), any::<bool>()).prop_map(|(from, to)| Edit::Rotate(from, to)),
         1 => (index(), 0usize..30).prop_map(|(at, count)| Edit::Remove(at, count)),
-        1 => (index(), 0usize..4, any::<bool>()).prop_map(|(at, max, forth)| Edit::RemoveEqual(at, max, forth)),
+        1 => (index(), 0usize..4, any::<bool>()).prop_map(|(at, max, forward)| Edit::RemoveEqual(at, max, forward)),
         1 => (prop_oneof![-6i64..0, 0i64..20], prop_oneof![Just(1usize << 30), 1usize..100])
             .prop_map(|(size, plain)| Edit::Resize(size, plain)),
     ]
@@ -86,16 +87,16 @@ fn apply(list: &mut List, model: &mut Model, limits: &mut Limits, edit: Edit) {
             list.remove(at, count, limits);
             model.drain(at..(at + count).min(model.len()));
         }
-        Edit::RemoveEqual(at, max, forth) if !model.is_empty() => {
+        Edit::RemoveEqual(at, max, forward) if !model.is_empty() => {
             let text = model[at.index(model.len())].clone();
             let max = if max == 0 { usize::MAX } else { max };
-            let direction = if forth {
+            let direction = if forward {
                 Direction::Forward
             } else {
                 Direction::Backward
             };
             let removed = list.remove_equal(&text, max, direction, limits);
-            assert_eq!(removed, remove_equal(model, &text, max, forth));
+            assert_eq!(removed, remove_equal(model, &text, max, forward));
         }
         Edit::Resize(size, plain) => {
             *limits = Limits::of(&Options {
@@ -125,9 +126,9 @@ fn pop(model: &mut Model, left: bool) -> Vec<u8> {
     popped.unwrap_or_default()
 }
 
-fn remove_equal(model: &mut Model, text: &[u8], max: usize, forth: bool) -> usize {
+fn remove_equal(model: &mut Model, text: &[u8], max: usize, forward: bool) -> usize {
     let mut indexes: Vec<usize> = (0..model.len()).filter(|&at| model[at] == text).collect();
-    if !forth {
+    if !forward {
         indexes.reverse();
     }
     indexes.truncate(max);
@@ -138,7 +139,8 @@ fn remove_equal(model: &mut Model, text: &[u8], max: usize, forth: bool) -> usiz
     indexes.len()
 }
 
-/// Checks the invariants that must hold between commands.
+/// Asserts that the list has the same elements as `model`, that no node is empty, and that the
+/// cached length and memory usage are consistent.
 fn check(list: &List, model: &Model) {
     let view = list.as_ref();
     assert_eq!(
@@ -170,7 +172,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn list_matches_deque_model(edits in proptest::collection::vec(edit(), 0..60)) {
+    fn list_contents_match_vecdeque_after_random_operations(edits in proptest::collection::vec(edit(), 0..60)) {
         let (mut list, mut model) = (List::default(), Model::new());
         let mut limits = Limits::of(&Options::default());
         for edit in edits {
@@ -255,7 +257,7 @@ fn removing_most_elements_releases_memory() {
 }
 
 #[test]
-fn repeated_insert_at_same_index_keeps_nodes_filled() {
+fn repeated_insert_at_same_index_does_not_create_many_small_nodes() {
     let limits = Limits::of(&Options::default());
     let mut list = numbers(2000, &limits);
     for number in 0..20_000 {
@@ -263,7 +265,7 @@ fn repeated_insert_at_same_index_keeps_nodes_filled() {
         list.insert(1000, End::Left, text.as_bytes(), &limits);
     }
     let List::Quicklist(list) = &list else {
-        panic!("22000 elements are a quicklist");
+        panic!("a list of 22000 elements must be a quicklist");
     };
     let bytes: usize = list.nodes().map(|node| node.row().len()).sum();
     assert!(

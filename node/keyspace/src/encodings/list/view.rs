@@ -46,7 +46,8 @@ impl<'a> ListRef<'a> {
         }
     }
 
-    /// Calls `each` for the elements starting at index `from`, until it breaks.
+    /// Calls `each` for the elements from index `from` onward in `direction`. Stops early if `each`
+    /// returns `Break`.
     #[inline]
     pub(crate) fn visit(
         self,
@@ -59,14 +60,15 @@ impl<'a> ListRef<'a> {
                 let _: ControlFlow<()> = pack.iter().skip(from).try_for_each(each);
             }
             (Self::Pack(pack), Direction::Backward) => {
-                // A pack can only be iterated forward, but is short enough to collect.
+                // This encoding can only be read forward. It is used only for tiny lists, so
+                // collecting the elements in order to reverse them is cheap.
                 let elements: Vec<_> = pack.iter().take(from.saturating_add(1)).collect();
                 let _: ControlFlow<()> = elements.into_iter().rev().try_for_each(each);
             }
             (Self::Listpack(node), _) => {
-                let _: ControlFlow<()> = node.visit(from, direction, &mut each);
+                let _: ControlFlow<()> = node.try_for_each(from, direction, &mut each);
             }
-            (Self::Quicklist(list), _) => list.visit(from, direction, &mut each),
+            (Self::Quicklist(list), _) => list.try_for_each(from, direction, &mut each),
         }
     }
 

@@ -13,7 +13,8 @@ use crate::encodings::pack::Pack;
 use crate::encodings::tools::Tools;
 use crate::hashing::KeyHasher;
 
-/// Sorts the sets by size. Returns `None` if one is missing, as the intersection is then empty.
+/// Sorts the inputs of an intersection by ascending size. Returns `None` if any input key does not
+/// exist, because the intersection is then empty.
 pub(crate) fn smallest_first<'k>(
     sets: impl Iterator<Item = Option<SetRef<'k>>>,
 ) -> Option<Vec<SetRef<'k>>> {
@@ -22,17 +23,18 @@ pub(crate) fn smallest_first<'k>(
     Some(sets)
 }
 
-/// Calls `visit` for each common member, in the order of the first set, until it breaks.
+/// Calls `f` for each member that is in all `sets`, in the order of the first set. Stops early if
+/// `f` returns `Break`.
 pub(crate) fn intersect<'k>(
     sets: &[SetRef<'k>],
     hasher: &KeyHasher,
-    mut visit: impl FnMut(Element<'k>) -> ControlFlow<()>,
+    mut f: impl FnMut(Element<'k>) -> ControlFlow<()>,
 ) {
     let Some((first, others)) = sets.split_first() else {
         return;
     };
     for member in first.iter() {
-        if others.iter().all(|set| set.contains(member, hasher)) && visit(member).is_break() {
+        if others.iter().all(|set| set.contains(member, hasher)) && f(member).is_break() {
             return;
         }
     }
@@ -95,8 +97,8 @@ fn difference_by_lookup(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'
     result
 }
 
-/// Computes the difference by removing members from a copy of the first set. Removal never changes
-/// the copy's encoding.
+/// Computes the difference by copying the first set and removing the members of `others` from the
+/// copy. The result keeps the copy's encoding, even if it would now fit a smaller one.
 fn difference_by_removal(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> Set {
     let mut result = union(&[Some(first)], tools);
     for set in others {

@@ -22,41 +22,43 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    /// Samples `count` members with replacement, and passes each to `visit` until it breaks.
+    /// Draws `count` random members with replacement and passes each to `f`. Stops early if `f`
+    /// returns `Break`.
     pub(crate) fn random_repeating<R: Rng>(
         self,
         count: u64,
         rng: &mut R,
-        mut visit: impl FnMut(Element<'a>) -> ControlFlow<()>,
+        mut f: impl FnMut(Element<'a>) -> ControlFlow<()>,
     ) {
         match self {
-            // Indexing a pack takes linear time, so collect the members once.
-            Self::Pack(pack) => draw_repeating(&pack.iter().collect::<Vec<_>>(), count, rng, visit),
+            // Accessing a listpack-encoded set by index takes linear time, so collect the members
+            // into a vector once instead of scanning for every draw.
+            Self::Pack(pack) => draw_repeating(&pack.iter().collect::<Vec<_>>(), count, rng, f),
             Self::Ints(_) | Self::Table(_) => {
                 let mut members = (0..count).map_while(|_| self.random(rng));
-                let _: ControlFlow<()> = members.try_for_each(&mut visit);
+                let _: ControlFlow<()> = members.try_for_each(&mut f);
             }
         }
     }
 
-    /// Calls `visit` for `count` distinct random members, or for all if there are fewer.
+    /// Calls `f` for `count` distinct random members, or for all members if there are fewer.
     pub(crate) fn random_distinct<R: Rng>(
         self,
         count: usize,
         rng: &mut R,
-        mut visit: impl FnMut(Element<'a>),
+        mut f: impl FnMut(Element<'a>),
     ) {
         let len = self.len();
         match self {
-            _ if count >= len => self.iter().for_each(visit),
+            _ if count >= len => self.iter().for_each(f),
             Self::Ints(ints) => distinct_below(rng, len, count)
                 .into_iter()
                 .filter_map(|rank| ints.get(rank))
-                .for_each(|number| visit(Element::Int(number))),
-            Self::Pack(pack) => draw_some(pack.iter(), len, count, rng).for_each(visit),
+                .for_each(|number| f(Element::Int(number))),
+            Self::Pack(pack) => draw_some(pack.iter(), len, count, rng).for_each(f),
             Self::Table(table) => table
                 .table()
-                .random_distinct(count, rng, |entry| visit(Element::Str(entry.key()))),
+                .random_distinct(count, rng, |entry| f(Element::Str(entry.key()))),
         }
     }
 }
@@ -87,11 +89,13 @@ impl Set {
         }
     }
 
-    /// Removes `count` random members, which must be fewer than all, and passes each to `popped`.
-    /// If that replaces a table, returns the old table for the caller to free.
+    /// Removes `count` random members and passes each to `popped`. `count` must be less than the
+    /// size of the set.
     ///
-    /// If few members remain, it is cheaper to move those to a new set, whose encoding is chosen
-    /// again. Clients can observe the encoding, so the threshold and the encodings match Redis.
+    /// If only a few members of a hash table remain, it is cheaper to move them to a new set than
+    /// to remove all the others. In that case, the old table is returned for the caller to free.
+    /// The new set's encoding is visible to clients, so both the threshold and the encoding match
+    /// Redis.
     pub(crate) fn pop_some<R: Rng>(
         &mut self,
         count: usize,
@@ -105,17 +109,17 @@ impl Set {
         match self {
             Self::Ints(ints) => {
                 ints.retain(|number| {
-                    let takes = selection.takes(rng);
-                    if takes {
+                    let selected = selection.select_next(rng);
+                    if selected {
                         popped(Element::Int(number));
                     }
-                    !takes
+                    !selected
                 });
                 if few_stay {
                     *ints = ints.view().iter().collect();
                 }
             }
-            Self::Pack(pack) => *pack = divide(pack, selection, rng, popped),
+            Self::Pack(pack) => *pack = pop_from_pack(pack, selection, rng, popped),
             Self::Table(table) if few_stay => {
                 let kept = move_to_new_set(table, staying, rng, tools);
                 for entry in table.table().iter() {
@@ -135,8 +139,9 @@ impl Set {
     }
 }
 
-/// Passes the selected members of a pack to `popped`, and returns a pack of the others.
-fn divide<R: Rng>(
+/// Pops members from a listpack-encoded set: passes those that `selection` picks to `popped`, and
+/// returns a new buffer with the remaining members.
+fn pop_from_pack<R: Rng>(
     pack: &Pack,
     mut selection: Selection,
     rng: &mut R,
@@ -144,7 +149,7 @@ fn divide<R: Rng>(
 ) -> Pack {
     let mut rest = Pack::default();
     for member in pack.as_ref().iter() {
-        if selection.takes(rng) {
+        if selection.select_next(rng) {
             popped(member);
         } else {
             rest.push(member.text(&mut itoa::Buffer::new()));

@@ -61,7 +61,7 @@ impl<'a> IntsRef<'a> {
         self.values.len() / self.width.bytes()
     }
 
-    /// Returns the integer at a zero-based rank.
+    /// Returns the integer at index `rank` of the sorted array.
     #[inline]
     pub(crate) fn get(self, rank: usize) -> Option<i64> {
         let rest = self.values.get(rank.checked_mul(self.width.bytes())?..)?;
@@ -72,7 +72,8 @@ impl<'a> IntsRef<'a> {
         })
     }
 
-    /// Returns the rank of `value`, or `Err` with the rank at which it would be inserted.
+    /// Searches for `value` like `slice::binary_search`: returns its index, or `Err` with the index
+    /// at which it would be inserted.
     #[inline]
     fn find(self, value: i64) -> Result<usize, usize> {
         /// Branchless binary search over `N`-byte integers.
@@ -171,7 +172,8 @@ impl Ints {
         true
     }
 
-    /// Re-encodes the set with a larger width and adds `value`, the new minimum or maximum.
+    /// Re-encodes all integers with a larger `width` and adds `value`. Because `value` does not fit
+    /// the old width, it is either the new minimum or the new maximum.
     fn widen(&mut self, width: Width, value: i64) {
         let old = self.view();
         let mut new = Vec::with_capacity(1 + (old.len() + 1) * width.bytes());
@@ -187,7 +189,8 @@ impl Ints {
         self.0 = new;
     }
 
-    /// Removes an integer. Returns `true` if it was present. As in Redis, the width is kept.
+    /// Removes an integer. Returns `true` if it was present. As in Redis, the remaining integers
+    /// are never re-encoded with a smaller width.
     pub(crate) fn remove(&mut self, value: i64) -> bool {
         match self.view().find(value) {
             Ok(rank) => self.remove_at(rank).is_some(),
@@ -250,7 +253,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn intset_matches_btreeset_model(steps in proptest::collection::vec((any::<bool>(), number()), 0..200)) {
+        fn intset_contents_match_btreeset_after_random_inserts_and_removals(steps in proptest::collection::vec((any::<bool>(), number()), 0..200)) {
             let (mut ints, mut model) = (Ints::default(), BTreeSet::new());
             for (add, value) in steps {
                 if add {
@@ -267,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn intset_bytes_match_redis() {
+    fn serialized_intset_is_byte_identical_to_redis() {
         let mut ints = Ints::default();
         for value in [5, -3, 300] {
             ints.insert(value);
@@ -278,7 +281,7 @@ mod tests {
         assert_eq!(
             ints.view().to_intset()[..8],
             [4, 0, 0, 0, 3, 0, 0, 0],
-            "it stays wide"
+            "removing the widest integer must not narrow the encoding"
         );
     }
 

@@ -1,9 +1,11 @@
-//! Sets. A small set is an intset if all members are integers, and a pack otherwise. A large set is
-//! a table whose entries have the members as keys and no values.
+//! The in-memory encodings of sets.
+//!
+//! A small set is an intset if all members are integers, and otherwise a [`Pack`] (a compact form
+//! of listpack). A large set is a hash table with the members as keys and no values.
 //!
 //! `OBJECT ENCODING` exposes the encoding, so it changes exactly when it does in Redis 7.2, and
 //! removing members never converts a set back. Redis 7.0 has no listpack sets, so with
-//! `encodings_of_7_0` a set with a non-integer member is a table.
+//! `encodings_of_7_0` a set with a non-integer member is a hash table.
 
 mod algebra;
 mod choice;
@@ -31,9 +33,9 @@ use crate::value::Value;
 #[derive(Clone, Debug)]
 pub(crate) enum Set {
     Ints(Ints),
-    /// Few and short members.
+    /// The listpack encoding, for a set with few, short members.
     Pack(Pack),
-    /// Any larger set.
+    /// The hash table encoding, for a set that has exceeded the intset or listpack limits.
     Table(SetTable),
 }
 
@@ -64,7 +66,8 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    /// Returns the members: ascending for an intset, and in insertion order for a pack.
+    /// Iterates over the members. An intset yields them in ascending order, and a listpack-encoded
+    /// set in insertion order.
     pub(crate) fn iter(self) -> SetIter<'a> {
         SetIter::new(self)
     }
@@ -77,7 +80,8 @@ impl Default for Set {
 }
 
 impl Set {
-    /// Creates an empty set in the encoding that suits `count` members, starting with `first`.
+    /// Creates an empty set for a command that will add `count` members, the first of which is
+    /// `first`. Chooses the encoding from these two hints, as Redis does.
     pub(crate) fn for_members(first: Element<'_>, count: usize, options: &Options) -> Self {
         if number_of(first).is_some()
             && (options.encodings_of_7_0 || count <= options.set_max_intset_entries)
@@ -116,8 +120,8 @@ impl Set {
         matches!(self, Self::Table(table) if table.len() > 64)
     }
 
-    /// Converts the set to a table if a command is about to add more members than its encoding
-    /// allows. As in Redis, duplicates count too.
+    /// Prepares for a command that adds `count` members: converts the set to a hash table up front
+    /// if `count` exceeds the limit of the current encoding. As in Redis, duplicates count too.
     pub(crate) fn expect(&mut self, count: usize, tools: Tools<'_>) {
         let options = tools.options;
         let max = match self {
@@ -177,7 +181,8 @@ impl Set {
         }
     }
 
-    /// Converts an intset to a pack or a table, so that the non-integer `text` can be added.
+    /// Converts an intset to the listpack or hash table encoding, so that the non-integer member
+    /// `text` can be added.
     fn make_room_for_text(&mut self, text: &[u8], tools: Tools<'_>) {
         let Self::Ints(ints) = self else {
             return;
@@ -222,12 +227,14 @@ impl Set {
     }
 }
 
-/// Returns `true` if a pack of `len` members may take another one of `text_len` bytes.
+/// Returns `true` if the `set-max-listpack-*` limits allow adding a member of `text_len` bytes to a
+/// listpack-encoded set of `len` members.
 pub(crate) const fn fits_pack(len: usize, text_len: usize, options: &Options) -> bool {
     len < options.set_max_listpack_entries && text_len <= options.set_max_listpack_value
 }
 
-/// Returns the value of a member that is an integer in canonical form.
+/// Returns the member as an integer if it is one in canonical decimal form, with no leading zeros
+/// or plus sign.
 #[inline]
 pub(crate) fn number_of(member: Element<'_>) -> Option<i64> {
     match member {

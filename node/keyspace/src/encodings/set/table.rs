@@ -1,4 +1,4 @@
-//! Large sets, stored as a table of entries without values.
+//! The hash table encoding of large sets. Each member is stored as a key with an empty value.
 
 use rand_core::Rng;
 
@@ -52,7 +52,7 @@ impl SetTable {
         self.0.remove(hasher.hash(member), member).is_some()
     }
 
-    /// Removes a random member, and returns the entry whose key it is.
+    /// Removes a random member and returns its hash table entry. The entry's key is the member.
     pub(crate) fn take_random<R: Rng>(&mut self, rng: &mut R) -> Option<Entry> {
         let position = self.0.random_position(rng)?;
         self.0.remove_at(position)

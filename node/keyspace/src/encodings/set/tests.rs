@@ -1,4 +1,4 @@
-//! Compares sets with a `BTreeSet` model, and tests their encoding conversions.
+//! Tests that compare set operations with a `BTreeSet`, and tests of encoding conversions.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ fn member() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn set_matches_btreeset_model(
+    fn set_contents_match_btreeset_after_random_adds_and_removals(
         of_7_0 in any::<bool>(),
         steps in proptest::collection::vec((0..3_u8, member()), 0..40),
     ) {
@@ -88,7 +88,7 @@ proptest! {
     }
 
     #[test]
-    fn set_operations_match_model(
+    fn union_difference_and_intersection_match_btreeset_results(
         sets in proptest::collection::vec(proptest::collection::btree_set(member(), 0..14), 1..5),
     ) {
         let (hasher, options) = (KeyHasher::new(1), options(false));
@@ -128,7 +128,7 @@ fn built(texts: &[&str], options: &Options) -> Set {
 }
 
 #[test]
-fn encoding_conversions_match_redis() {
+fn set_changes_encoding_at_same_thresholds_as_redis() {
     let numbers = ["1", "2", "3", "4", "5", "6", "7"];
     let letters = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
     let mixed = ["1", "2", "3", "4", "5", "6", "x"];
@@ -144,7 +144,8 @@ fn encoding_conversions_match_redis() {
         (&["1", "elevenchars"], "table", "table"),
         (&["a", "elevenchars"], "table", "table"),
         (&[long], "ints", "ints"),
-        // The existing integers may also be too long for a pack.
+        // An intset also becomes a hash table if one of its integers has more characters than
+        // `set-max-listpack-value` allows.
         (&[long, "a"], "table", "table"),
         (&["-1234567890", "a"], "table", "table"),
     ] {
@@ -154,7 +155,7 @@ fn encoding_conversions_match_redis() {
 }
 
 #[test]
-fn bulk_add_selects_encoding_by_argument_count() {
+fn adding_many_members_at_once_selects_encoding_by_argument_count() {
     let (hasher, options) = (KeyHasher::new(1), options(false));
     let tools = Tools {
         hasher: &hasher,
@@ -186,7 +187,7 @@ fn bulk_add_selects_encoding_by_argument_count() {
 }
 
 #[test]
-fn difference_encoding_depends_on_algorithm() {
+fn set_difference_is_intset_when_built_by_lookup_but_listpack_when_built_by_removal() {
     let options = options(false);
     let hasher = KeyHasher::new(1);
     let tools = Tools {
@@ -200,12 +201,14 @@ fn difference_encoding_depends_on_algorithm() {
         Some(set.as_ref())
     }
     let (first, x) = (&first, &x);
-    // With one other set, lookups are cheaper than copying, so only integers are ever added.
+    // With one set to subtract, the difference looks up each member and adds only those that
+    // remain. The string "x" is never added, so the result is an intset.
     assert_eq!(
         encoding(&difference(&[view(first), view(x)], tools)),
         "ints"
     );
-    // With many small sets, copying is cheaper, and the copy initially contains the string.
+    // With many small sets to subtract, the difference copies the first set and removes members.
+    // The copy starts out with the string "x", so the result is not an intset.
     let many: Vec<_> = [view(first)]
         .into_iter()
         .chain((0..9).map(|_| view(x)))
@@ -214,7 +217,7 @@ fn difference_encoding_depends_on_algorithm() {
 }
 
 #[test]
-fn intersection_of_integers_is_intset() {
+fn intersection_with_only_integer_members_is_encoded_as_intset() {
     let options = options(false);
     let hasher = KeyHasher::new(1);
     let tools = Tools {

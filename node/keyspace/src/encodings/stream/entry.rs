@@ -8,7 +8,8 @@ use super::id::StreamId;
 
 /// The flag of a deleted entry (a tombstone).
 pub(super) const DELETED: i64 = 1;
-/// The flag of an entry that omits its field names, because they equal the node's master fields.
+/// The flag of an entry that stores only its values, because its field names equal those in the
+/// node's header (the *master fields*).
 pub(super) const SAME_FIELDS: i64 = 2;
 
 /// A stream entry, borrowed from its node.
@@ -31,7 +32,7 @@ impl Entry<'_> {
 #[derive(Clone, Debug)]
 pub(crate) struct Fields<'a> {
     left: usize,
-    /// The node's master fields, if the entry stores only values.
+    /// The field names from the node's header, if the entry shares them and stores only values.
     master: Option<ListpackIter<'a>>,
     elements: ListpackIter<'a>,
 }
@@ -49,7 +50,8 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Returns the number of listpack elements that the remaining pairs occupy.
+    /// Returns the number of listpack elements that the remaining field-value pairs occupy: one per
+    /// pair if the entry stores only values, and otherwise two.
     pub(super) const fn elements(&self) -> usize {
         match self.master {
             Some(_) => self.left,

@@ -1,8 +1,8 @@
 //! Consumer groups, which track the entries that were delivered but not yet acknowledged.
 //!
 //! The group's pending entries list (PEL) is authoritative and records one owner per entry. Each
-//! consumer's list is only an index into it. The functions here update both together, so two
-//! consumers never share an entry.
+//! consumer also keeps the IDs of its own pending entries, as an index into the group's PEL. The
+//! functions here update both together, so two consumers never own the same entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,12 +40,13 @@ pub(crate) struct Consumer {
 pub(crate) struct Group {
     /// The ID of the last delivered entry.
     pub(crate) last_id: StreamId,
-    /// The `entries-read` counter, if it is known.
+    /// The group's logical read position, which `XINFO GROUPS` reports as `entries-read`. `None` if
+    /// it is unknown.
     pub(crate) entries_read: Option<u64>,
     pending: BTreeMap<StreamId, Pending>,
     names: BTreeMap<Arc<[u8]>, ConsumerKey>,
     consumers: Vec<Option<Consumer>>,
-    /// Unused indexes in `consumers`.
+    /// Indexes in `consumers` that deleted consumers have freed, and that new consumers reuse.
     vacant: Vec<ConsumerKey>,
     /// Total length of the consumer names in bytes.
     name_bytes: usize,
@@ -97,7 +98,8 @@ impl Group {
             .map(|(id, pending)| (*id, *pending))
     }
 
-    /// Records a delivery, and transfers the entry from its previous owner, if any.
+    /// Makes entry `id` pending for the consumer `delivery.owner`. If the entry was pending for
+    /// another consumer, that consumer loses it.
     pub(crate) fn assign(&mut self, id: StreamId, delivery: Pending) {
         let before = self.pending.insert(id, delivery).map(|before| before.owner);
         if before == Some(delivery.owner) {
@@ -129,7 +131,8 @@ impl Group {
         further
     }
 
-    /// Removes an entry from the pending lists. Returns `true` if it was pending.
+    /// Removes an entry from the pending entries lists of the group and of its owner, as `XACK`
+    /// does. Returns `true` if the entry was pending.
     pub(crate) fn release(&mut self, id: StreamId) -> bool {
         let Some(pending) = self.pending.remove(&id) else {
             return false;
@@ -203,7 +206,8 @@ impl Group {
 
     /// Returns the estimated memory usage in bytes, including this struct.
     pub(crate) fn heap_bytes(&self) -> usize {
-        // Assumes that B-tree nodes are two thirds full.
+        // The estimated bytes per pending entry and per consumer. The factor 3/2 assumes that
+        // B-tree nodes are two thirds full.
         const PENDING: usize = (size_of::<(StreamId, Pending)>() + size_of::<StreamId>()) * 3 / 2;
         const CONSUMER: usize = size_of::<(Arc<[u8]>, ConsumerKey)>() * 3 / 2 + 16;
         size_of::<Self>()
@@ -213,14 +217,15 @@ impl Group {
             + self.name_bytes
     }
 
-    /// Returns the work of freeing the group: one unit per consumer and two per pending entry.
+    /// Estimates the work of freeing the group, for incremental freeing. Each consumer counts as
+    /// one unit, and each pending entry as two, because both the group and its owner list it.
     pub(crate) fn free_cost(&self) -> usize {
         let indexed = self.consumers.iter().flatten().map(Consumer::pending_len);
         self.pending.len() + indexed.sum::<usize>() + self.consumers.len() + 1
     }
 
-    /// Performs about `budget` units of freeing. Returns the unused budget, which is nonzero only
-    /// if the group is completely freed.
+    /// Frees up to `budget` pending entries and consumers. Returns the unused budget, which is
+    /// nonzero only if the group is completely freed.
     pub(crate) fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 && self.pending.pop_first().is_some() {

@@ -44,7 +44,8 @@ pub(crate) enum Seq {
 }
 
 impl Parsed {
-    /// Returns the ID, using `missing` for an omitted sequence number. Returns `None` for `*`.
+    /// Converts to a complete ID, using `missing` as the sequence number if none was given. Returns
+    /// `None` for an ID of the form `ms-*`.
     pub(crate) const fn or_seq(self, missing: u64) -> Option<StreamId> {
         let seq = match self.seq {
             Seq::Given(seq) => seq,
@@ -55,9 +56,10 @@ impl Parsed {
     }
 }
 
-/// Parses `ms`, `ms-seq` or `ms-*`.
+/// Parses a stream ID of the form `ms`, `ms-seq` or `ms-*`.
 pub(crate) fn parse(text: &[u8]) -> Option<Parsed> {
-    /// Longer input is rejected, even if it is only padded with leading zeros.
+    /// Maximum length of an ID in bytes. Longer input is rejected even if it is a valid ID that is
+    /// padded with leading zeros.
     const LEN_MAX: usize = 127;
     if text.len() > LEN_MAX {
         return None;
@@ -96,8 +98,10 @@ fn digits(text: &[u8]) -> Option<u64> {
     })
 }
 
-/// Parses a non-canonical integer like `strtoull`, which accepts leading whitespace, a sign and
-/// zeros, and wraps negative values. As in Redis, canonical negative integers are rejected.
+/// Parses an unsigned integer with the leniency of C's `strtoull`, which accepts leading
+/// whitespace, a sign and leading zeros, and wraps negative values around.
+///
+/// As in Redis, a negative integer in canonical form, such as `-3`, is rejected, but `-03` wraps.
 fn unsigned_as_in_c(text: &[u8]) -> Option<u64> {
     if crate::numbers::parse_int(text).is_some_and(|number| number < 0) {
         return None;
@@ -153,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn next_and_previous_carry_and_stop_at_bounds() {
+    fn next_and_previous_id_carry_into_milliseconds_and_return_none_at_limits() {
         assert_eq!(next(id(1, 2)), Some(id(1, 3)));
         assert_eq!(next(id(1, u64::MAX)), Some(id(2, 0)));
         assert_eq!(next(MAX), None);
@@ -163,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn id_parsing_matches_redis() {
+    fn stream_id_parser_accepts_and_rejects_same_input_as_redis() {
         let parsed = |text: &str| parse(text.as_bytes()).and_then(|parsed| parsed.or_seq(7));
         for (text, expected) in [
             ("5", Some(id(5, 7))),
@@ -179,7 +183,8 @@ mod tests {
             ("a-1", None),
             ("1-a", None),
             ("1-2-3", None),
-            // Input that `strtoull` accepts.
+            // Redis falls back to `strtoull`, so it accepts some IDs with whitespace, signs or
+            // leading zeros.
             (" 5-+03", Some(id(5, 3))),
             ("\x0b007-1", Some(id(7, 1))),
             ("5--3", None),
@@ -195,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn id_text_holds_longest_id() {
+    fn maximum_stream_id_is_formatted_without_truncation() {
         assert_eq!(
             IdText::new(MAX).as_bytes(),
             b"18446744073709551615-18446744073709551615"

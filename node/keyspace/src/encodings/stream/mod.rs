@@ -63,7 +63,8 @@ impl Stream {
         self.nodes.heap_bytes() + self.group_bytes
     }
 
-    /// Performs one step of prefetching for an append. Returns `true` if steps remain.
+    /// Prefetches the memory that an append will access into the CPU cache, following one pointer
+    /// per call: the stream itself at `step` 0, then its last node. Returns `true` if steps remain.
     pub(crate) fn prefetch(&self, step: usize) -> bool {
         if step == 0 {
             prefetch_all(self);
@@ -77,7 +78,7 @@ impl Stream {
         Entries::new(&self.nodes)
     }
 
-    /// Returns `true` if an entry has an ID greater than `id`.
+    /// Returns `true` if the stream contains an entry with an ID greater than `id`.
     pub(crate) fn has_beyond(&self, id: StreamId) -> bool {
         id < self.numbers.last_id && self.top_id().is_some_and(|top| top > id)
     }
@@ -88,7 +89,8 @@ impl Stream {
         last.map(|entry| entry.id)
     }
 
-    /// Returns the ID of the first stored entry, even a tombstone, or [`id::MAX`] if there is none.
+    /// Returns the ID of the first stored entry, even if that entry is marked as deleted. Returns
+    /// [`id::MAX`] if no entry is stored.
     pub(crate) fn first_stored_id(&self) -> StreamId {
         let first = self.nodes.first();
         first
@@ -230,7 +232,8 @@ impl Stream {
         left
     }
 
-    /// Returns the work of freeing the stream, in the units of [`Self::free_some`].
+    /// Estimates the work of freeing the stream. This is about the budget that [`Self::free_some`]
+    /// needs to free everything.
     pub(crate) fn free_cost(&self) -> usize {
         let groups = self.groups.values();
         self.nodes.len() + groups.map(Group::free_cost).sum::<usize>()
@@ -264,7 +267,8 @@ impl Collection for Stream {
         Value::Stream(Box::new(self))
     }
 
-    /// An empty stream is not deleted, because it must keep its last ID.
+    /// Always returns `false`, so that the key of a stream without entries is not deleted. The
+    /// stream must still remember its last ID.
     fn is_empty(&self) -> bool {
         false
     }

@@ -6,8 +6,10 @@
 //! flags, ms, seq, field count, field, value, ..., element count   entry with other fields
 //! ```
 //!
-//! IDs are relative to the node's ID, which is stored outside of the listpack. Deleted entries
-//! remain as flagged tombstones. The element count after each entry allows reverse iteration.
+//! The *master fields* are the field names of the node's first entry. Entries with the same names
+//! store only their values. IDs are relative to the node's ID, which is stored outside of the
+//! listpack. Deleted entries remain in place with a flag, as *tombstones*. The element count after
+//! each entry allows reverse iteration.
 
 use shoal_rdb::listpack::{Appender, Listpack, ListpackFull, ListpackIter};
 
@@ -27,15 +29,17 @@ pub(crate) struct Node(Listpack);
 pub(super) struct Head<'a> {
     /// Number of entries that are not deleted.
     pub(super) live: u64,
-    /// Number of tombstones.
+    /// Number of entries that are marked as deleted but are still stored in the node.
     pub(super) deleted: u64,
     pub(super) field_count: usize,
-    /// The master fields: the field names that entries of this node can share.
+    /// The field names in the node's header (the *master fields*). An entry with exactly these
+    /// names stores only its values.
     pub(super) fields: ListpackIter<'a>,
 }
 
 impl Node {
-    /// Creates an empty node whose master fields are the names in `fields`.
+    /// Creates an empty node. The names in `fields` go into its header, so that entries with the
+    /// same field names need to store only their values.
     pub(super) fn new<'f>(
         fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone,
         capacity: usize,
@@ -106,7 +110,8 @@ impl Node {
         fits && (limits.entries == 0 || few())
     }
 
-    /// Appends an entry whose ID is greater than all others. `from` is the ID of the node.
+    /// Appends the entry `id`, which must be greater than all IDs in the node. The ID is stored as
+    /// a difference from `from`, the node's base ID.
     pub(super) fn push<'f>(
         &mut self,
         from: StreamId,
@@ -130,7 +135,8 @@ impl Node {
         self.set_count(0, live + 1)
     }
 
-    /// Marks entries as deleted. Each is given as its flags and their offset, in ascending order.
+    /// Marks entries as deleted. Each item of `entries` is an entry's current flags and the byte
+    /// offset of those flags. The offsets must be in ascending order.
     pub(super) fn mark_deleted(&mut self, entries: &[(i64, usize)]) -> Result<(), ListpackFull> {
         let Some(head) = self.head() else {
             return Ok(());
@@ -140,7 +146,8 @@ impl Node {
             head.live.saturating_sub(count),
             head.deleted.saturating_add(count),
         );
-        // Go in reverse, because a replacement may change the width and shift later offsets.
+        // Update the last entry first. Rewriting an integer can change its encoded size, which
+        // would invalidate the offsets of the entries after it.
         for (flags, at) in entries.iter().rev() {
             self.0.replace_number(*at, flags | DELETED)?;
         }
@@ -158,13 +165,14 @@ impl Node {
         self.0.replace_number(at, count.cast_signed())
     }
 
-    /// Returns all entries, including tombstones. `from` is the ID of the node.
+    /// Iterates over all entries, including those marked as deleted. `from` is the node's base ID,
+    /// to which the stored IDs are relative.
     pub(super) fn entries(&self, from: StreamId) -> NodeEntries<'_> {
         let mut elements = self.0.iter_end();
         let head = self.head();
         if let Some(head) = &head {
             elements = head.fields.clone();
-            // Skip the master fields and their terminating zero.
+            // Skip the rest of the header, which is the shared field names and a terminating zero.
             for _ in 0..=head.field_count {
                 elements.next();
             }
@@ -203,7 +211,8 @@ fn push_fields<'f>(
 }
 
 impl Head<'_> {
-    /// Returns `true` if the names in `fields` equal the master fields.
+    /// Returns `true` if `fields` has the same field names, in the same order, as the node's
+    /// header.
     fn has_fields<'f>(&self, fields: impl Iterator<Item = (&'f [u8], &'f [u8])>) -> bool {
         let mut master = self.fields.clone().take(self.field_count);
         let mut fields = fields.map(|(field, _)| field);

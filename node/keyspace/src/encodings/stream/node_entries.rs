@@ -6,7 +6,7 @@ use super::entry::{Entry, Fields, SAME_FIELDS};
 use super::id::StreamId;
 use super::node::Head;
 
-/// An iterator over the entries of a node, including tombstones.
+/// An iterator over the entries of a stream node, including those marked as deleted.
 #[derive(Clone, Debug)]
 pub(super) struct NodeEntries<'a> {
     from: StreamId,
@@ -30,7 +30,8 @@ impl<'a> NodeEntries<'a> {
         }
     }
 
-    /// Parses an entry up to its first field or value.
+    /// Parses the flags, the ID and the field count of the next entry. Leaves `self.elements` at
+    /// the entry's first field or value.
     fn begin(&mut self) -> Option<Entry<'a>> {
         let flags_at = self.elements.position();
         let flags = number(self.elements.next()?)?;
@@ -63,7 +64,8 @@ impl<'a> Iterator for NodeEntries<'a> {
 
     fn next(&mut self) -> Option<Entry<'a>> {
         let entry = self.begin()?;
-        // Skip the fields and values, and the element count after them.
+        // Advance to the next entry by skipping this entry's fields and values, and the element
+        // count that ends it.
         for _ in 0..=entry.fields.elements() {
             self.elements.next()?;
         }
@@ -75,7 +77,7 @@ impl<'a> Iterator for NodeEntries<'a> {
 pub(super) struct NodeEntriesBack<'a>(NodeEntries<'a>);
 
 impl<'a> NodeEntriesBack<'a> {
-    /// Reverses an iterator that is positioned at the end of the node.
+    /// Creates a reverse iterator from `at_end`, which must be positioned at the end of the node.
     pub(super) const fn new(at_end: NodeEntries<'a>) -> Self {
         Self(at_end)
     }
@@ -88,7 +90,8 @@ impl<'a> Iterator for NodeEntriesBack<'a> {
         let elements = &mut self.0.elements;
         let count = usize::try_from(number(elements.back()?)?).ok()?;
         if count == 0 {
-            // A zero terminates the node's header, so no entries remain.
+            // Every entry ends with a nonzero element count. A zero is the end of the node's
+            // header, so the iteration has passed the first entry.
             return None;
         }
         elements.skip_back(count)?;
@@ -99,7 +102,8 @@ impl<'a> Iterator for NodeEntriesBack<'a> {
     }
 }
 
-/// Decodes an integer element. A valid node has an integer wherever this is called.
+/// Decodes a listpack element that the node layout requires to be an integer, such as a count.
+/// Returns `None` only for a malformed node.
 pub(super) fn number(element: Element<'_>) -> Option<i64> {
     match element {
         Element::Int(number) => Some(number),

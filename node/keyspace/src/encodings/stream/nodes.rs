@@ -16,7 +16,8 @@ use super::node::Node;
 pub(crate) struct NodeLimits {
     /// `stream-node-max-bytes`, or zero for the maximum size of a listpack.
     pub(crate) bytes: usize,
-    /// `stream-node-max-entries`, which includes tombstones, or zero for no limit.
+    /// Maximum number of entries per node (`stream-node-max-entries`), or zero for no limit.
+    /// Entries that are marked as deleted count too.
     pub(crate) entries: usize,
 }
 
@@ -25,7 +26,7 @@ pub(crate) struct NodeLimits {
 pub(super) struct Nodes {
     /// All nodes except the last.
     full: BTreeMap<StreamId, Node>,
-    /// The last node, which is `None` only if `full` is empty.
+    /// The node that receives appends, with its base ID. `None` only if the stream has no nodes.
     last: Option<(StreamId, Node)>,
     /// Memory usage of all nodes, in bytes.
     bytes: usize,
@@ -44,7 +45,8 @@ pub(super) type Backward<'a> = std::iter::Chain<
 >;
 
 impl Clone for Nodes {
-    /// Recomputes the memory usage, because a clone has no spare capacity.
+    /// Clones the nodes. The memory usage is recomputed instead of copied, because the cloned
+    /// buffers have no spare capacity.
     fn clone(&self) -> Self {
         let mut copy = Self {
             full: self.full.clone(),
@@ -109,11 +111,14 @@ impl Nodes {
         Ok(())
     }
 
-    /// Returns the initial capacity of a new node, which probably grows as large as its
-    /// predecessor. The first node starts small, because the stream may stay small.
+    /// Returns the initial buffer capacity of a new node, in bytes.
+    ///
+    /// A node will probably grow as large as the previous one, so that size is reserved. The first
+    /// node starts small, because the stream may stay small.
     fn first_capacity(&self, text_len: usize) -> usize {
         const SMALL: usize = 64;
-        /// Reserve no more than the default node size.
+        /// Upper bound on the capacity taken over from the previous node. It equals the default of
+        /// `stream-node-max-bytes`.
         const MAX: usize = 4096;
         let predecessor = self.last.as_ref().map_or(0, |(_, node)| node.heap_bytes());
         predecessor.clamp(SMALL, MAX).max(text_len + SMALL)
@@ -165,7 +170,8 @@ impl Nodes {
         Some(result)
     }
 
-    /// Returns the only node that can contain the entry `id`.
+    /// Returns the node whose ID range covers `id`, with the node's base ID. The entry itself may
+    /// not exist.
     pub(super) fn node_of(&self, id: StreamId) -> Option<(StreamId, &Node)> {
         self.backward(id).next().map(|(from, node)| (*from, node))
     }

@@ -1,8 +1,10 @@
-//! The counters of a stream, and the `entries-read` and `lag` of consumer groups derived from them.
+//! The counters of a stream, and the `entries-read` and `lag` that they yield for consumer groups.
 //!
-//! A group's `entries-read` is the number of entries ever added up to its last delivered ID,
-//! including removed ones. It can be incremented only while no unread entry has been removed.
-//! Otherwise it is unknown until the group reaches a position where it can be derived again.
+//! A group's `entries-read` is the number of entries ever added to the stream up to the group's
+//! last delivered ID, including entries that have since been removed. Reading an entry normally
+//! increments it. If entries were removed before the group read them, an increment would miss
+//! those, so the counter becomes unknown. It is known again once the group reaches the first or the
+//! last entry, where it can be derived from the stream's counters.
 
 use super::group::Group;
 use super::id::{self, StreamId};
@@ -34,26 +36,30 @@ impl Numbers {
         Some(self.entries_added.wrapping_sub(read).cast_signed())
     }
 
-    /// Returns the `entries-read` of a group after it reads `id`, its next entry.
+    /// Returns the new `entries-read` counter of `group` after the entry `id` is delivered to it,
+    /// or `None` if the counter is unknown. `id` must be the group's next unread entry.
     pub(super) fn count_read(&self, group: &Group, id: StreamId) -> Option<u64> {
         let read = match self.valid_counter(group) {
             Some(read) => read.checked_add(1),
             None => self.entries_up_to(id),
         };
-        // Replicas reject an `ENTRIESREAD` argument that does not fit a signed integer.
+        // The counter is replicated as an `ENTRIESREAD` argument, which replicas parse as an `i64`.
+        // Treat a larger value as unknown, because replicas would reject it.
         read.filter(|read| i64::try_from(*read).is_ok())
     }
 
-    /// Returns the `entries-read` of a group, unless entries that it has not read may have been
-    /// trimmed or deleted.
+    /// Returns the group's stored `entries-read` counter if it is still reliable. Returns `None` if
+    /// entries that the group has not read may have been trimmed or deleted.
     fn valid_counter(&self, group: &Group) -> Option<u64> {
         let trimmed = group.last_id < self.first_id;
         let deleted = self.max_deleted_id != id::MIN && group.last_id <= self.max_deleted_id;
         group.entries_read.filter(|_| !trimmed && !deleted)
     }
 
-    /// Returns the number of entries ever added up to `id`. This is known only at the ends of the
-    /// stream, and at its start only if no later entry was deleted.
+    /// Returns the number of entries ever added with an ID of at most `id`, if it can be derived.
+    ///
+    /// That is possible if `id` is the last ID of the stream. It is also possible if `id` is at or
+    /// before the first entry, provided that `XDEL` has left no gap after the first entry.
     fn entries_up_to(&self, id: StreamId) -> Option<u64> {
         if self.entries_added == 0 {
             return Some(0);

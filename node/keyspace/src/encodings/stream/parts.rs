@@ -7,8 +7,8 @@ use super::Stream;
 use super::node::Node;
 
 impl Stream {
-    /// Appends a node whose ID is greater than all others. Its entries must be validated. Does not
-    /// update the stream's metadata.
+    /// Appends a node loaded from RDB. Its ID must be greater than all others, and the caller must
+    /// have validated its entries. Does not update the stream's length or other metadata.
     pub(crate) fn push_node(&mut self, id: StreamId, bytes: Vec<u8>) -> Result<(), ListpackError> {
         self.nodes
             .push(id, Node::from_listpack(Listpack::from_bytes(bytes)?));

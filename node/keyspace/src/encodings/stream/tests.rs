@@ -1,4 +1,4 @@
-//! Compares streams and consumer groups with simple models.
+//! Property tests that compare streams and consumer groups with models built on `BTreeMap`.
 
 use std::collections::BTreeMap;
 
@@ -126,7 +126,8 @@ impl Model {
     }
 }
 
-/// Checks that the nodes round-trip, and that the length and memory accounting are consistent.
+/// Asserts that saving and reloading the nodes yields the same entries, and that the stream's
+/// length and memory usage agree with its nodes.
 fn check(stream: &Stream) {
     let mut again = Stream::default();
     again.set_numbers(*stream.numbers());
@@ -156,7 +157,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn stream_matches_sorted_map_model(ops in proptest::collection::vec(op(), 1..120)) {
+    fn stream_entries_match_btreemap_after_random_appends_deletes_and_trims(ops in proptest::collection::vec(op(), 1..120)) {
         let (mut stream, mut model) = (Stream::default(), Model::default());
         for op in ops {
             match op {
@@ -186,7 +187,8 @@ proptest! {
                     if trim.approximate {
                         prop_assert!(deleted <= old);
                         prop_assert!(trim.limit == 0 || deleted <= trim.limit);
-                        // Approximate trimming leaves less than one node of excess entries.
+                        // Approximate trimming removes only whole nodes, so it may keep too many
+                        // entries, but fewer than one node holds.
                         let rest = LIMITS.entries as u64;
                         prop_assert!(trim.limit > 0 || old - deleted < rest);
                     } else {
@@ -285,8 +287,9 @@ fn stream_of(count: u64) -> Stream {
 }
 
 #[test]
-fn node_layout_matches_redis() {
-    // From redis-server 7.2.6: XADD s 5-1 a 1 b x; XADD s 5-2 a 2 b y; XADD s 6-0 c 3; XDEL s 5-2.
+fn stream_node_listpack_has_same_elements_as_in_redis() {
+    // The expected listpack was taken from redis-server 7.2.6 after these commands: XADD s 5-1 a 1
+    // b x; XADD s 5-2 a 2 b y; XADD s 6-0 c 3; XDEL s 5-2.
     let limits = NodeLimits {
         bytes: 4096,
         entries: 100,
@@ -328,7 +331,8 @@ fn node_is_removed_when_all_entries_are_deleted() {
         assert!(stream.delete(StreamId { ms, seq: 0 }));
     }
     assert_eq!((stream.node_count(), stream.numbers().length), (2, 14));
-    // The previous node is now the last one, but it is full, so appending adds a node.
+    // With the third node removed, the second node is the last one. It is already full, so the next
+    // append must create a new node.
     let fields = vec![(b"f".to_vec(), b"v".to_vec())];
     stream
         .append(StreamId { ms: 30, seq: 0 }, pairs(&fields), LIMITS)
@@ -356,7 +360,8 @@ fn large_stream_is_freed_incrementally() {
         calls += 1;
         assert!(calls < 20);
     }
-    // 100 nodes, plus 300 pending entries in both the group and its consumer.
+    // There are 700 items to free at 50 per call: 100 nodes, and 300 pending entries that are
+    // listed by both the group and its consumer.
     assert_eq!(calls, 14);
     assert_eq!((stream.node_count(), stream.groups().len()), (0, 0));
 }

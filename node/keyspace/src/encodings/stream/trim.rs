@@ -4,7 +4,7 @@ use super::id::{self, StreamId};
 use super::node::Node;
 use super::{Stream, nodes::Nodes};
 
-/// The entries that trimming keeps.
+/// The trimming strategy, which specifies the entries to keep.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Keep {
     /// `MAXLEN`: at most this number of entries.
@@ -60,7 +60,8 @@ impl Stream {
         }
     }
 
-    /// Marks the entries of the first node that are to be trimmed as deleted.
+    /// Trims part of the first node, whose base ID is `from`, by marking the entries that `keep`
+    /// excludes as deleted.
     fn trim_within(&mut self, keep: Keep, from: StreamId) {
         let old = self.nodes.node_of(from).map(|(_, node)| {
             let live = node.entries(from).filter(|entry| !entry.is_deleted());
@@ -77,7 +78,8 @@ impl Stream {
 
     pub(super) fn mark_deleted(&mut self, from: StreamId, entries: &[(i64, usize)]) {
         let marked = Nodes::edit(&mut self.nodes, from, |node| node.mark_deleted(entries));
-        // This cannot fail, because a node has room for its counters to widen.
+        // Marking entries fails only if the listpack is full. That cannot happen, because a node
+        // always has room for the few bytes by which its header counters can grow.
         debug_assert!(matches!(marked, None | Some(Ok(()))));
         self.numbers.length = self.numbers.length.saturating_sub(entries.len() as u64);
     }

@@ -1,4 +1,7 @@
-//! Sorted sets: an ordered pack of members and scores while small, and a [`ZsetTree`] when large.
+//! The in-memory encodings of sorted sets.
+//!
+//! A small sorted set is a [`Pack`] (a compact form of listpack) of members and scores in ascending
+//! order. A large one is a [`ZsetTree`], which replaces the skiplist of Redis.
 
 mod range;
 mod score;
@@ -19,9 +22,9 @@ use crate::value::Value;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Zset {
-    /// Few and short members.
+    /// The listpack encoding, for a sorted set with few, short members.
     Pack(Pack),
-    /// Any larger sorted set.
+    /// A B+-tree with a hash index, for a sorted set that has exceeded the listpack limits.
     Tree(Box<ZsetTree>),
 }
 
@@ -83,8 +86,9 @@ impl Zset {
         matches!(self, Self::Tree(tree) if tree.len() > 64)
     }
 
-    /// Selects the encoding that Redis uses when one command adds `count` members, including
-    /// duplicates, of which the first is `first_len` bytes long.
+    /// Prepares for a command that adds `count` members, counting duplicates: converts the sorted
+    /// set to a tree up front whenever Redis would convert it to a skiplist. `first_len` is the
+    /// length of the first member in bytes, which matters only if the set is empty.
     pub(crate) fn expect(&mut self, count: usize, first_len: usize, tools: Tools<'_>) {
         let options = tools.options;
         let most = options.zset_max_listpack_entries;
@@ -108,7 +112,8 @@ impl Zset {
         }
     }
 
-    /// Converts a finished tree to a pack if it is within the listpack limits.
+    /// Creates a sorted set from a fully built tree. Converts it to the listpack encoding if it is
+    /// within the `zset-max-listpack-*` limits.
     pub(crate) fn from_tree(tree: ZsetTree, tools: Tools<'_>) -> Self {
         let options = tools.options;
         let fits = |(member, _): (&[u8], f64)| member.len() <= options.zset_max_listpack_value;
@@ -158,7 +163,8 @@ impl Zset {
             let mut tree = ZsetTree::default();
             let mut digits = itoa::Buffer::new();
             for (member, score) in small::pairs(pack.as_ref()) {
-                // This cannot fail, because a pack has fewer members than a tree can hold.
+                // The `Full` error cannot occur, because a listpack-encoded set has far fewer
+                // members than a tree can hold.
                 let _: Result<_, Full> = tree.set(member.text(&mut digits), score, hasher);
             }
             *self = Self::Tree(Box::new(tree));
@@ -197,12 +203,12 @@ impl Zset {
         }
     }
 
-    /// Creates a sorted set from a loaded pack, sorting the members if necessary. Returns `None` on
-    /// an invalid score or a duplicate member.
+    /// Creates a sorted set from the listpack elements loaded from RDB, sorting the members if
+    /// necessary. Returns `None` if a score is invalid or a member is duplicated.
     pub(crate) fn from_pack(pack: Pack, tools: Tools<'_>) -> Option<Self> {
         let pairs = small::checked_pairs(pack.as_ref())?;
         let most = tools.options.zset_max_listpack_entries;
-        if pairs.len() <= most && small::is_sorted(&pairs) && !small::repeats(&pairs) {
+        if pairs.len() <= most && small::is_sorted(&pairs) && !small::has_duplicates(&pairs) {
             return Some(Self::Pack(pack));
         }
         let mut zset = Self::default();

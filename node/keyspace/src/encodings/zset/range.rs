@@ -25,7 +25,7 @@ impl ScoreRange {
         })
     }
 
-    /// Returns `true` if `score` violates the lower bound.
+    /// Returns `true` if `score` is too low to be in the range.
     #[inline]
     pub(crate) fn is_below(&self, score: f64) -> bool {
         match self.min {
@@ -35,7 +35,7 @@ impl ScoreRange {
         }
     }
 
-    /// Returns `true` if `score` satisfies the upper bound.
+    /// Returns `true` if `score` satisfies the range's upper bound. The lower bound is not checked.
     #[inline]
     pub(crate) fn is_not_above(&self, score: f64) -> bool {
         match self.max {
@@ -52,16 +52,16 @@ pub(crate) enum LexLimit<'a> {
     Lowest,
     /// `+`: greater than every string.
     Highest,
-    /// `[text`
+    /// An inclusive bound, written as `[text`.
     Including(&'a [u8]),
-    /// `(text`
+    /// An exclusive bound, written as `(text`.
     Excluding(&'a [u8]),
 }
 
 impl<'a> LexLimit<'a> {
     fn parse(text: &'a [u8]) -> Option<Self> {
         match text {
-            // As in Redis, anything after a NUL is ignored.
+            // Redis compares `-` and `+` as C strings, so it ignores anything after a NUL byte.
             [b'-'] | [b'-', 0, ..] => Some(Self::Lowest),
             [b'+'] | [b'+', 0, ..] => Some(Self::Highest),
             [b'[', text @ ..] => Some(Self::Including(text)),
@@ -86,7 +86,7 @@ impl<'a> LexRange<'a> {
         })
     }
 
-    /// Returns `true` if `text` violates the lower bound.
+    /// Returns `true` if `text` sorts before the start of the range.
     pub(crate) fn is_below(&self, text: &[u8]) -> bool {
         match self.min {
             LexLimit::Lowest => false,
@@ -96,7 +96,7 @@ impl<'a> LexRange<'a> {
         }
     }
 
-    /// Returns `true` if `text` satisfies the upper bound.
+    /// Returns `true` if `text` satisfies the range's upper bound. The lower bound is not checked.
     pub(crate) fn is_not_above(&self, text: &[u8]) -> bool {
         match self.max {
             LexLimit::Lowest => false,

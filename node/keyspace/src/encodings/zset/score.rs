@@ -1,4 +1,5 @@
-//! The encoding of scores in packs: an integer if possible, or else a string that round-trips.
+//! The encoding of scores in small (listpack-encoded) sorted sets. A score is stored as an integer
+//! if possible, and otherwise as a string that parses back to the same `f64`.
 
 use shoal_rdb::listpack::Element;
 use shoal_resp::push_double;
@@ -7,17 +8,18 @@ use crate::double;
 use crate::options::Options;
 
 /// Integral scores up to this magnitude (2^62) are stored as integers.
-const WHOLE_MAX: f64 = 4_611_686_018_427_387_904.0;
+const INTEGER_MAX: f64 = 4_611_686_018_427_387_904.0;
 
-/// Returns the score as an integer, if it is stored as one. Negative zero loses its sign.
-fn whole(score: f64) -> Option<i64> {
+/// Returns the score as an integer if it has no fractional part and its magnitude is at most 2^62.
+/// Negative zero becomes 0.
+fn as_integer(score: f64) -> Option<i64> {
     let number = score as i64;
-    (score.abs() <= WHOLE_MAX && number as f64 == score).then_some(number)
+    (score.abs() <= INTEGER_MAX && number as f64 == score).then_some(number)
 }
 
-/// Formats a score for storage in a pack.
+/// Formats a score for storage in a listpack-encoded sorted set.
 pub(super) fn to_text(score: f64, options: &Options) -> Vec<u8> {
-    if let Some(number) = whole(score) {
+    if let Some(number) = as_integer(score) {
         return itoa::Buffer::new().format(number).into();
     }
     if options.encodings_of_7_0 && score.is_finite() {
@@ -47,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn score_format_matches_each_redis_version() {
+    fn stored_score_uses_shortest_form_by_default_and_17_digits_for_redis_7_0() {
         let new = Options::default();
         let old = Options {
             encodings_of_7_0: true,

@@ -1,4 +1,5 @@
-//! Small sorted sets, stored as a pack of alternating members and scores in ascending order.
+//! Small sorted sets, stored as a [`Pack`] (a compact form of listpack) of alternating members and
+//! scores in ascending order.
 
 use core::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -31,7 +32,8 @@ pub(super) fn pairs<'a>(pack: PackRef<'a>) -> impl Iterator<Item = (Element<'a>,
         .map(|(member, score)| (member, score::of(score)))
 }
 
-/// Like [`pairs`], but returns `None` if a score is invalid or missing.
+/// Returns all (member, score) pairs of untrusted input, or `None` if a score is invalid or
+/// missing.
 pub(super) fn checked_pairs(pack: PackRef<'_>) -> Option<Vec<(Element<'_>, f64)>> {
     let checked = |(member, score)| Some((member, score::checked(score)?));
     let even = pack.len().is_multiple_of(2);
@@ -79,13 +81,13 @@ fn compare(a: (Element<'_>, f64), b: (Element<'_>, f64)) -> Ordering {
         .then_with(texts)
 }
 
-/// Returns `true` if the pairs are strictly ascending.
+/// Returns `true` if the (member, score) pairs are strictly ascending by score, then by member.
 pub(super) fn is_sorted(pairs: &[(Element<'_>, f64)]) -> bool {
     pairs.is_sorted_by(|&a, &b| compare(a, b) == Ordering::Less)
 }
 
 /// Returns `true` if a member occurs more than once.
-pub(super) fn repeats(pairs: &[(Element<'_>, f64)]) -> bool {
+pub(super) fn has_duplicates(pairs: &[(Element<'_>, f64)]) -> bool {
     let texts: BTreeSet<Vec<u8>> = pairs.iter().map(|(member, _)| member.to_vec()).collect();
     texts.len() < pairs.len()
 }

@@ -1,4 +1,4 @@
-//! Compares both encodings of sorted sets with a map model.
+//! Tests that compare the listpack and tree encodings of sorted sets with a `BTreeMap`.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ fn range() -> impl Strategy<Value = (String, String)> {
 
 proptest! {
     #[test]
-    fn both_encodings_match_model(
+    fn listpack_and_tree_encodings_match_btreemap_after_random_operations(
         steps in prop::collection::vec((0u8..6, 0u32..40, -2i32..7), 1..150),
         limit in 0usize..40,
         (min, max) in range(),
@@ -69,7 +69,7 @@ proptest! {
     }
 
     #[test]
-    fn lex_range_matches_model_in_both_encodings(
+    fn lex_range_returns_members_within_bounds_in_listpack_and_tree_encodings(
         texts in prop::collection::btree_set("[ab]{0,3}", 0..20),
         (min, max) in ("[(\\[][ab]{0,2}|-|\\+", "[(\\[][ab]{0,2}|-|\\+"),
         limit in 0usize..20,
@@ -90,7 +90,7 @@ proptest! {
 }
 
 #[test]
-fn loaded_pack_is_validated_and_sorted() {
+fn loading_listpack_sorts_members_and_rejects_duplicates_and_invalid_scores() {
     let (hasher, options) = (KeyHasher::new(1), Options::default());
     let tools = Tools {
         hasher: &hasher,
@@ -104,7 +104,11 @@ fn loaded_pack_is_validated_and_sorted() {
     };
     let expected = Some(vec![(b"a".to_vec(), 1.0), (b"b".to_vec(), 2.5)]);
     assert_eq!(load(&["a", "1", "b", "2.5"]), expected);
-    assert_eq!(load(&["b", "2.5", "a", "1"]), expected, "put in order");
+    assert_eq!(
+        load(&["b", "2.5", "a", "1"]),
+        expected,
+        "members must be sorted"
+    );
     for wrong in [
         &["a", "1", "a", "2"][..],
         &["a", "2", "b", "1", "a", "3"],
@@ -117,7 +121,7 @@ fn loaded_pack_is_validated_and_sorted() {
 }
 
 #[test]
-fn encoding_follows_listpack_limits() {
+fn sorted_set_leaves_listpack_encoding_when_entry_or_value_limit_is_exceeded() {
     let hasher = KeyHasher::new(1);
     let is_tree = |options: &Options, texts: &[&[u8]]| {
         let tools = Tools {

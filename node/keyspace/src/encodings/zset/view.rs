@@ -71,7 +71,10 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
-    /// Returns the ranks of the members that are neither below nor above a range.
+    /// Returns the ranks of the members within a score range or a lexicographical range.
+    ///
+    /// A listpack-encoded set is scanned with the predicates `below` and `not_above`. For a tree,
+    /// `seek` returns the start of the range when passed `true`, and its end when passed `false`.
     fn between(
         self,
         below: impl Fn(&[u8], f64) -> bool,
@@ -163,7 +166,8 @@ pub(crate) struct ZsetWalk<'a> {
 #[derive(Clone, Debug)]
 enum Steps<'a> {
     Pack(PackIter<'a>),
-    /// The collected members of a pack, for descending iteration. A pack is forward-only.
+    /// Descending iteration over a small sorted set. Its encoding can only be read forward, so the
+    /// members are collected first and then popped from the end.
     Listed(Vec<(Element<'a>, f64)>),
     Tree(MemberWalk<'a>),
 }

@@ -3,11 +3,11 @@
 use super::Node;
 use crate::encodings::list::End;
 
-/// Minimum capacity, in bytes, of a buffer that has spare room.
-const ROOM_MIN: usize = 64;
+/// Minimum capacity in bytes of a node's buffer once the buffer has had to grow.
+const MIN_CAPACITY: usize = 64;
 
 impl Node {
-    /// Shrinks the buffer to fit, unless at most 1/8 of the used size is spare.
+    /// Releases the buffer's spare capacity if it exceeds 1/8 of the used size.
     pub(in crate::encodings::list) fn fit(&mut self) {
         let len = self.row().len();
         if self.memory.len() - len > len / 8 {
@@ -19,12 +19,13 @@ impl Node {
     #[inline]
     pub(super) fn shrink_if_sparse(&mut self) {
         let (len, capacity) = (self.end - self.start, self.memory.len());
-        if capacity > ROOM_MIN && len < capacity / 4 {
+        if capacity > MIN_CAPACITY && len < capacity / 4 {
             self.reallocate(capacity / 2, (capacity / 2 - len) / 2);
         }
     }
 
-    /// Resizes the `old` bytes at offset `at` to `new` bytes, and returns them for writing.
+    /// Replaces the `old` bytes at offset `at` with a gap of `new` bytes, shifting the bytes on one
+    /// side. Returns the gap, which the caller must fill.
     #[inline]
     pub(super) fn reshape(&mut self, at: usize, old: usize, new: usize) -> &mut [u8] {
         let (before, after) = (at, self.end - self.start - at - old);
@@ -46,7 +47,8 @@ impl Node {
         self.memory.get_mut(from..from + new).unwrap_or_default()
     }
 
-    /// Chooses the side to shift outward by `more` bytes, and makes room there if necessary.
+    /// Decides whether the bytes before or after an edit are shifted to open a gap of `more` bytes.
+    /// Prefers the side with fewer bytes to move, and reallocates if there is not enough room.
     #[inline]
     fn side_for(&mut self, before: usize, after: usize, more: usize) -> End {
         let (left, right) = (self.start, self.memory.len() - self.end);
@@ -66,16 +68,17 @@ impl Node {
         }
     }
 
-    /// Reallocates so that `more` bytes are free on `side`. If `both` is set, the spare room is
-    /// divided between the two sides.
+    /// Reallocates the buffer so that at least `more` bytes are free on `side`. If `both` is set,
+    /// the spare room is divided between the two sides; otherwise, `side` gets all of it.
     fn make_room(&mut self, side: End, more: usize, both: bool) {
-        /// The default node size limit. Smaller nodes get no spare room beyond this capacity.
-        const USUAL: usize = 8192;
+        /// The default size limit of a node in bytes. As long as a node fits this limit, its buffer
+        /// does not grow beyond it.
+        const DEFAULT_NODE_BYTES: usize = 8192;
         let len = self.end - self.start;
         let needed = len + more;
         let ample = (needed + needed / 8).next_power_of_two();
-        let capacity = if needed <= USUAL {
-            ample.clamp(ROOM_MIN, USUAL)
+        let capacity = if needed <= DEFAULT_NODE_BYTES {
+            ample.clamp(MIN_CAPACITY, DEFAULT_NODE_BYTES)
         } else {
             ample
         };
@@ -88,7 +91,8 @@ impl Node {
         self.reallocate(capacity, in_front);
     }
 
-    /// Moves the elements to offset `in_front` of a new buffer of `capacity` bytes.
+    /// Moves the elements to a new buffer of `capacity` bytes, leaving `in_front` bytes free before
+    /// them.
     fn reallocate(&mut self, capacity: usize, in_front: usize) {
         let len = self.end - self.start;
         let mut memory = vec![0; capacity].into_boxed_slice();

@@ -1,5 +1,5 @@
-//! A list node: one buffer of listpack-encoded elements, including their back lengths. A node can
-//! thus be read from both ends, and is saved by adding a listpack header and terminator.
+//! A list node: one buffer of listpack-encoded elements. Each element is followed by its length, so
+//! a node can be read from both ends. Saving a node only adds a listpack header and terminator.
 //!
 //! The buffer may have spare room before and after the elements. Pushing uses that room and popping
 //! only moves a boundary, so both cost the same at either end, regardless of the node's size. A
@@ -139,9 +139,10 @@ impl Node {
         offset
     }
 
-    /// Calls `each` for the elements starting at index `from`, until it breaks.
+    /// Calls `each` for the elements from index `from` onward in `direction`. Stops early if `each`
+    /// returns `Break`.
     #[inline]
-    pub(in crate::encodings::list) fn visit<'n>(
+    pub(in crate::encodings::list) fn try_for_each<'n>(
         &'n self,
         from: usize,
         direction: Direction,
@@ -172,7 +173,7 @@ impl Node {
     }
 
     pub(in crate::encodings::list) fn for_each<'n>(&'n self, mut each: impl FnMut(Element<'n>)) {
-        let _: ControlFlow<()> = self.visit(0, Direction::Forward, &mut |element| {
+        let _: ControlFlow<()> = self.try_for_each(0, Direction::Forward, &mut |element| {
             each(element);
             ControlFlow::Continue(())
         });
@@ -223,7 +224,8 @@ impl Node {
         self.shrink_if_sparse();
     }
 
-    /// Removes the first `max` matching elements in `direction`. Returns the number removed.
+    /// Removes up to `max` elements equal to `wanted`, searching in `direction`. Returns the number
+    /// removed.
     pub(in crate::encodings::list) fn remove_equal(
         &mut self,
         wanted: &Needle<'_>,
@@ -288,7 +290,8 @@ impl Node {
     }
 }
 
-/// Extracts the size or offset from the result of `first_element` or `last_element`.
+/// Discards the decoded element and returns the number that comes with it: the element's size for
+/// `first_element`, or its start offset for `last_element`.
 fn size(found: (Element<'_>, usize)) -> usize {
     found.1
 }

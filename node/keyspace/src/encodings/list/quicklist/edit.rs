@@ -32,7 +32,8 @@ impl Quicklist {
             && (lone || !limits.exceeded_by(node.listpack_bytes() + text.len(), node.len()))
     }
 
-    /// Inserts an element on the given side of index `pivot`, which must exist.
+    /// Inserts an element before (`End::Left`) or after (`End::Right`) the element at index
+    /// `pivot`, which must exist.
     pub(in crate::encodings::list) fn insert(
         &mut self,
         pivot: usize,
@@ -72,7 +73,10 @@ impl Quicklist {
         self.len += 1;
     }
 
-    /// Splits a full node at `position`, and adds the element to the half without the pivot.
+    /// Inserts an element into the middle of a full node by splitting the node at `position`.
+    ///
+    /// The element joins the first half if `side` is `End::Left`, and the second half otherwise. If
+    /// that half has no room, the element gets a new node between the halves.
     fn insert_between_halves(
         &mut self,
         position: Position,
@@ -104,7 +108,8 @@ impl Quicklist {
         !limits.is_plain(text.len()) && self.nodes.get(at).is_some_and(fits)
     }
 
-    /// Splits a node before an element other than its first.
+    /// Splits a node in two, so that the element at `position` starts the second node. `position`
+    /// must not be the node's first element.
     fn split(&mut self, position: Position) {
         if let Some(tail) = self.edit(position.node, |node| node.split_off(position.index)) {
             self.bytes += tail.heap_bytes();
@@ -137,7 +142,8 @@ impl Quicklist {
         self.shrink_deque();
     }
 
-    /// Removes up to `count` elements of a node, which must not become empty. Returns their number.
+    /// Removes up to `count` elements from one node, starting at `index` within it, and returns the
+    /// number removed. The caller must ensure that the node does not become empty.
     fn remove_inside(&mut self, node: usize, index: usize, count: usize) -> usize {
         let removed = self.edit(node, |node| {
             let here = count.min(node.len() - index);
@@ -148,7 +154,8 @@ impl Quicklist {
         removed.unwrap_or(0)
     }
 
-    /// Removes the first `max` matching elements in `direction`. Returns the number removed.
+    /// Removes up to `max` elements equal to `wanted`, searching in `direction`. Returns the number
+    /// removed.
     pub(in crate::encodings::list) fn remove_equal(
         &mut self,
         wanted: &Needle<'_>,
@@ -176,11 +183,13 @@ impl Quicklist {
         max - left
     }
 
-    /// Drops empty nodes. In a long list, also merges neighbors that fit into half a node.
+    /// Drops empty nodes. If the list has many nodes, also merges adjacent nodes whose combined
+    /// size is at most half the node limit.
     fn join_sparse(&mut self, limits: &Limits) {
-        /// Lists of up to this many nodes are not merged, so their encoding changes as in Redis.
-        const FEW: usize = 16;
-        let many = self.nodes.len() > FEW;
+        /// Nodes are merged only in lists with more nodes than this. Merging a short list into one
+        /// node could change its `OBJECT ENCODING` to `listpack` earlier than Redis does.
+        const MERGE_THRESHOLD: usize = 16;
+        let many = self.nodes.len() > MERGE_THRESHOLD;
         let half = |bytes, len| limits.is_within_half(bytes, len);
         let mut joined: VecDeque<Node> = VecDeque::with_capacity(self.nodes.len());
         for node in self.nodes.drain(..).filter(|node| !node.is_empty()) {
@@ -194,7 +203,8 @@ impl Quicklist {
         self.shrink_deque();
     }
 
-    /// Merges the nodes within two positions of a split node, where the limits allow.
+    /// After a split, merges adjacent nodes that fit into one. Only `node` and the two nodes on
+    /// each side of it are considered.
     fn join_around(&mut self, node: usize, limits: &Limits) {
         let mut node = node;
         node -= usize::from(node > 1 && self.join(node - 2, limits));
@@ -216,7 +226,8 @@ impl Quicklist {
     }
 }
 
-/// Returns `true` if neither node is plain and their combined size is allowed.
+/// Returns `true` if two nodes can be merged: both must be listpack-encoded rather than plain, and
+/// `allowed` must accept their combined size in bytes and element count.
 fn may_join(a: &Node, b: &Node, allowed: impl Fn(usize, usize) -> bool) -> bool {
     let bytes = a.listpack_bytes() + b.row().len();
     !a.is_plain() && !b.is_plain() && allowed(bytes, a.len() + b.len())

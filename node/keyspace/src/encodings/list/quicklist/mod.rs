@@ -90,7 +90,8 @@ impl Quicklist {
         self.len += 1;
     }
 
-    /// Adds an element in a new node at `end`, and shrinks the previous, full node to fit.
+    /// Pushes an element into a new node at `end`. The node that was at that end takes no more
+    /// pushes, so its spare capacity is released.
     fn push_node(&mut self, end: End, text: &[u8], limits: &Limits) {
         self.edit(self.outer_index(end), Node::fit);
         let at = match end {
@@ -118,9 +119,10 @@ impl Quicklist {
         self.nodes.get(position.node)?.get(position.index)
     }
 
-    /// Calls `each` for the elements starting at index `from`, until it breaks.
+    /// Calls `each` for the elements from index `from` onward in `direction`. Stops early if `each`
+    /// returns `Break`.
     #[inline]
-    pub(in crate::encodings::list) fn visit<'l>(
+    pub(in crate::encodings::list) fn try_for_each<'l>(
         &'l self,
         from: usize,
         direction: Direction,
@@ -135,7 +137,7 @@ impl Quicklist {
                 Direction::Forward => 0,
                 Direction::Backward => node.len() - 1,
             });
-            if node.visit(start, direction, each).is_break() {
+            if node.try_for_each(start, direction, each).is_break() {
                 return;
             }
             at = match direction {
@@ -178,7 +180,8 @@ impl Quicklist {
         }
     }
 
-    /// Modifies a node and updates `bytes`. The caller must update `len`.
+    /// Calls `change` on the node at index `at`, and updates the list's memory usage. If `change`
+    /// adds or removes elements, the caller must update `self.len`.
     #[inline]
     fn edit<R>(&mut self, at: usize, change: impl FnOnce(&mut Node) -> R) -> Option<R> {
         let node = self.nodes.get_mut(at)?;

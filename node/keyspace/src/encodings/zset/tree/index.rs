@@ -1,33 +1,37 @@
-//! The hash index of a large sorted set, which maps a member to its handle.
+//! The hash index of a large sorted set, which maps a member to its [`Handle`], a four-byte ID.
 //!
-//! The index uses extendible hashing: a directory maps the first bits of the hash to a segment, and
-//! a full segment is split by the next bit, so growth moves at most about a thousand cells. Each
-//! cell stores 32 bits of the hash with the handle. That suffices for inserting, splitting and
-//! scanning, so members are read only to confirm a match.
+//! The index uses extendible hashing. It consists of *segments*, which are small hash tables, and a
+//! *directory*, which maps the leading bits of a hash to a segment. A full segment is split in two
+//! by the next bit of the hash, so growth never moves more than about a thousand buckets at once.
+//!
+//! Each bucket stores 32 bits of the hash next to the handle. These bits suffice for inserting,
+//! splitting and scanning, so the member itself is read only to confirm a match.
 
 mod segment;
 
-use segment::{Cell, Segment};
+use segment::{Bucket, Segment};
 
 use shoal_prefetch::prefetch;
 
 use super::members::Handle;
 
-/// Maximum number of hash bits that index the directory. A segment at this depth grows beyond its
-/// usual size instead of splitting.
+/// Maximum number of leading hash bits that select a segment (a sub-table of the index). A full
+/// segment that already uses this many bits keeps growing instead of splitting.
 const MAX_DEPTH: u32 = 24;
-/// The cursor that ends a scan. All other cursors are lower.
+/// The cursor value which indicates that a scan is complete. All other cursors are lower.
 pub(crate) const END: u64 = 1 << 32;
 
-/// A hash index of the handles of all members.
+/// A hash table that maps each member of a sorted set to its [`Handle`], the ID under which the
+/// member and its score are stored.
 #[derive(Clone, Debug)]
 pub(super) struct Index {
-    /// The segment index for each value of the first `depth` bits of a hash.
+    /// The extendible-hashing directory. It maps the first `depth` bits of a hash to the position
+    /// in `segments` of the sub-table that holds this hash.
     directory: Vec<u32>,
     depth: u32,
     segments: Vec<Segment>,
-    /// Total size of the cell arrays in bytes.
-    cell_bytes: usize,
+    /// Total size of the bucket arrays of all segments, in bytes.
+    bucket_bytes: usize,
 }
 
 impl Default for Index {
@@ -36,7 +40,7 @@ impl Default for Index {
             directory: vec![0],
             depth: 0,
             segments: vec![Segment::default()],
-            cell_bytes: 0,
+            bucket_bytes: 0,
         }
     }
 }
@@ -49,7 +53,7 @@ const fn stored_bits(hash: u64) -> u32 {
 impl Index {
     /// Returns the heap memory in bytes.
     pub(super) const fn bytes(&self) -> usize {
-        self.cell_bytes
+        self.bucket_bytes
             + self.segments.capacity() * size_of::<Segment>()
             + self.directory.capacity() * size_of::<u32>()
     }
@@ -58,30 +62,32 @@ impl Index {
         self.segments.len()
     }
 
-    /// Returns the index of the segment for `hash`.
+    /// Returns the position in `self.segments` of the sub-table that holds `hash`.
     #[inline]
     fn segment_of(&self, hash: u32) -> usize {
-        // Two shifts, because shifting by 32 at depth 0 would not be defined.
+        // Take the top `depth` bits of the hash. This uses two shifts because a single shift by 32
+        // bits, at depth 0, would overflow.
         let at = (hash >> 1) >> (31 - self.depth);
         self.directory.get(at as usize).copied().unwrap_or(0) as usize
     }
 
-    /// Prefetches the header of the segment for `hash`.
+    /// Prefetches the [`Segment`] struct of the sub-table that holds `hash`, but not its buckets.
     pub(super) fn prefetch_segment(&self, hash: u64) {
         if let Some(segment) = self.segments.get(self.segment_of(stored_bits(hash))) {
             prefetch(core::ptr::from_ref(segment));
         }
     }
 
-    /// Prefetches the cells that may hold `hash`.
-    pub(super) fn prefetch_cells(&self, hash: u64) {
+    /// Prefetches the bucket at which a lookup of `hash` starts.
+    pub(super) fn prefetch_buckets(&self, hash: u64) {
         let hash = stored_bits(hash);
         if let Some(segment) = self.segments.get(self.segment_of(hash)) {
             segment.prefetch(hash);
         }
     }
 
-    /// Returns the handle with this hash for which `is_match` returns `true`.
+    /// Looks up a member by its hash and returns its ID. `is_match` is called for each candidate
+    /// with this hash, and must compare the actual member.
     #[inline]
     pub(super) fn find(&self, hash: u64, is_match: impl FnMut(Handle) -> bool) -> Option<Handle> {
         let hash = stored_bits(hash);
@@ -90,40 +96,43 @@ impl Index {
             .find(hash, is_match)
     }
 
-    /// Inserts the handle of a member that is not yet in the index.
+    /// Adds a member that is not yet in the index, given its hash and its ID.
     pub(super) fn insert(&mut self, hash: u64, handle: Handle) {
-        let cell = Cell::new(stored_bits(hash), handle);
-        // Each iteration splits a full segment. The depth limit guarantees termination.
+        let bucket = Bucket::new(stored_bits(hash), handle);
+        // While the segment (sub-table) for this hash is full, split it and try again. The loop
+        // ends because a segment at `MAX_DEPTH` accepts the member even when it is full.
         loop {
-            let at = self.segment_of(cell.hash());
+            let at = self.segment_of(bucket.hash());
             let Some(segment) = self.segments.get_mut(at) else {
                 return;
             };
             if !segment.is_full() || segment.depth() >= MAX_DEPTH {
                 let before = segment.bytes();
-                segment.insert(cell);
-                self.cell_bytes = self.cell_bytes + segment.bytes() - before;
+                segment.insert(bucket);
+                self.bucket_bytes = self.bucket_bytes + segment.bytes() - before;
                 return;
             }
             self.split(at);
         }
     }
 
-    /// Splits a segment by the next bit of the hash.
+    /// Splits the full sub-table `self.segments[at]` in two by the next bit of the hash, doubling
+    /// the directory if necessary.
     fn split(&mut self, at: usize) {
         let Some(segment) = self.segments.get_mut(at) else {
             return;
         };
         let before = segment.bytes();
         let (sibling, first) = segment.split();
-        self.cell_bytes = self.cell_bytes + segment.bytes() + sibling.bytes() - before;
+        self.bucket_bytes = self.bucket_bytes + segment.bytes() + sibling.bytes() - before;
         let depth = sibling.depth();
         if depth > self.depth {
             let doubled = self.directory.iter().flat_map(|&at| [at, at]);
             self.directory = doubled.collect();
             self.depth = depth;
         }
-        // Point all directory slots with the sibling's prefix to the sibling.
+        // Update the directory, so that every hash prefix that moved to the new segment (`sibling`)
+        // maps to it.
         let start = (first >> (32 - self.depth)) as usize;
         let width = 1 << (self.depth - depth);
         if let Some(slots) = self.directory.get_mut(start..start + width) {
@@ -133,30 +142,32 @@ impl Index {
     }
 
     pub(super) fn remove(&mut self, hash: u64, handle: Handle) {
-        let cell = Cell::new(stored_bits(hash), handle);
-        let at = self.segment_of(cell.hash());
+        let bucket = Bucket::new(stored_bits(hash), handle);
+        let at = self.segment_of(bucket.hash());
         if let Some(segment) = self.segments.get_mut(at) {
             let before = segment.bytes();
-            segment.remove(cell);
-            self.cell_bytes = self.cell_bytes + segment.bytes() - before;
+            segment.remove(bucket);
+            self.bucket_bytes = self.bucket_bytes + segment.bytes() - before;
         }
     }
 
-    /// Visits a few members, starting at `cursor`. Returns the next cursor, or [`END`] at the end.
+    /// Performs one step of `ZSCAN`: calls `f` for a few members, starting at `cursor`. Returns the
+    /// next cursor, or [`END`] if the scan is complete.
     ///
-    /// Members are visited in hash order, regardless of how the index is segmented, so a scan
-    /// returns every member that is present throughout.
-    pub(super) fn scan(&self, cursor: u64, visit: impl FnMut(Handle)) -> u64 {
+    /// Members are returned in hash order, which resizing the index does not change. A full scan
+    /// therefore returns every member that is present from its start to its end.
+    pub(super) fn scan(&self, cursor: u64, f: impl FnMut(Handle)) -> u64 {
         let Ok(hash) = u32::try_from(cursor) else {
             return END;
         };
         match self.segments.get(self.segment_of(hash)) {
-            Some(segment) => segment.scan(hash, visit),
+            Some(segment) => segment.scan(hash, f),
             None => END,
         }
     }
 
-    /// Frees the last segment without updating the directory. Returns `false` if there is none.
+    /// Frees one segment (sub-table), as a step of freeing the index incrementally. The index is
+    /// unusable afterwards. Returns `false` if no segment is left.
     pub(super) fn free_segment(&mut self) -> bool {
         self.segments.pop().is_some()
     }
@@ -170,7 +181,8 @@ mod tests {
 
     use super::*;
 
-    /// A well-distributed hash in which every three consecutive keys collide.
+    /// Returns a well-distributed hash, except that each group of three consecutive keys shares one
+    /// hash value, to exercise collisions.
     fn hash_of(key: u32) -> u64 {
         u64::from(key / 3).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
@@ -188,7 +200,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn index_matches_map_model(steps in prop::collection::vec((0u32..4000, any::<bool>()), 1..4000)) {
+        fn hash_index_matches_btreemap_after_random_inserts_and_removals(steps in prop::collection::vec((0u32..4000, any::<bool>()), 1..4000)) {
             let mut index = Index::default();
             let mut model = BTreeMap::new();
             for (key, add) in steps {
@@ -206,12 +218,12 @@ mod tests {
             all.sort_unstable();
             prop_assert!(all.iter().eq(model.keys()));
             let bytes: usize = index.segments.iter().map(Segment::bytes).sum();
-            prop_assert_eq!(index.cell_bytes, bytes);
+            prop_assert_eq!(index.bucket_bytes, bytes);
         }
     }
 
     #[test]
-    fn scan_during_resizing_returns_all_stable_members() {
+    fn scan_returns_every_original_member_while_others_are_inserted_and_removed() {
         let mut index = Index::default();
         for key in 0..50_000 {
             index.insert(hash_of(key), Handle(key));
@@ -219,7 +231,8 @@ mod tests {
         let (mut found, mut cursor, mut other) = (Vec::new(), 0, 50_000);
         while cursor < END {
             cursor = index.scan(cursor, |handle| found.push(handle.0));
-            // Insert other keys during the scan, and remove them again later.
+            // Keep the index changing during the scan: insert a new key at each step, and remove it
+            // again 10,000 steps later.
             index.insert(hash_of(other), Handle(other));
             if other >= 60_000 {
                 index.remove(hash_of(other - 10_000), Handle(other - 10_000));
@@ -241,6 +254,6 @@ mod tests {
         for key in 0..1_000_000 {
             index.remove(hash_of(key), Handle(key));
         }
-        assert!(index.cell_bytes == 0, "{}", index.cell_bytes);
+        assert!(index.bucket_bytes == 0, "{}", index.bucket_bytes);
     }
 }

@@ -1,8 +1,10 @@
-//! Large sorted sets, made of three parts: member storage, a hash index, and a B+-tree by score.
+//! Large sorted sets, made of three structures: slab storage for the members, a hash index for
+//! lookups by member, and a B+-tree ordered by score.
 //!
-//! Members are stored once and referenced by four-byte handles, so the parts need no pointers to
-//! each other and no unsafe code. A 16-byte member takes about 55 bytes: 32 in storage, 10 in the
-//! index and 14 in the tree. No operation moves more than a few kilobytes, regardless of set size.
+//! Each member is stored once. The index and the tree refer to it by a four-byte ID (a [`Handle`]),
+//! so they need no pointers and no unsafe code. A 16-byte member takes about 55 bytes: 32 in the
+//! slab, 10 in the index and 14 in the tree. No operation moves more than a few kilobytes,
+//! regardless of the set's size.
 
 mod index;
 mod members;
@@ -19,8 +21,8 @@ use index::Index;
 use members::{Handle, Members};
 use order::{Item, Order, Walk};
 
-/// Prefetch distance during iteration, in members.
-const AHEAD: usize = 8;
+/// During iteration, the member this many positions ahead is prefetched into the CPU cache.
+const PREFETCH_DISTANCE: usize = 8;
 
 /// The error for a sorted set that has reached its limit of about four billion members.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -42,8 +44,8 @@ impl ZsetTree {
         self.members.bytes() + self.index.bytes() + self.order.bytes()
     }
 
-    /// Performs one step of prefetching for a command on the member with this hash. Returns `true`
-    /// if steps remain.
+    /// Prefetches the memory that a lookup of the member with this hash will access. Each call,
+    /// with `step` counting up from 0, follows one more pointer. Returns `true` if steps remain.
     pub(crate) fn prefetch(&self, hash: u64, step: usize) -> bool {
         match step {
             0 => prefetch_all(self),
@@ -51,7 +53,7 @@ impl ZsetTree {
                 self.index.prefetch_segment(hash);
                 self.order.prefetch_root();
             }
-            2 => self.index.prefetch_cells(hash),
+            2 => self.index.prefetch_buckets(hash),
             _ => {
                 if let Some(likely) = self.index.find(hash, |_| true) {
                     self.members.prefetch(likely);
@@ -89,20 +91,23 @@ impl ZsetTree {
             })
     }
 
-    /// Returns the number of leading members whose score satisfies `before`.
+    /// Returns the rank of the first member for whose score `before` returns `false`, like
+    /// `slice::partition_point`.
     #[inline]
     pub(crate) fn seek_score(&self, mut before: impl FnMut(f64) -> bool) -> usize {
         self.order.seek(|item| before(item.score))
     }
 
-    /// Returns the number of leading members that satisfy `before`. Assumes equal scores.
+    /// Returns the rank of the first member for which `before` returns `false`, like
+    /// `slice::partition_point`. This is for lexicographical ranges, so all scores must be equal.
     pub(crate) fn seek_text(&self, mut before: impl FnMut(&[u8]) -> bool) -> usize {
         self.order
             .seek(|item| before(self.members.text(item.handle)))
     }
 
-    /// Sets the score of a member, and returns its old score. `score` must not be NaN. Zero and
-    /// negative zero are equal, so neither replaces the other.
+    /// Sets the score of a member, and returns its old score. `score` must not be NaN.
+    ///
+    /// An equal score is left unchanged, so setting `-0.0` does not replace `0.0`, or vice versa.
     pub(crate) fn set(
         &mut self,
         member: &[u8],
@@ -112,7 +117,8 @@ impl ZsetTree {
         self.assign(member, score, hasher, |old| old == score)
     }
 
-    /// Like [`set`](Self::set), but zero and negative zero replace each other.
+    /// Sets the score of a member, and returns its old score. Unlike [`set`](Self::set), this also
+    /// replaces `0.0` with `-0.0` and vice versa.
     pub(crate) fn overwrite(
         &mut self,
         member: &[u8],
@@ -192,14 +198,15 @@ impl ZsetTree {
         }
     }
 
-    /// Visits a few members, starting at `cursor`. Returns the next cursor, or [`END`] at the end.
-    pub(crate) fn scan<'t>(&'t self, cursor: u64, mut visit: impl FnMut(&'t [u8], f64)) -> u64 {
+    /// Performs one step of `ZSCAN`: calls `f` for a few members and their scores, starting at
+    /// `cursor`. Returns the next cursor, or [`END`] if the scan is complete.
+    pub(crate) fn scan<'t>(&'t self, cursor: u64, mut f: impl FnMut(&'t [u8], f64)) -> u64 {
         self.index.scan(cursor, |handle| {
-            visit(self.members.text(handle), self.members.score(handle));
+            f(self.members.text(handle), self.members.score(handle));
         })
     }
 
-    /// Returns the approximate number of allocations, which is the work of freeing the set.
+    /// Estimates the work of freeing the set, as its approximate number of allocations.
     pub(crate) const fn free_cost(&self) -> usize {
         self.order.leaves() + self.members.pages() + self.index.segments()
     }
@@ -233,7 +240,7 @@ impl<'t> Iterator for MemberWalk<'t> {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let item = self.walk.next()?;
-        if let Some(later) = self.walk.ahead(AHEAD) {
+        if let Some(later) = self.walk.ahead(PREFETCH_DISTANCE) {
             self.tree.members.prefetch(later);
         }
         Some((self.tree.members.text(item.handle), item.score))

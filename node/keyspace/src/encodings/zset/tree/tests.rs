@@ -1,4 +1,4 @@
-//! Compares a large sorted set with a map model.
+//! Tests that compare the tree encoding of large sorted sets with a `BTreeMap`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,7 +60,7 @@ fn check(tree: &ZsetTree, model: &Model, hasher: &KeyHasher) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
     #[test]
-    fn large_sorted_set_matches_model(
+    fn large_sorted_set_matches_btreemap_after_random_operations(
         steps in prop::collection::vec((0u8..8, member(), score(), any::<u16>()), 1..1500),
     ) {
         let hasher = KeyHasher::new(7);
@@ -70,7 +70,8 @@ proptest! {
                 0..5 => {
                     let old = tree.set(&member, score, &hasher);
                     prop_assert_eq!(old, Ok(model.scores.get(&member).copied()));
-                    // Zero and negative zero are equal, so the existing score is kept.
+                    // `set` keeps the old score if the new one compares equal, as `0.0` and `-0.0`
+                    // do, so the model must keep it too.
                     if old != Ok(Some(score)) {
                         model.scores.insert(member, score);
                     }

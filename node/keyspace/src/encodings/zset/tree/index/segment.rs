@@ -1,25 +1,30 @@
-//! A segment of the hash index: an ordered linear-probing table.
+//! A segment of a sorted set's hash index: a small linear-probing hash table that is sorted by
+//! hash.
 //!
-//! The home cell of a hash is found by scaling, which preserves the order of hashes. On a collision
-//! an item is displaced forward, but the cells stay sorted by hash. A search thus ends at the first
-//! larger hash, a removal shifts displaced items back by one, and a scan is a linear pass.
+//! The *ideal bucket* of a hash, where probing starts, is computed by scaling the hash to the table
+//! size, so a larger hash never starts at an earlier bucket. On a collision, items move to later
+//! buckets in a way that keeps them sorted by hash. As a result, a lookup stops at the first larger
+//! hash, a removal shifts the displaced items back by one, and a scan is a linear pass.
 
 use shoal_prefetch::prefetch;
 
 use crate::encodings::zset::tree::members::Handle;
 
-/// The usual maximum number of cells, including the margin. They fill two 4 KiB pages.
-const CELLS_MAX: usize = 1024;
-/// Number of extra cells after the last home cell, for displaced items.
-const MARGIN: usize = 16;
-/// Minimum number of home cells.
-const CELLS_MIN: usize = 16;
+/// Number of buckets, including the overflow buckets, at which a full segment is split instead of
+/// grown. This many buckets fill two 4 KiB pages.
+const BUCKETS_MAX: usize = 1024;
+/// Number of overflow buckets at the end of the table. Probing does not wrap around, so items that
+/// collide near the end spill into these buckets.
+const OVERFLOW_BUCKETS: usize = 16;
+/// Minimum number of buckets in an allocated table, not counting the overflow buckets at its end.
+const BUCKETS_MIN: usize = 16;
 
-/// The upper 32 bits of a hash, and a member's handle plus one. Zero denotes an empty cell.
+/// A hash table bucket. The upper 32 bits hold part of a member's hash, and the lower 32 bits hold
+/// the member's ID ([`Handle`]) plus one, so that zero can denote an empty bucket.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(super) struct Cell(u64);
+pub(super) struct Bucket(u64);
 
-impl Cell {
+impl Bucket {
     const EMPTY: Self = Self(0);
 
     pub(super) const fn new(hash: u32, handle: Handle) -> Self {
@@ -39,83 +44,87 @@ impl Cell {
     }
 }
 
-/// The members whose hashes begin with the same `depth` bits.
+/// One sub-table of the hash index. It holds the members whose hashes share their first `depth`
+/// bits.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Segment {
-    cells: Vec<Cell>,
+    buckets: Vec<Bucket>,
     len: u32,
     depth: u32,
 }
 
 impl Segment {
-    /// Returns the number of hash bits that select this segment.
+    /// Returns the length in bits of the hash prefix that all members of this segment share.
     pub(super) const fn depth(&self) -> u32 {
         self.depth
     }
 
-    /// Returns the size of the cell array in bytes.
+    /// Returns the size of the bucket array in bytes.
     pub(super) const fn bytes(&self) -> usize {
-        self.cells.capacity() * size_of::<Cell>()
+        self.buckets.capacity() * size_of::<Bucket>()
     }
 
     /// Returns `true` if the segment should be split.
     pub(super) const fn is_full(&self) -> bool {
-        self.len as usize >= limit(CELLS_MAX)
+        self.len as usize >= max_items(BUCKETS_MAX)
     }
 
-    /// Returns the index at which probing for `hash` starts.
+    /// Returns the index of the bucket at which linear probing for `hash` starts.
     #[inline]
-    const fn home(&self, hash: u32) -> usize {
-        let homes = self.cells.len().saturating_sub(MARGIN);
+    const fn ideal_bucket(&self, hash: u32) -> usize {
+        let regular = self.buckets.len().saturating_sub(OVERFLOW_BUCKETS);
         let inside = (hash as u64) << self.depth & 0xffff_ffff;
-        ((inside * homes as u64) >> 32) as usize
+        ((inside * regular as u64) >> 32) as usize
     }
 
-    /// Prefetches the home cell of `hash`.
+    /// Prefetches the bucket at which a lookup of `hash` starts.
     pub(super) fn prefetch(&self, hash: u32) {
-        if let Some(cell) = self.cells.get(self.home(hash)) {
-            prefetch(core::ptr::from_ref(cell));
+        if let Some(bucket) = self.buckets.get(self.ideal_bucket(hash)) {
+            prefetch(core::ptr::from_ref(bucket));
         }
     }
 
-    /// Returns the handle with this hash for which `is_match` returns `true`.
+    /// Looks up a member by its hash and returns its ID. `is_match` is called for each candidate
+    /// with this hash, and must compare the actual member.
     #[inline]
     pub(super) fn find(
         &self,
         hash: u32,
         mut is_match: impl FnMut(Handle) -> bool,
     ) -> Option<Handle> {
-        let run = self.cells.get(self.home(hash)..)?;
-        for &cell in run {
-            if cell.is_empty() || cell.hash() > hash {
+        let run = self.buckets.get(self.ideal_bucket(hash)..)?;
+        for &bucket in run {
+            if bucket.is_empty() || bucket.hash() > hash {
                 return None;
             }
-            if cell.hash() == hash && is_match(cell.handle()) {
-                return Some(cell.handle());
+            if bucket.hash() == hash && is_match(bucket.handle()) {
+                return Some(bucket.handle());
             }
         }
         None
     }
 
-    pub(super) fn insert(&mut self, cell: Cell) {
-        if self.len as usize >= limit(self.cells.len()) {
-            self.resize(cells_for(self.len as usize + 1));
+    pub(super) fn insert(&mut self, bucket: Bucket) {
+        if self.len as usize >= max_items(self.buckets.len()) {
+            self.resize(buckets_for(self.len as usize + 1));
         }
-        // A probe sequence may run past the margin. Growing the segment shortens the sequences.
-        while !self.place(cell) {
-            self.resize(next_size(self.cells.len()));
+        // Linear probing does not wrap around, so an insertion can reach the end of the table
+        // without finding a free bucket. Grow the table, which spreads the items out, and retry.
+        while !self.try_insert(bucket) {
+            self.resize(next_size(self.buckets.len()));
         }
         self.len += 1;
     }
 
-    /// Inserts a cell in sorted order, shifting larger hashes forward by one. Returns `false` if no
-    /// free cell follows its home.
-    fn place(&mut self, cell: Cell) -> bool {
-        let home = self.home(cell.hash());
-        let Some(run) = self.cells.get_mut(home..) else {
+    /// Inserts an item so that the table stays sorted by hash, shifting larger hashes forward by
+    /// one bucket. Returns `false` if probing reaches the end of the table without finding a free
+    /// bucket.
+    fn try_insert(&mut self, bucket: Bucket) -> bool {
+        let start = self.ideal_bucket(bucket.hash());
+        let Some(run) = self.buckets.get_mut(start..) else {
             return false;
         };
-        let Some(free) = run.iter().position(|cell| cell.is_empty()) else {
+        let Some(free) = run.iter().position(|bucket| bucket.is_empty()) else {
             return false;
         };
         let Some(run) = run.get_mut(..=free) else {
@@ -123,25 +132,26 @@ impl Segment {
         };
         let at = run
             .iter()
-            .position(|other| other.is_empty() || *other > cell);
+            .position(|other| other.is_empty() || *other > bucket);
         if let Some(moved) = at.and_then(|at| run.get_mut(at..)) {
             moved.rotate_right(1);
             if let Some(first) = moved.first_mut() {
-                *first = cell;
+                *first = bucket;
             }
         }
         true
     }
 
-    /// Reallocates with `size` cells, or with more if a probe sequence would run past the margin.
+    /// Rebuilds the table with `size` buckets. Uses more buckets if collisions would otherwise push
+    /// an item past the end of the table.
     fn resize(&mut self, mut size: usize) {
         loop {
             let mut new = Self {
-                cells: vec![Cell::EMPTY; size],
+                buckets: vec![Bucket::EMPTY; size],
                 ..*self
             };
-            let mut cells = self.cells.iter().filter(|cell| !cell.is_empty());
-            if cells.all(|&cell| new.place(cell)) {
+            let mut buckets = self.buckets.iter().filter(|bucket| !bucket.is_empty());
+            if buckets.all(|&bucket| new.try_insert(bucket)) {
                 *self = new;
                 return;
             }
@@ -149,106 +159,117 @@ impl Segment {
         }
     }
 
-    /// Removes a cell, and shrinks the segment if it is mostly empty.
-    pub(super) fn remove(&mut self, cell: Cell) {
-        let home = self.home(cell.hash());
-        let run = self.cells.iter().skip(home);
+    /// Removes an item, and shrinks the table if it is less than a third full.
+    pub(super) fn remove(&mut self, bucket: Bucket) {
+        let start = self.ideal_bucket(bucket.hash());
+        let run = self.buckets.iter().skip(start);
         let Some(found) = run
-            .take_while(|cell| !cell.is_empty())
-            .position(|&other| other == cell)
+            .take_while(|bucket| !bucket.is_empty())
+            .position(|&other| other == bucket)
         else {
             return;
         };
-        self.close(home + found);
+        self.shift_back(start + found);
         self.len -= 1;
-        let (len, cells) = (self.len as usize, self.cells.len());
+        let (len, buckets) = (self.len as usize, self.buckets.len());
         if len == 0 {
-            self.cells = Vec::new();
-        } else if cells > CELLS_MIN + MARGIN && len < cells / 3 {
-            self.resize(cells_for(len + len / 3));
+            self.buckets = Vec::new();
+        } else if buckets > BUCKETS_MIN + OVERFLOW_BUCKETS && len < buckets / 3 {
+            self.resize(buckets_for(len + len / 3));
         }
     }
 
-    /// Closes the gap at `at` by shifting the following displaced cells back by one.
-    fn close(&mut self, at: usize) {
-        let rest = self.cells.get(at + 1..).unwrap_or_default();
-        let displaced =
-            |(i, cell): &(usize, &Cell)| !cell.is_empty() && self.home(cell.hash()) < at + 1 + i;
+    /// Empties the bucket at `at` by backward-shift deletion: the following items that collisions
+    /// had displaced each move back by one bucket.
+    fn shift_back(&mut self, at: usize) {
+        let rest = self.buckets.get(at + 1..).unwrap_or_default();
+        let displaced = |(i, bucket): &(usize, &Bucket)| {
+            !bucket.is_empty() && self.ideal_bucket(bucket.hash()) < at + 1 + i
+        };
         let moving = rest.iter().enumerate().take_while(displaced).count();
-        if let Some(run) = self.cells.get_mut(at..=at + moving) {
+        if let Some(run) = self.buckets.get_mut(at..=at + moving) {
             run.rotate_left(1);
             if let Some(last) = run.last_mut() {
-                *last = Cell::EMPTY;
+                *last = Bucket::EMPTY;
             }
         }
     }
 
-    /// Splits off the hashes whose next bit is set. Returns the new segment and its lowest hash.
+    /// Splits the segment in two by the first hash bit after the shared prefix. Members with that
+    /// bit set move to a new segment, which is returned with the lowest hash that it covers.
     pub(super) fn split(&mut self) -> (Self, u32) {
-        let all = core::mem::take(&mut self.cells);
+        let all = core::mem::take(&mut self.buckets);
         let bit = 1 << (31 - self.depth);
         let any = all
             .iter()
-            .find(|cell| !cell.is_empty())
-            .map_or(0, |cell| cell.hash());
+            .find(|bucket| !bucket.is_empty())
+            .map_or(0, |bucket| bucket.hash());
         let first = (any & !(bit - 1)) | bit;
-        let cells = || all.iter().copied().filter(|cell| !cell.is_empty());
+        let buckets = || all.iter().copied().filter(|bucket| !bucket.is_empty());
         let depth = self.depth + 1;
-        *self = Self::of(depth, cells().filter(|cell| cell.hash() & bit == 0));
-        let sibling = Self::of(depth, cells().filter(|cell| cell.hash() & bit != 0));
+        *self = Self::of(depth, buckets().filter(|bucket| bucket.hash() & bit == 0));
+        let sibling = Self::of(depth, buckets().filter(|bucket| bucket.hash() & bit != 0));
         (sibling, first)
     }
 
-    fn of(depth: u32, cells: impl Iterator<Item = Cell> + Clone) -> Self {
+    fn of(depth: u32, buckets: impl Iterator<Item = Bucket> + Clone) -> Self {
         let mut segment = Self {
             depth,
             ..Self::default()
         };
-        segment.resize(cells_for(cells.clone().count()));
-        cells.for_each(|cell| segment.insert(cell));
+        segment.resize(buckets_for(buckets.clone().count()));
+        buckets.for_each(|bucket| segment.insert(bucket));
         segment
     }
 
-    /// Visits the members with the lowest hash that is at least `from`. Returns the next hash,
-    /// which may be beyond this segment.
-    pub(super) fn scan(&self, from: u32, mut visit: impl FnMut(Handle)) -> u64 {
+    /// Performs one scan step: finds the lowest stored hash that is at least `from`, and calls `f`
+    /// for each member with that hash. Returns the hash at which the scan continues, which may
+    /// belong to the next segment.
+    pub(super) fn scan(&self, from: u32, mut f: impl FnMut(Handle)) -> u64 {
         let shift = 32 - self.depth;
         let end = ((u64::from(from) >> shift) + 1) << shift;
-        let run = self.cells.get(self.home(from)..).unwrap_or_default();
+        let run = self
+            .buckets
+            .get(self.ideal_bucket(from)..)
+            .unwrap_or_default();
         let mut left = run
             .iter()
-            .filter(|cell| !cell.is_empty() && cell.hash() >= from);
+            .filter(|bucket| !bucket.is_empty() && bucket.hash() >= from);
         let Some(first) = left.next() else {
             return end;
         };
-        // Visit all members with the same hash together, because a cursor cannot separate them.
-        visit(first.handle());
-        for cell in left {
-            if cell.hash() != first.hash() {
-                return u64::from(cell.hash());
+        // Return all members with the same hash in one step. The cursor is only a hash value, so a
+        // scan cannot resume between two of them.
+        f(first.handle());
+        for bucket in left {
+            if bucket.hash() != first.hash() {
+                return u64::from(bucket.hash());
             }
-            visit(cell.handle());
+            f(bucket.handle());
         }
         end
     }
 }
 
-/// Returns the maximum number of items for `cells` cells: 90% of the home cells.
-const fn limit(cells: usize) -> usize {
-    let homes = cells.saturating_sub(MARGIN);
-    homes - homes / 10
+/// Returns the maximum number of items in a table of `buckets` buckets. The load factor is 90%, not
+/// counting the overflow buckets.
+const fn max_items(buckets: usize) -> usize {
+    let regular = buckets.saturating_sub(OVERFLOW_BUCKETS);
+    regular - regular / 10
 }
 
-/// Returns the smallest standard number of cells that holds `len` items.
-const fn cells_for(len: usize) -> usize {
-    let mut cells = CELLS_MIN + MARGIN;
-    while limit(cells) < len {
-        cells = next_size(cells);
+/// Returns the smallest table size, in buckets, that holds `len` items. Only sizes that
+/// [`next_size`] produces are considered.
+const fn buckets_for(len: usize) -> usize {
+    let mut buckets = BUCKETS_MIN + OVERFLOW_BUCKETS;
+    while max_items(buckets) < len {
+        buckets = next_size(buckets);
     }
-    cells
+    buckets
 }
 
-/// Returns the next larger number of cells, following the size classes of common allocators.
-const fn next_size(cells: usize) -> usize {
-    cells + (cells + 1).next_power_of_two() / 8
+/// Returns the next larger table size, in buckets. The steps follow the size classes of common
+/// allocators.
+const fn next_size(buckets: usize) -> usize {
+    buckets + (buckets + 1).next_power_of_two() / 8
 }

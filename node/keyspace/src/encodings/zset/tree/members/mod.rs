@@ -1,9 +1,10 @@
 //! Slab storage for the members and scores of a large sorted set.
 //!
-//! The hash index and the B+-tree refer to a member by a four-byte handle, which encodes a page and
-//! a slot within it. All slots of a page have the same size, so a freed slot fits a later member
-//! exactly, one allocation serves 256 members, and freeing millions of members takes only a few
-//! thousand deallocations.
+//! Members are stored in *pages* of up to 256 equally sized *slots* (unrelated to cluster slots).
+//! The hash index and the B+-tree refer to a member by a four-byte [`Handle`], which encodes its
+//! page and slot. A freed slot is reused for a later member of the same size class. Because one
+//! allocation serves 256 members, freeing millions of members takes only a few thousand
+//! deallocations.
 //!
 //! A slot is `[score, 8 bytes][length, 1 byte][member]`. Long members are allocated separately.
 
@@ -11,7 +12,8 @@ mod page;
 
 use page::{NONE, Page, SIZES, SLOTS, class_of};
 
-/// The identifier of a member, which is stable until the member is removed.
+/// The ID of a sorted set member, which encodes its position in the slab storage. It stays valid
+/// until the member is removed.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Handle(pub(super) u32);
 
@@ -29,13 +31,15 @@ impl Handle {
     }
 }
 
-/// Maximum number of pages. The highest handle is unused, because the index stores `handle + 1`.
+/// Maximum number of slab pages. It is one less than a `u32` member ID could address, because the
+/// hash index stores each ID plus one, which must not overflow.
 const PAGES_MAX: usize = (1 << 24) - 1;
 
 #[derive(Clone, Debug)]
 pub(super) struct Members {
     pages: Vec<Page>,
-    /// For each size class, the head of the list of pages with a free slot.
+    /// For each size class, the first page in a linked list of the slab pages that have a free
+    /// slot.
     open: [u32; SIZES],
     /// Memory usage of all pages, in bytes.
     bytes: usize,
@@ -61,7 +65,8 @@ impl Members {
         self.pages.len()
     }
 
-    /// Adds a member. Returns `None` if the roughly four billion handles are exhausted.
+    /// Stores a member with its score and returns its ID. Returns `None` if all of the roughly four
+    /// billion IDs are in use.
     pub(super) fn insert(&mut self, text: &[u8], score: f64) -> Option<Handle> {
         let class = class_of(text.len());
         let number = self.open_page(class)?;
@@ -77,7 +82,8 @@ impl Members {
         Some(Handle::new(number as usize, slot))
     }
 
-    /// Returns a page of this size class with a free slot, adding a page if necessary.
+    /// Returns the index of a slab page of this size class that has a free slot, adding a page if
+    /// necessary.
     fn open_page(&mut self, class: usize) -> Option<u32> {
         let open = self.open.get(class).copied().filter(|&page| page != NONE);
         if open.is_some() {
@@ -149,7 +155,8 @@ impl Members {
         }
     }
 
-    /// Frees the last page and its members. Returns `false` if there is none.
+    /// Frees one slab page with its members, as a step of freeing the sorted set incrementally.
+    /// Returns `false` if no page is left.
     pub(super) fn free_page(&mut self) -> bool {
         self.pages.pop().is_some()
     }
@@ -165,7 +172,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn lookup_by_handle_matches_model(
+        fn slab_returns_stored_member_and_score_after_random_inserts_and_removals(
             steps in prop::collection::vec((any::<bool>(), 0usize..400, 0usize..400), 1..1500),
         ) {
             let mut members = Members::default();
@@ -194,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn freed_slots_are_reused_before_adding_pages() {
+    fn slab_reuses_freed_space_before_allocating_new_pages() {
         let mut members = Members::default();
         let handles: Vec<_> = (0..1000u32)
             .map(|i| members.insert(&i.to_be_bytes(), 0.0).unwrap())
@@ -203,7 +210,10 @@ mod tests {
         for &handle in &handles {
             members.remove(handle);
         }
-        assert!(members.bytes() < 1000, "empty pages keep nothing");
+        assert!(
+            members.bytes() < 1000,
+            "empty pages must release their buffers"
+        );
         for i in 0..1000u32 {
             members.insert(&i.to_be_bytes(), 0.0).unwrap();
         }
@@ -211,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_per_member_is_close_to_slot_size() {
+    fn slab_uses_at_most_25_bytes_per_15_byte_member() {
         let mut members = Members::default();
         for i in 0..100_000u32 {
             members

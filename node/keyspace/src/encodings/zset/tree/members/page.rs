@@ -1,16 +1,19 @@
-//! A page: up to 256 slots of one size.
+//! A page of the slab that stores sorted set members: up to 256 equally sized slots, each of which
+//! holds one member and its score.
 
 pub(super) const SLOTS: usize = 256;
-/// Slot sizes are multiples of this number of bytes.
+/// The step between the slab's size classes: every slot size is a multiple of this many bytes.
 const STEP: usize = 8;
-/// The largest slot size in bytes, which keeps the length of an inline member within a `u8`.
+/// The largest slot size in bytes. A slot stores its member's length in one byte, so longer members
+/// are allocated separately.
 const SLOT_MAX: usize = 256;
 /// Number of size classes. Class 0 is for long members, which are allocated separately.
 pub(super) const SIZES: usize = SLOT_MAX / STEP + 1;
 const TEXT_AT: usize = 9;
-/// Offset of the member's bytes in a separate allocation, after the score.
+/// Byte offset of the member within the separate allocation of a long member. The 8-byte score
+/// comes first.
 const LONG_TEXT_AT: usize = 8;
-/// The end of a list of pages.
+/// The page index that marks the end of a linked list of pages.
 pub(super) const NONE: u32 = u32::MAX;
 
 /// Returns the size class for a member of `len` bytes.
@@ -19,13 +22,14 @@ pub(super) const fn class_of(len: usize) -> usize {
     if class < SIZES { class } else { 0 }
 }
 
-/// A page of slots of one size class.
+/// A slab page: up to 256 equally sized slots, each of which holds a member and its score.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     body: Body,
-    /// The next page of this size class that has free slots.
+    /// The index of the next page in the linked list of pages that have this size class and a free
+    /// slot.
     pub(super) next: u32,
-    /// The head of the list of freed slots.
+    /// The first slot in this page's free list. Each freed slot stores the index of the next one.
     free: u16,
     live: u16,
     pub(super) class: u8,
@@ -37,11 +41,12 @@ pub(super) struct Page {
 enum Body {
     /// Contiguous slots. The buffer grows on demand, up to 256 slots.
     Slots(Vec<u8>),
-    /// One allocation per long member. A free slot holds only the two-byte link to the next one.
+    /// Storage for members that are too long for a slab slot, with one allocation per member. A
+    /// freed item holds only the two-byte index of the next item in the free list.
     Long(Vec<Box<[u8]>>),
 }
 
-/// The end of the list of freed slots.
+/// The slot index that marks the end of a page's free list.
 const NO_SLOT: u16 = u16::MAX;
 
 impl Page {
@@ -142,7 +147,9 @@ impl Page {
             Body::Slots(slots) => {
                 let count = slots.len() / size;
                 if slots.capacity() < slots.len() + size {
-                    // Grow by half, so that a small set does not pay for 256 slots per size class.
+                    // Grow the buffer by 50% at a time. Allocating all 256 slots at once would
+                    // waste memory in a small sorted set, which has a page for each size class that
+                    // it uses.
                     let more = (count / 2).max(4).min(SLOTS - count);
                     slots.reserve_exact(more * size);
                 }

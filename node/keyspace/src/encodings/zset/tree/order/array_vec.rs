@@ -59,7 +59,7 @@ impl<T: Copy + Default, const N: usize> ArrayVec<T, N> {
         Some(item)
     }
 
-    /// Moves the items from `at` on to the end of `to`, which must have room.
+    /// Moves the items at indexes `at..` to the end of the vector `to`, which must have room.
     pub(super) fn move_tail(&mut self, at: usize, to: &mut Self) {
         let tail = self.as_slice().get(at..).unwrap_or_default();
         let (start, count) = (to.len(), tail.len());

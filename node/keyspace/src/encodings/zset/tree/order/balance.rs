@@ -5,12 +5,14 @@ use super::branch::{self, Branch};
 use super::leaf::{self, Leaf};
 
 /// A branch with at most this number of children tries to merge with a sibling.
-const FEW: usize = branch::CAPACITY / 3;
-/// Minimum number of free slots that a sibling needs to take members from a full leaf.
+const MERGE_THRESHOLD: usize = branch::CAPACITY / 3;
+/// A full leaf moves members to a sibling, instead of splitting, only if the sibling has room for
+/// at least this many members.
 const SPILL_MIN: usize = 8;
 
 impl Branch {
-    /// If child `at` is a full leaf and a sibling has room, balances the two and returns `true`.
+    /// Tries to avoid a split: if the child at index `at` is a full leaf and an adjacent leaf has
+    /// room, distributes their members evenly. Returns `true` if members were moved.
     pub(super) fn spill(&mut self, at: usize) -> bool {
         let count = |at: usize| self.counts.get(at).map_or(usize::MAX, |n| n as usize);
         let is_leaf = matches!(self.children.get(at), Some(Node::Leaf(_)));
@@ -70,7 +72,11 @@ impl Branch {
     }
 
     const fn few(&self) -> usize {
-        if self.above_leaves() { leaf::FEW } else { FEW }
+        if self.above_leaves() {
+            leaf::MERGE_THRESHOLD
+        } else {
+            MERGE_THRESHOLD
+        }
     }
 
     const fn most(&self) -> usize {

@@ -6,12 +6,14 @@ use super::array_vec::ArrayVec;
 use super::{Edge, Grown, Item, Node};
 use crate::encodings::zset::tree::members::Handle;
 
-/// Maximum number of children. Each of a branch's arrays then spans a few cache lines.
+/// Maximum number of children of an inner node. With this fan-out, each of the node's arrays spans
+/// only a few cache lines.
 pub(super) const CAPACITY: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Branch {
-    /// The first member of each child.
+    /// The score of the first member in each child's subtree. Together with `handles`, which
+    /// identifies those members, these are the node's search keys.
     scores: ArrayVec<f64, CAPACITY>,
     handles: ArrayVec<Handle, CAPACITY>,
     pub(super) counts: ArrayVec<u32, CAPACITY>,
@@ -40,7 +42,8 @@ impl Branch {
         self.children.len()
     }
 
-    /// Prefetches only the start of each array, because most branches have few children.
+    /// Prefetches this node into the CPU cache. Only the start of each array is fetched, because
+    /// most inner nodes have few children.
     pub(super) fn prefetch(&self) {
         prefetch(core::ptr::from_ref(&self.scores));
         prefetch(core::ptr::from_ref(&self.handles));
@@ -69,8 +72,9 @@ impl Branch {
         self.children.get(at)
     }
 
-    /// Returns the last child whose first member satisfies `before`, and the number of members in
-    /// earlier children. Returns `None` if there is no such child.
+    /// Finds the child in which a binary search continues: the last one whose first member
+    /// satisfies the predicate `before`. Returns the total number of members in earlier children
+    /// and that child, or `None` if no child qualifies.
     #[inline]
     pub(super) fn seek(&self, before: &mut impl FnMut(Item) -> bool) -> Option<(usize, &Node)> {
         let (mut low, mut high) = (0, self.len());
@@ -99,7 +103,8 @@ impl Branch {
         None
     }
 
-    /// Like [`Self::child_with`], for an insertion. At a boundary, prefers the earlier child.
+    /// Returns the index of the child that receives an insertion at `rank`, and the rank within
+    /// that child. If `rank` falls between two children, chooses the left one.
     fn child_for(&self, rank: usize) -> (usize, usize) {
         match rank.checked_sub(1).map(|before| self.child_with(before)) {
             None => (0, 0),
@@ -188,7 +193,7 @@ impl Branch {
         Some(item)
     }
 
-    /// Moves the children from `at` on to the end of another branch, which must have room.
+    /// Moves the children at indexes `at..` to the end of the branch `to`, which must have room.
     pub(super) fn move_tail(&mut self, at: usize, to: &mut Self) {
         self.scores.move_tail(at, &mut to.scores);
         self.handles.move_tail(at, &mut to.handles);
@@ -210,7 +215,8 @@ impl Branch {
         child.is_some_and(|child| child.rescore(inside, score))
     }
 
-    /// Frees the last leaf, or the last branch if it is empty. Returns `false` if nothing remains.
+    /// Frees one node of this subtree, as a step of incremental freeing: the last leaf, or an inner
+    /// node that has become empty. Returns `false` if no child is left.
     pub(super) fn free_leaf(&mut self) -> bool {
         if let Some(Node::Branch(branch)) = self.children.last_mut()
             && branch.free_leaf()
@@ -229,13 +235,13 @@ fn set<T>(items: &mut [T], at: usize, value: T) {
 
 #[cfg(test)]
 impl Branch {
-    pub(super) fn check(&self, visit: &mut dyn FnMut(&Node)) {
+    pub(super) fn check(&self, f: &mut dyn FnMut(&Node)) {
         assert!(self.len() <= CAPACITY && !self.children.is_empty());
         for (at, child) in self.children.iter().enumerate() {
             assert_eq!(self.key(at), child.first());
             assert_eq!(self.counts.get(at), Some(child.count() as u32));
             assert!(child.count() > 0);
-            visit(child);
+            f(child);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A leaf of the B+-tree, which stores scores and member handles in sorted order.
+//! A leaf of a sorted set's B+-tree, which stores scores and member IDs in sorted order.
 
 use super::array_vec::ArrayVec;
 use super::{Edge, Item};
@@ -7,7 +7,7 @@ use crate::encodings::zset::tree::members::Handle;
 /// Maximum number of members. A leaf then takes 768 bytes, which is an allocator size class.
 pub(super) const CAPACITY: usize = 63;
 /// A leaf with at most this number of members tries to merge with a sibling.
-pub(super) const FEW: usize = CAPACITY / 3;
+pub(super) const MERGE_THRESHOLD: usize = CAPACITY / 3;
 
 const _: () = assert!(size_of::<Leaf>() == 768);
 
@@ -35,7 +35,8 @@ impl Leaf {
         self.handles.as_slice()
     }
 
-    /// Returns the number of leading members that satisfy `before`.
+    /// Returns the index of the first member for which `before` returns `false`, like
+    /// `slice::partition_point`.
     #[inline]
     pub(super) fn seek(&self, mut before: impl FnMut(Item) -> bool) -> usize {
         let (mut low, mut high) = (0, self.len());
@@ -86,8 +87,9 @@ impl Leaf {
         })
     }
 
-    /// Updates a score in place and returns `true`, if both neighbors are in this leaf and the new
-    /// score is strictly between theirs.
+    /// Tries to change the score of the member at index `at` without moving the member. Returns
+    /// `true` on success, which requires that both adjacent members are in this leaf and that the
+    /// new score is strictly between their scores.
     pub(super) fn rescore(&mut self, at: usize, score: f64) -> bool {
         let neighbors = (
             at.checked_sub(1).and_then(|left| self.scores.get(left)),
@@ -103,7 +105,7 @@ impl Leaf {
         stays
     }
 
-    /// Moves the members from `at` on to the end of another leaf, which must have room.
+    /// Moves the members at indexes `at..` to the end of the leaf `to`, which must have room.
     pub(super) fn move_tail(&mut self, at: usize, to: &mut Self) {
         self.scores.move_tail(at, &mut to.scores);
         self.handles.move_tail(at, &mut to.handles);

@@ -1,11 +1,13 @@
-//! The order of a large sorted set: a B+-tree with subtree counts, for rank queries.
+//! The B+-tree that keeps a large sorted set in order. Inner nodes store the size of each subtree,
+//! so members can be accessed by rank.
 //!
-//! The tree behaves like a sequence: modifications take a rank, and a rank is found by a binary
-//! search with a predicate. One search function thus serves member lookups, score ranges and
-//! lexicographical ranges. A range is an interval of ranks.
+//! The tree behaves like a sorted array: members are inserted and removed by rank, and a rank is
+//! found by a binary search with a predicate. The same search function serves member lookups, score
+//! ranges and lexicographical ranges, all of which reduce to ranks.
 //!
-//! A leaf holds up to 63 pairs of a score and a handle, of 12 bytes each. A full leaf moves members
-//! to a sibling before it splits, and insertions at either end of the tree produce full leaves.
+//! A leaf holds up to 63 items of 12 bytes, each a score and a member ID. To keep leaves full, a
+//! full leaf moves members to a sibling before it splits, and an insertion at either end of the
+//! tree starts a new leaf instead of splitting one in half.
 
 mod array_vec;
 mod balance;
@@ -48,7 +50,8 @@ impl Default for Node {
     }
 }
 
-/// Whether a node is on the leftmost or the rightmost path of the tree.
+/// Whether a node is the first or the last node on its level of the tree. Such nodes split
+/// unevenly, so that inserting in sorted order leaves full nodes behind.
 #[derive(Clone, Copy, Debug)]
 struct Edge {
     first: bool,
@@ -58,7 +61,7 @@ struct Edge {
 /// Whether an insertion split a node.
 enum Grown {
     No,
-    /// The new right sibling.
+    /// The node was split. Holds the new right sibling, which the parent must insert.
     Split(Node),
 }
 
@@ -72,7 +75,7 @@ impl Order {
         (self.leaves + 1) * size_of::<Leaf>() + self.branches * Branch::BYTES
     }
 
-    /// Returns the number of leaves minus one.
+    /// Returns the number of leaves, not counting the one that an empty tree starts with.
     pub(super) const fn leaves(&self) -> usize {
         self.leaves
     }
@@ -84,7 +87,8 @@ impl Order {
         }
     }
 
-    /// Returns the number of leading members that satisfy `before`, like `slice::partition_point`.
+    /// Returns the rank of the first member for which `before` returns `false`, like
+    /// `slice::partition_point`.
     #[inline]
     pub(super) fn seek(&self, mut before: impl FnMut(Item) -> bool) -> usize {
         let (mut node, mut rank) = (&self.root, 0);
@@ -162,13 +166,15 @@ impl Order {
         Some(item)
     }
 
-    /// Updates the score at `rank` in place, if that certainly preserves the order. Otherwise
-    /// returns `false`, and the caller must remove and reinsert the member.
+    /// Tries to change the score of the member at `rank` without moving the member. Returns `false`
+    /// if the new score might change the order; the caller must then remove and reinsert the
+    /// member.
     pub(super) fn rescore(&mut self, rank: usize, score: f64) -> bool {
         self.root.rescore(rank, score)
     }
 
-    /// Frees about one leaf, leaving the tree unusable. Returns `false` if nothing remains.
+    /// Frees one node, as a step of freeing the tree incrementally. The tree is unusable
+    /// afterwards. Returns `false` if nothing is left to free.
     pub(super) fn free_leaf(&mut self) -> bool {
         self.len = 0;
         let Node::Branch(branch) = &mut self.root else {
@@ -190,7 +196,7 @@ impl Node {
         }
     }
 
-    /// Returns the first member. Only the root of an empty tree has none.
+    /// Returns the first member of this subtree. Returns `None` only for the root of an empty tree.
     fn first(&self) -> Option<Item> {
         match self {
             Self::Leaf(leaf) => leaf.get(0),
@@ -198,7 +204,8 @@ impl Node {
         }
     }
 
-    /// Inserts a member at `rank`. `created` counts the new leaves and branches.
+    /// Inserts a member at `rank` within this subtree. Adds the numbers of newly allocated leaves
+    /// and branches to `created.0` and `created.1`.
     fn insert(
         &mut self,
         rank: usize,
@@ -224,7 +231,8 @@ impl Node {
         }
     }
 
-    /// Removes the member at `rank`. `freed` counts the freed leaves and branches.
+    /// Removes the member at `rank` within this subtree. Adds the numbers of freed leaves and
+    /// branches to `freed.0` and `freed.1`.
     fn remove(&mut self, rank: usize, freed: &mut (usize, usize)) -> Option<Item> {
         match self {
             Self::Leaf(leaf) => leaf.remove(rank),

@@ -1,4 +1,4 @@
-//! Compares the B+-tree with a `Vec` model.
+//! Tests that compare the sorted set's B+-tree with a `Vec`.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,8 @@ fn item(n: u32) -> Item {
     }
 }
 
-/// Checks that all leaves have the same depth and that each branch matches its non-empty children.
+/// Asserts the B+-tree invariants: all leaves are at the same depth, no child is empty, and each
+/// branch stores the correct first member and member count for each child.
 fn check(node: &Node, depth: usize, leaves_at: &mut Option<usize>, found: &mut (usize, usize)) {
     match node {
         Node::Leaf(_) => {
@@ -39,7 +40,7 @@ fn all(order: &Order) -> Vec<u32> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
     #[test]
-    fn tree_matches_vec_model(
+    fn btree_contents_match_vec_after_random_inserts_and_removals(
         runs in prop::collection::vec((any::<u16>(), 0u8..6, 1usize..400), 1..40),
     ) {
         let mut order = Order::default();
@@ -75,7 +76,7 @@ proptest! {
     }
 
     #[test]
-    fn seek_returns_partition_point(count in 0u32..5000, point in 0u32..10_001) {
+    fn seek_returns_rank_of_first_member_that_fails_predicate(count in 0u32..5000, point in 0u32..10_001) {
         let mut order = Order::default();
         for n in 0..count {
             order.insert(order.len(), item(n * 2));
@@ -117,7 +118,7 @@ fn random_inserts_fill_leaves_above_78_percent() {
 }
 
 #[test]
-fn rescore_succeeds_only_between_neighbor_scores() {
+fn in_place_score_update_succeeds_only_between_scores_of_adjacent_members() {
     let mut order = Order::default();
     for n in 0..1000 {
         order.insert(order.len(), item(n));
@@ -127,12 +128,15 @@ fn rescore_succeeds_only_between_neighbor_scores() {
     for score in [499.0, 501.0, 7.0, f64::INFINITY] {
         assert!(!order.rescore(500, score));
     }
-    assert!(!order.rescore(0, -1.0), "its branch would have to know");
+    assert!(
+        !order.rescore(0, -1.0),
+        "the first member of a leaf is cached in its parent"
+    );
     assert!(!order.rescore(1000, 1.0));
 }
 
 #[test]
-fn free_leaf_frees_tree_incrementally() {
+fn freeing_btree_incrementally_takes_at_least_one_step_per_leaf() {
     let mut order = Order::default();
     for n in 0..10_000 {
         order.insert(order.len(), item(n));

@@ -8,7 +8,8 @@ use crate::encodings::zset::tree::members::Handle;
 #[derive(Clone, Debug)]
 pub(in crate::encodings::zset::tree) struct Walk<'o> {
     order: &'o Order,
-    /// The rank of the next member. Wraps below zero at the end of a descending iteration.
+    /// The rank of the next member. After a descending iteration has returned rank 0, this wraps
+    /// around to `usize::MAX`, which ends the iteration.
     next: usize,
     down: bool,
     leaf: Option<&'o Leaf>,
@@ -29,7 +30,8 @@ impl<'o> Walk<'o> {
 }
 
 impl Walk<'_> {
-    /// Returns the handle that is `steps` members ahead, if it is in the current leaf.
+    /// Returns the ID of the member that is `steps` positions ahead in the iteration, for
+    /// prefetching. Returns `None` if that member is not in the current leaf.
     #[inline]
     pub(in crate::encodings::zset::tree) fn ahead(&self, steps: usize) -> Option<Handle> {
         let at = if self.down {
@@ -49,7 +51,8 @@ impl Iterator for Walk<'_> {
         let item = match self.leaf.and_then(|leaf| leaf.get(self.at)) {
             Some(item) => item,
             None => {
-                // Leaves are not linked, so search from the root. This happens once per leaf.
+                // The iteration needs the next leaf. Leaves have no sibling pointers, so find it
+                // from the root, which costs one search per leaf.
                 let (leaf, at) = self.order.leaf_at(self.next)?;
                 self.leaf = Some(leaf);
                 self.at = at;
