@@ -22,8 +22,8 @@ impl Cursor {
     /// The cursor that starts a scan, and that is returned when the scan is complete.
     pub(crate) const END: Self = Self(0);
 
-    /// Parses a cursor like C's `strtoul`, but rejects leading whitespace. The range is not
-    /// checked: an out-of-range cursor ends the scan.
+    /// Parses a cursor argument as C's `strtoul` would, except that leading whitespace is rejected.
+    /// Any 64-bit value is accepted; one that is not a valid position simply ends the scan.
     pub(crate) fn parse(arg: &[u8]) -> Result<Self, Refusal> {
         let (negative, digits) = match arg {
             [b'-', digits @ ..] => (true, digits),
@@ -111,7 +111,8 @@ impl<'a> ScanOptions<'a> {
         Ok(options)
     }
 
-    /// Returns the number of reply elements per hash field or sorted set member.
+    /// Returns the number of reply elements per hash field or sorted set member: one with NOVALUES
+    /// or NOSCORES, and otherwise two.
     pub(crate) const fn parts(&self) -> usize {
         if self.names_only { 1 } else { 2 }
     }
@@ -130,12 +131,13 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
-/// Calls `visit` for roughly COUNT entries of `table` from `cursor` on. Returns the next cursor.
+/// Performs one scan step on a hash table: calls `f` for roughly COUNT entries, starting at
+/// `cursor`. Returns the next cursor.
 pub(crate) fn scan_table<'t>(
     table: &'t Table,
     cursor: Cursor,
     options: &ScanOptions<'_>,
-    visit: &mut dyn FnMut(&'t Entry),
+    f: &mut dyn FnMut(&'t Entry),
 ) -> Cursor {
     let mut position = match cursor.0 {
         known @ 0..END => mirrored(known),
@@ -146,7 +148,7 @@ pub(crate) fn scan_table<'t>(
         examined += 1;
         position = table.scan(position, &mut |entry| {
             examined += 1;
-            visit(entry);
+            f(entry);
         });
     }
     if position < END {

@@ -1,4 +1,4 @@
-//! BITCOUNT.
+//! The BITCOUNT command.
 
 use super::range::{Unit, resolve};
 use super::words::count_ones;
@@ -7,7 +7,7 @@ use crate::ctx::Ctx;
 use crate::refusal::Refusal;
 use shoal_resp::Args;
 
-/// BITCOUNT key [start [end [BYTE | BIT]]]
+/// Implements `BITCOUNT key [start [end [BYTE | BIT]]]`.
 pub(crate) fn bitcount(ctx: &mut Ctx<'_>) {
     let outcome = try_bitcount(ctx);
     ctx.conclude(outcome);
@@ -16,7 +16,7 @@ pub(crate) fn bitcount(ctx: &mut Ctx<'_>) {
 fn try_bitcount(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, args) = (ctx.access(), ctx.args);
     let Some(entry) = ctx.keyspace.read(access, ctx.arg(1), ctx.effects) else {
-        // A missing key counts as 0, even if the range arguments are invalid.
+        // BITCOUNT replies 0 for a missing key without validating the range arguments.
         ctx.reply.integer(0);
         return Ok(());
     };

@@ -2,7 +2,7 @@
 
 use super::bit_offset;
 use super::field_ops::{Change, Field, Overflow};
-use crate::commands::strings::blank;
+use crate::commands::strings::zero_filled;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
@@ -11,38 +11,38 @@ use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use shoal_resp::ReplyWriter;
 
-/// A GET, SET or INCRBY subcommand.
-struct Step {
+/// One GET, SET or INCRBY subcommand of a BITFIELD command.
+struct Subcommand {
     field: Field,
-    /// `None` for GET.
+    /// The write that a SET or INCRBY subcommand performs, or `None` for GET.
     change: Option<Change>,
     overflow: Overflow,
 }
 
-/// BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value |
-/// INCRBY type offset by ...]
+/// Implements `BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value |
+/// INCRBY type offset by ...]`.
 pub(crate) fn bitfield(ctx: &mut Ctx<'_>) {
-    let outcome = parse(ctx).and_then(|steps| match end_of_writes(&steps) {
-        Some(end) => write(ctx, &steps, end),
-        None => read(ctx, &steps),
+    let outcome = parse(ctx).and_then(|subcommands| match end_of_writes(&subcommands) {
+        Some(end) => write(ctx, &subcommands, end),
+        None => read(ctx, &subcommands),
     });
     ctx.conclude(outcome);
 }
 
-/// BITFIELD_RO key [GET type offset ...]
+/// Implements `BITFIELD_RO key [GET type offset ...]`.
 pub(crate) fn bitfield_ro(ctx: &mut Ctx<'_>) {
-    let outcome = parse(ctx).and_then(|steps| {
-        if end_of_writes(&steps).is_some() {
+    let outcome = parse(ctx).and_then(|subcommands| {
+        if end_of_writes(&subcommands).is_some() {
             let text = "ERR BITFIELD_RO only supports the GET subcommand";
             return Err(Refusal::Text(text));
         }
-        read(ctx, &steps)
+        read(ctx, &subcommands)
     });
     ctx.conclude(outcome);
 }
 
-fn parse(ctx: &Ctx<'_>) -> Result<Vec<Step>, Refusal> {
-    let mut steps = Vec::new();
+fn parse(ctx: &Ctx<'_>) -> Result<Vec<Subcommand>, Refusal> {
+    let mut subcommands = Vec::new();
     let mut overflow = Overflow::Wrap;
     let mut at = 2;
     while at < ctx.args.len() {
@@ -68,43 +68,48 @@ fn parse(ctx: &Ctx<'_>) -> Result<Vec<Step>, Refusal> {
             None => None,
         };
         at += if change.is_some() { 4 } else { 3 };
-        steps.push(Step {
+        subcommands.push(Subcommand {
             field,
             change,
             overflow,
         });
     }
-    Ok(steps)
+    Ok(subcommands)
 }
 
-/// Returns the string length in bytes that all writes need, or `None` if every step is a GET.
-fn end_of_writes(steps: &[Step]) -> Option<usize> {
-    let writes = steps.iter().filter(|step| step.change.is_some());
-    writes.map(|step| step.field.end_byte()).max()
+/// Returns the length in bytes that the string must have for all SET and INCRBY subcommands, or
+/// `None` if there are only GET subcommands.
+fn end_of_writes(subcommands: &[Subcommand]) -> Option<usize> {
+    let writes = subcommands
+        .iter()
+        .filter(|subcommand| subcommand.change.is_some());
+    writes.map(|subcommand| subcommand.field.end_byte()).max()
 }
 
-fn read(ctx: &mut Ctx<'_>, steps: &[Step]) -> Outcome {
+fn read(ctx: &mut Ctx<'_>, subcommands: &[Subcommand]) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let mut digits = itoa::Buffer::new();
     let text = match ctx.keyspace.read(access, key, ctx.effects) {
         Some(entry) => text_of(entry, &mut digits)?,
         None => b"",
     };
-    ctx.reply.array(steps.len());
-    for step in steps {
-        ctx.reply.integer(step.field.read(text));
+    ctx.reply.array(subcommands.len());
+    for subcommand in subcommands {
+        ctx.reply.integer(subcommand.field.read(text));
     }
     Ok(())
 }
 
-fn write(ctx: &mut Ctx<'_>, steps: &[Step], end: usize) -> Outcome {
+fn write(ctx: &mut Ctx<'_>, subcommands: &[Subcommand], end: usize) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     let (location, grown) = ensure_len(ctx, key, location, end)?;
-    ctx.reply.array(steps.len());
+    ctx.reply.array(subcommands.len());
     let reply = &mut ctx.reply;
     let changed = ctx.keyspace.edit(location, |entry| {
-        let results = steps.iter().map(|step| run(entry, step, reply));
+        let results = subcommands
+            .iter()
+            .map(|subcommand| run(entry, subcommand, reply));
         results
             .filter(|result| *result == Effect::Changed || (grown && *result == Effect::Unchanged))
             .count()
@@ -114,7 +119,8 @@ fn write(ctx: &mut Ctx<'_>, steps: &[Step], end: usize) -> Outcome {
     if changed > 0 {
         ctx.notify(EventClass::STRING, "setbit", key);
     }
-    // Propagate even if the string only grew, so that replicas have the same length.
+    // Extending the string counts as a change even if no field changed. The command is then still
+    // propagated, so the string has the same length on replicas.
     ctx.effects.changed(changed.max(grown.into()) as u64);
     Ok(())
 }
@@ -129,7 +135,7 @@ fn ensure_len(
 ) -> Result<(Location, bool), Refusal> {
     let access = ctx.access();
     let Some(entry) = ctx.keyspace.entry(location) else {
-        ctx.insert(location, key, blank(key, end));
+        ctx.insert(location, key, zero_filled(key, end));
         return Ok((ctx.keyspace.locate(access, key), true));
     };
     let len = text_of(entry, &mut itoa::Buffer::new())?.len();
@@ -141,23 +147,24 @@ fn ensure_len(
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Effect {
     Read,
-    /// The step wrote the value that the field already had.
+    /// The subcommand wrote the value that the field already had.
     Unchanged,
-    /// The step wrote a different value.
+    /// The subcommand wrote a different value.
     Changed,
 }
 
-/// Executes a step and writes its reply. The string must already be long enough.
-fn run(entry: &mut Entry, step: &Step, reply: &mut ReplyWriter<'_>) -> Effect {
-    let field = step.field;
+/// Executes one BITFIELD subcommand and writes its reply. The string must already be long enough to
+/// contain the field.
+fn run(entry: &mut Entry, subcommand: &Subcommand, reply: &mut ReplyWriter<'_>) -> Effect {
+    let field = subcommand.field;
     let mut digits = itoa::Buffer::new();
     let text = entry.string(&mut digits).unwrap_or_default();
     let old = field.read(text);
-    let Some(change) = step.change else {
+    let Some(change) = subcommand.change else {
         reply.integer(old);
         return Effect::Read;
     };
-    let Some(new) = field.changed(old, change, step.overflow) else {
+    let Some(new) = field.changed(old, change, subcommand.overflow) else {
         reply.null();
         return Effect::Read;
     };

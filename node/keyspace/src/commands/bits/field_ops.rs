@@ -4,7 +4,7 @@ use crate::commands::is_word;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// Maximum number of bytes that a field spans: 64 bits that are not byte-aligned.
+/// Maximum number of bytes that a field can overlap, reached by 64 bits that are not byte-aligned.
 const FIELD_BYTES_MAX: usize = 9;
 
 /// The OVERFLOW policy for a result that does not fit in its field.
@@ -93,12 +93,14 @@ impl Field {
         u64::MAX >> (u64::BITS - self.width)
     }
 
-    /// Returns the number of bits to the right of the field in [`Self::window`].
+    /// Returns the right shift that moves the field to the lowest bits of the `u128` that
+    /// [`Self::window`] loads.
     const fn shift(&self) -> u32 {
         u128::BITS - (self.at % 8) as u32 - self.width
     }
 
-    /// Returns the zero-padded string from `first_byte` on as a left-aligned big-endian integer.
+    /// Loads the bytes that contain the field into a big-endian `u128`, with the field's first byte
+    /// as the most significant one. Bytes past the end of the string read as zero.
     fn window(&self, text: &[u8]) -> u128 {
         let text = text.get(self.first_byte()..).unwrap_or_default();
         let mut bytes = [0; 16];
@@ -122,7 +124,8 @@ impl Field {
         }
     }
 
-    /// Returns the byte offset and the bytes to write there to set the field to `value`.
+    /// Computes the edit that sets the field to `value`. Returns a byte offset in the string and
+    /// the bytes to write there, in which the bits around the field keep their values from `text`.
     pub(super) fn written(&self, text: &[u8], value: i64) -> (usize, FieldBytes) {
         let bits = u128::from(value as u64 & self.mask()) << self.shift();
         let others = self.window(text) & !(u128::from(self.mask()) << self.shift());
@@ -153,8 +156,11 @@ impl Field {
         }
     }
 
-    /// Returns the bound that `value + by` exceeds, if any. The subtractions wrap as in Redis, so
-    /// setting a narrow field to a value far below its minimum yields the maximum.
+    /// Checks whether `value + by` overflows the signed field, and if so returns the limit to
+    /// saturate to.
+    ///
+    /// The intermediate subtractions wrap, as they do in Redis. As a result, setting a narrow field
+    /// to a value far below its minimum saturates to the maximum.
     const fn exceeded_signed_bound(&self, value: i64, by: i64) -> Option<i64> {
         let max = (self.mask() >> 1) as i64;
         let min = -max - 1;
@@ -171,7 +177,8 @@ impl Field {
 
     const fn exceeded_unsigned_bound(&self, value: i64, by: i64) -> Option<i64> {
         let max = self.mask() as i64;
-        // A negative SET value is treated as a very large unsigned one.
+        // Redis reads a negative SET value as a very large unsigned number, so it saturates to the
+        // maximum rather than to zero.
         if value < 0 || value > max || (by > 0 && by > max - value) {
             Some(max)
         } else if by < 0 && by < -value {
@@ -197,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn of_type_accepts_only_i1_to_i64_and_u1_to_u63() {
+    fn bitfield_type_parser_accepts_only_i1_to_i64_and_u1_to_u63() {
         for name in ["i1", "i64", "u1", "u63"] {
             assert!(Field::of_type(name.as_bytes()).is_ok(), "{name}");
         }

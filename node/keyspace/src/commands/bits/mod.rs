@@ -19,7 +19,8 @@ use crate::ctx::Ctx;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// Parses a bit offset. If `width` is given, `#N` means `N * width`.
+/// Parses a bit offset argument. BITFIELD passes the field's `width` in bits, which also allows the
+/// form `#N` for the offset `N * width`.
 fn bit_offset(ctx: &Ctx<'_>, text: &[u8], width: Option<u32>) -> Result<u64, Refusal> {
     let offset = match (text, width) {
         ([b'#', number @ ..], Some(width)) => {

@@ -1,4 +1,4 @@
-//! BITOP.
+//! The BITOP command.
 
 use crate::commands::strings::store_computed;
 use crate::commands::{Outcome, is_word, text_of};
@@ -14,7 +14,7 @@ enum Operation {
     Not,
     /// Bits set in the first source and in no other.
     Diff,
-    /// Bits set in any other source but not in the first.
+    /// Bits that are clear in the first source and set in at least one other source.
     Diff1,
     /// Bits set in the first source and in at least one other.
     AndOr,
@@ -22,7 +22,7 @@ enum Operation {
     One,
 }
 
-/// BITOP AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE destination key [key ...]
+/// Implements `BITOP AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE destination key [key ...]`.
 pub(crate) fn bitop(ctx: &mut Ctx<'_>) {
     let outcome = try_bitop(ctx);
     ctx.conclude(outcome);
@@ -77,8 +77,8 @@ fn parse(word: &[u8]) -> Result<Operation, Refusal> {
 }
 
 impl Operation {
-    /// Returns whether Redis 7.0 and Valkey implement the operation. If they do not, its result is
-    /// propagated instead of the command.
+    /// Returns whether Redis 7.0 and Valkey also implement this operation. Other operations are
+    /// replicated as a SET or DEL of the destination, so that such replicas can apply them.
     const fn is_portable(self) -> bool {
         matches!(self, Self::And | Self::Or | Self::Xor | Self::Not)
     }
@@ -93,7 +93,8 @@ impl Operation {
 fn combine_all(ctx: &mut Ctx<'_>, operation: Operation) -> Result<Vec<u8>, Refusal> {
     let access = ctx.access();
     let mut result: Option<Vec<u8>> = None;
-    // The union of all sources but the first; for ONE, the bits set in more than one source.
+    // For DIFF, DIFF1 and ANDOR, this accumulates the OR of all sources except the first. For ONE,
+    // it accumulates the bits that are set in more than one source.
     let mut others = Vec::new();
     for key in ctx.args.iter().skip(3) {
         let mut digits = itoa::Buffer::new();
@@ -155,7 +156,8 @@ fn combine(operation: Operation, result: &mut Vec<u8>, source: &[u8]) {
             pairs.for_each(|(a, b)| *a ^= b);
             result.extend_from_slice(more);
         }
-        // `combine_all` implements these separately.
+        // These operations never reach this function. `combine_all` computes NOT itself, and builds
+        // DIFF1 and ANDOR from the other operations.
         Operation::Not | Operation::Diff1 | Operation::AndOr => {}
     }
 }
@@ -169,7 +171,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn combine_matches_bytewise_model(a in vec(any::<u8>(), 0..50), b in vec(any::<u8>(), 0..50)) {
+        fn bitop_on_strings_of_different_lengths_matches_bytewise_result_with_zero_padding(a in vec(any::<u8>(), 0..50), b in vec(any::<u8>(), 0..50)) {
             let at = |bytes: &[u8], i: usize| bytes.get(i).copied().unwrap_or(0);
             for (operation, byte) in [
                 (Operation::And, (|a, b| a & b) as fn(u8, u8) -> u8),

@@ -1,4 +1,4 @@
-//! BITPOS.
+//! The BITPOS command.
 
 use super::range::{Unit, resolve};
 use super::words::find;
@@ -7,7 +7,7 @@ use crate::ctx::Ctx;
 use crate::refusal::Refusal;
 use shoal_resp::Args;
 
-/// BITPOS key bit [start [end [BYTE | BIT]]]
+/// Implements `BITPOS key bit [start [end [BYTE | BIT]]]`.
 pub(crate) fn bitpos(ctx: &mut Ctx<'_>) {
     let outcome = try_bitpos(ctx);
     ctx.conclude(outcome);
@@ -29,7 +29,8 @@ fn try_bitpos(ctx: &mut Ctx<'_>) -> Outcome {
     let text = text_of(entry, &mut digits)?;
     let at = range(args, text.len())?.and_then(|(first, last)| {
         let found = find(text, set, first, last);
-        // Without an `end` argument, the string counts as padded with zero bits.
+        // If no `end` argument was given, Redis treats the string as followed by zeros. A search
+        // for a 0 that finds none therefore returns the first bit past the end.
         let past_end = (!set && args.len() < 5).then_some(last + 1);
         found.or(past_end)
     });

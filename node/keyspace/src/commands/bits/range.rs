@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn resolve_handles_negative_and_out_of_range_indices() {
+    fn bit_range_counts_negative_indexes_from_end_and_clamps_to_string_length() {
         for (start, end, unit, expected) in [
             (0, -1, Unit::Byte, Some((0, 31))),
             (1, 2, Unit::Byte, Some((8, 23))),

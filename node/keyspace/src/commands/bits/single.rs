@@ -1,14 +1,14 @@
-//! SETBIT and GETBIT.
+//! The SETBIT and GETBIT commands.
 
 use super::bit_offset;
-use crate::commands::strings::blank;
+use crate::commands::strings::zero_filled;
 use crate::commands::{Outcome, text_of};
 use crate::ctx::Ctx;
 use crate::events::EventClass;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// SETBIT key offset value
+/// Implements `SETBIT key offset value`.
 pub(crate) fn setbit(ctx: &mut Ctx<'_>) {
     let outcome = try_setbit(ctx);
     ctx.conclude(outcome);
@@ -35,7 +35,7 @@ fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
     let was_set = old.is_some_and(|byte| byte & mask != 0);
     let byte = old.unwrap_or(0) & !mask | if set { mask } else { 0 };
     if !location.exists() {
-        ctx.insert(location, key, blank(key, at + 1));
+        ctx.insert(location, key, zero_filled(key, at + 1));
         location = ctx.keyspace.locate(access, key);
     }
     ctx.keyspace.edit(location, |entry| {
@@ -50,7 +50,7 @@ fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// GETBIT key offset
+/// Implements `GETBIT key offset`.
 pub(crate) fn getbit(ctx: &mut Ctx<'_>) {
     let outcome = try_getbit(ctx);
     ctx.conclude(outcome);

@@ -24,7 +24,8 @@ fn popcount(bytes: &[u8]) -> u64 {
     words.map(|word| u64::from(word.count_ones())).sum::<u64>() + rest.sum::<u64>()
 }
 
-/// Returns the offset of the first bit of `bytes` within `first..=last` that equals `set`.
+/// Returns the offset of the first 1 bit (or 0 bit, if `set` is false) of `bytes` within the bit
+/// offsets `first..=last`.
 pub(super) fn find(bytes: &[u8], set: bool, first: u64, last: u64) -> Option<u64> {
     let from = first as usize / 8;
     let (&head, rest) = bytes.get(from..)?.split_first()?;
@@ -67,7 +68,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn count_and_find_match_bitwise_model(
+        fn word_wise_bit_count_and_search_match_bit_by_bit_results(
             bytes in vec(prop_oneof![Just(0u8), Just(0xff), any::<u8>()], 1..40),
             ends in any::<(u16, u16)>(),
             set in any::<bool>(),
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn count_and_find_ignore_bits_past_end() {
+    fn bit_count_and_search_ignore_offsets_past_end_of_string() {
         assert_eq!(count_ones(b"\xff", 0, 100), 8);
         assert_eq!(count_ones(b"\xff", 8, 100), 0);
         assert_eq!(count_ones(b"", 0, 0), 0);

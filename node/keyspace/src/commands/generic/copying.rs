@@ -1,4 +1,4 @@
-//! RENAME, RENAMENX, COPY and MOVE.
+//! The RENAME, RENAMENX, COPY and MOVE commands.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -6,13 +6,13 @@ use crate::events::EventClass;
 use crate::keyspace::Access;
 use crate::refusal::Refusal;
 
-/// RENAME key newkey
+/// Implements `RENAME key newkey`.
 pub(crate) fn rename(ctx: &mut Ctx<'_>) {
     let outcome = try_rename(ctx).map(|_| ctx.reply.ok());
     ctx.conclude(outcome);
 }
 
-/// RENAMENX key newkey
+/// Implements `RENAMENX key newkey`.
 pub(crate) fn renamenx(ctx: &mut Ctx<'_>) {
     let outcome = try_renamenx(ctx);
     ctx.conclude(outcome);
@@ -61,7 +61,8 @@ fn notify_rename(ctx: &mut Ctx<'_>, from: &[u8], to: &[u8]) {
     ctx.notify(EventClass::GENERIC, "rename_to", to);
 }
 
-/// Moves an entry to the key `to`, which must not exist.
+/// Moves the value and the TTL of key `from` to key `to`, which must not exist. The two keys may be
+/// in different databases.
 fn relocate(ctx: &mut Ctx<'_>, from_access: Access, from: &[u8], to_access: Access, to: &[u8]) {
     let source = ctx.keyspace.locate(from_access, from);
     if let Some(entry) = ctx.keyspace.remove(source) {
@@ -71,7 +72,7 @@ fn relocate(ctx: &mut Ctx<'_>, from_access: Access, from: &[u8], to_access: Acce
     }
 }
 
-/// COPY source destination [DB destination-db] [REPLACE]
+/// Implements `COPY source destination [DB destination-db] [REPLACE]`.
 pub(crate) fn copy(ctx: &mut Ctx<'_>) {
     let outcome = try_copy(ctx);
     ctx.conclude(outcome);
@@ -124,7 +125,7 @@ fn copy_options(ctx: &Ctx<'_>) -> Result<(usize, bool), Refusal> {
     Ok((db, replace))
 }
 
-/// Parses argument `index` as the index of an existing database.
+/// Parses the argument at position `index` as a database number, and checks that it is in range.
 fn database_arg(ctx: &Ctx<'_>, index: usize) -> Result<usize, Refusal> {
     let number = i32::try_from(ctx.int_arg(index)?);
     let number = number.map_err(|_| Refusal::NotBetween(i32::MIN.into(), i32::MAX.into()))?;
@@ -134,7 +135,7 @@ fn database_arg(ctx: &Ctx<'_>, index: usize) -> Result<usize, Refusal> {
     db.ok_or(Refusal::DbIndex)
 }
 
-/// MOVE key db
+/// Implements `MOVE key db`.
 pub(crate) fn r#move(ctx: &mut Ctx<'_>) {
     let outcome = try_move(ctx);
     ctx.conclude(outcome);

@@ -5,17 +5,17 @@ use crate::ctx::Ctx;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// DBSIZE
+/// Implements `DBSIZE`.
 pub(crate) fn dbsize(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(ctx.keyspace.db_size(ctx.db) as i64);
 }
 
-/// FLUSHDB [ASYNC | SYNC]
+/// Implements `FLUSHDB [ASYNC | SYNC]`.
 pub(crate) fn flushdb(ctx: &mut Ctx<'_>) {
     flush(ctx, Some(ctx.db));
 }
 
-/// FLUSHALL [ASYNC | SYNC]
+/// Implements `FLUSHALL [ASYNC | SYNC]`.
 pub(crate) fn flushall(ctx: &mut Ctx<'_>) {
     flush(ctx, None);
 }
@@ -38,7 +38,7 @@ fn flush(ctx: &mut Ctx<'_>, db: Option<usize>) {
     ctx.reply.ok();
 }
 
-/// SWAPDB index1 index2
+/// Implements `SWAPDB index1 index2`.
 pub(crate) fn swapdb(ctx: &mut Ctx<'_>) {
     let outcome = try_swapdb(ctx);
     ctx.conclude(outcome);

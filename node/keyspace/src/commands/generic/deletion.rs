@@ -1,14 +1,15 @@
-//! DEL, UNLINK, EXISTS, TOUCH and TYPE.
+//! The DEL, UNLINK, EXISTS, TOUCH and TYPE commands.
 
 use crate::ctx::Ctx;
 use crate::events::EventClass;
 
-/// DEL key [key ...]
+/// Implements `DEL key [key ...]`.
 pub(crate) fn del(ctx: &mut Ctx<'_>) {
     delete_all(ctx);
 }
 
-/// UNLINK key [key ...]. Identical to DEL, which also frees large values in the background.
+/// Implements `UNLINK key [key ...]`. It is identical to DEL, because in Shoal both commands free
+/// large values in the background.
 pub(crate) fn unlink(ctx: &mut Ctx<'_>) {
     delete_all(ctx);
 }
@@ -27,7 +28,7 @@ fn delete_all(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(deleted as i64);
 }
 
-/// EXISTS key [key ...]
+/// Implements `EXISTS key [key ...]`.
 pub(crate) fn exists(ctx: &mut Ctx<'_>) {
     let mut found = 0;
     ctx.for_keys(1, 1, |ctx, access, at| {
@@ -37,7 +38,7 @@ pub(crate) fn exists(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(found);
 }
 
-/// TOUCH key [key ...]
+/// Implements `TOUCH key [key ...]`.
 pub(crate) fn touch(ctx: &mut Ctx<'_>) {
     let mut found = 0;
     ctx.for_keys(1, 1, |ctx, access, at| {
@@ -47,7 +48,7 @@ pub(crate) fn touch(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(found);
 }
 
-/// TYPE key
+/// Implements `TYPE key`.
 pub(crate) fn r#type(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let entry = ctx.keyspace.peek(access, key, ctx.effects);

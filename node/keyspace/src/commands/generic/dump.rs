@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::stored::{PORTABLE_VERSION, portable_payload};
 use crate::times::{TimeForm, is_past};
 
-/// DUMP key
+/// Implements `DUMP key`.
 pub(crate) fn dump(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let family = ctx.keyspace.options().family;
@@ -29,8 +29,8 @@ pub(crate) fn dump(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// RESTORE (and RESTORE-ASKING) key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds]
-/// [FREQ frequency]
+/// Implements `RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds]
+/// [FREQ frequency]` and RESTORE-ASKING.
 pub(crate) fn restore(ctx: &mut Ctx<'_>) {
     let outcome = try_restore(ctx);
     ctx.conclude(outcome);
@@ -154,8 +154,9 @@ fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, Refusal> {
     })
 }
 
-/// Rewrites the command for replicas and the AOF: a relative TTL becomes absolute, and a payload
-/// is converted to the RDB version that every supported server reads.
+/// Rewrites RESTORE for replicas and the AOF. A relative TTL becomes an absolute time. If
+/// necessary, the payload is converted to an RDB version that all supported Redis and Valkey
+/// versions can load.
 fn propagate(ctx: &mut Ctx<'_>, when: Option<i64>, options: Options) {
     if !ctx.effects.enabled {
         return;
@@ -168,7 +169,8 @@ fn propagate(ctx: &mut Ctx<'_>, when: Option<i64>, options: Options) {
     let mut digits = itoa::Buffer::new();
     let time = when.map(|when| digits.format(when).as_bytes());
     if let Some(hash) = Hash::view(entry).filter(|hash| hash.has_ttls()) {
-        // No RDB version with field TTLs is read by both Redis and Valkey.
+        // Redis and Valkey use incompatible RDB formats for hashes with field TTLs. Propagate such
+        // a hash as HSET and HPEXPIREAT commands, which both can apply.
         propagate_hash(ctx.effects, key, hash);
         if let Some(time) = time {
             ctx.effects.instead(&[b"PEXPIREAT", key, time]);

@@ -6,25 +6,25 @@ use crate::events::EventClass;
 use crate::refusal::Refusal;
 use crate::times::{TimeForm, is_past};
 
-/// EXPIRE key seconds [NX | XX | GT | LT]
+/// Implements `EXPIRE key seconds [NX | XX | GT | LT]`.
 pub(crate) fn expire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::SECONDS, "expire");
     ctx.conclude(outcome);
 }
 
-/// PEXPIRE key milliseconds [NX | XX | GT | LT]
+/// Implements `PEXPIRE key milliseconds [NX | XX | GT | LT]`.
 pub(crate) fn pexpire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::MILLIS, "pexpire");
     ctx.conclude(outcome);
 }
 
-/// EXPIREAT key unix-time-seconds [NX | XX | GT | LT]
+/// Implements `EXPIREAT key unix-time-seconds [NX | XX | GT | LT]`.
 pub(crate) fn expireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_SECONDS, "expireat");
     ctx.conclude(outcome);
 }
 
-/// PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]
+/// Implements `PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]`.
 pub(crate) fn pexpireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_MILLIS, "pexpireat");
     ctx.conclude(outcome);
@@ -51,7 +51,8 @@ impl Conditions {
             ];
             let flag = flags.into_iter().find(|(name, _)| is_word(word, name));
             let Some((_, flag)) = flag else {
-                // Redis prints the option as a C string, so truncate it at the first NUL byte.
+                // Redis formats the unknown option into its error as a C string, so truncate it at
+                // the first NUL byte to produce the same reply.
                 let shown = word.split(|&byte| byte == 0).next().unwrap_or_default();
                 return Err(Refusal::Quoting(
                     [b"ERR Unsupported option ", shown].concat(),
@@ -71,7 +72,8 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// Returns whether `new` may replace the `current` expiry time. No TTL counts as infinite.
+    /// Returns whether the NX, XX, GT and LT options allow `new` to replace the `current` expiry
+    /// time. For GT and LT, having no TTL counts as an infinite expiry time.
     pub(crate) fn allow(self, current: Option<i64>, new: i64) -> bool {
         !(self.without && current.is_some()
             || self.with && current.is_none()
@@ -118,7 +120,7 @@ fn propagate(ctx: &mut Ctx<'_>, key: &[u8], when: i64) {
     ctx.effects.instead(&command);
 }
 
-/// PERSIST key
+/// Implements `PERSIST key`.
 pub(crate) fn persist(ctx: &mut Ctx<'_>) {
     let location = ctx
         .keyspace
@@ -135,29 +137,30 @@ pub(crate) fn persist(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(expires.into());
 }
 
-/// TTL key
+/// Implements `TTL key`.
 pub(crate) fn ttl(ctx: &mut Ctx<'_>) {
     reply_time(ctx, |when, now| {
         (when.saturating_sub(now).max(0) + 500) / 1000
     });
 }
 
-/// PTTL key
+/// Implements `PTTL key`.
 pub(crate) fn pttl(ctx: &mut Ctx<'_>) {
     reply_time(ctx, |when, now| when.saturating_sub(now).max(0));
 }
 
-/// EXPIRETIME key
+/// Implements `EXPIRETIME key`.
 pub(crate) fn expiretime(ctx: &mut Ctx<'_>) {
     reply_time(ctx, |when, _| when.saturating_add(500) / 1000);
 }
 
-/// PEXPIRETIME key
+/// Implements `PEXPIRETIME key`.
 pub(crate) fn pexpiretime(ctx: &mut Ctx<'_>) {
     reply_time(ctx, |when, _| when);
 }
 
-/// Replies with `form(expiry, now)`, with -2 for a missing key, or with -1 for a key without a TTL.
+/// Writes the reply of TTL and its variants: -2 for a missing key, -1 for a key without a TTL, and
+/// otherwise `form(expiry_time, now)`, with both arguments in Unix milliseconds.
 fn reply_time(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let reply = match ctx.keyspace.peek(access, key, ctx.effects) {

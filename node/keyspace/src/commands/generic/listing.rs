@@ -1,4 +1,4 @@
-//! KEYS, SCAN and RANDOMKEY.
+//! The KEYS, SCAN and RANDOMKEY commands.
 
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
@@ -8,7 +8,7 @@ use crate::table::{END, POSITION_BITS, mirrored};
 use rand_core::Rng;
 use shoal_commands::Glob;
 
-/// KEYS pattern
+/// Implements `KEYS pattern`.
 pub(crate) fn keys(ctx: &mut Ctx<'_>) {
     let pattern = Glob::new(ctx.arg(1));
     let mark = ctx.reply.mark();
@@ -30,13 +30,16 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
     ctx.reply.array_since(mark, count);
 }
 
-/// SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]
+/// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub(crate) fn scan(ctx: &mut Ctx<'_>) {
     let outcome = try_scan(ctx);
     ctx.conclude(outcome);
 }
 
-/// Runs SCAN. The cursor holds a slot number followed by a bit-reversed prefix of the key hash.
+/// Runs SCAN.
+///
+/// In cluster mode, each slot has its own hash table. The upper bits of the cursor select the
+/// table, and the lower bits are the position within it, as a bit-reversed prefix of the key hash.
 fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
@@ -85,9 +88,10 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// RANDOMKEY
+/// Implements `RANDOMKEY`.
 pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
-    // A replica cannot delete expired keys, so stop after this many and return the last one.
+    // Maximum number of random keys to try. A replica does not delete expired keys, so it could
+    // draw them forever. After this many tries, the last key is returned even if it has expired.
     const TRIES: usize = 100;
     let access = ctx.access();
     let mut chosen = None;

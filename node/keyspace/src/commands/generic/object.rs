@@ -24,7 +24,7 @@ const HELP: [&str; 15] = [
     "    Print this help.",
 ];
 
-/// OBJECT HELP
+/// Implements `OBJECT HELP`.
 pub(crate) fn object_help(ctx: &mut Ctx<'_>) {
     ctx.reply.array(HELP.len());
     for line in HELP {
@@ -32,7 +32,7 @@ pub(crate) fn object_help(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// OBJECT ENCODING key
+/// Implements `OBJECT ENCODING key`.
 pub(crate) fn object_encoding(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(2));
     let location = ctx.keyspace.inspect_location(access, key, ctx.effects);
@@ -45,10 +45,11 @@ pub(crate) fn object_encoding(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// OBJECT REFCOUNT key
+/// Implements `OBJECT REFCOUNT key`.
 pub(crate) fn object_refcount(ctx: &mut Ctx<'_>) {
-    // Redis shares the objects of small integers, unless the eviction policy needs per-key LRU or
-    // LFU data. It reports this reference count for a shared object.
+    // The reference count that Redis reports for its shared objects for small integers. Redis
+    // shares them unless the eviction policy needs per-key LRU or LFU data. Shoal has no shared
+    // objects, but gives the same replies.
     const SHARED: i64 = 2_147_483_647;
     let options = &ctx.keyspace.options;
     let shares = !(options.memory_is_limited && options.policy.needs_clocks());
@@ -64,7 +65,7 @@ pub(crate) fn object_refcount(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// OBJECT IDLETIME key
+/// Implements `OBJECT IDLETIME key`.
 pub(crate) fn object_idletime(ctx: &mut Ctx<'_>) {
     let outcome = try_idletime(ctx);
     ctx.conclude(outcome);
@@ -88,7 +89,7 @@ fn try_idletime(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// OBJECT FREQ key
+/// Implements `OBJECT FREQ key`.
 pub(crate) fn object_freq(ctx: &mut Ctx<'_>) {
     let outcome = try_freq(ctx);
     ctx.conclude(outcome);

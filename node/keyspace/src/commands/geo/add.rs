@@ -1,4 +1,4 @@
-//! GEOADD.
+//! The GEOADD command.
 
 use super::point_arg;
 use crate::commands::zsets::{ZaddOptions, add_pairs};
@@ -9,7 +9,7 @@ use crate::refusal::Refusal;
 /// Number of arguments per member: longitude, latitude and name.
 const WIDTH: usize = 3;
 
-/// GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]
+/// Implements `GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]`.
 pub(crate) fn geoadd(ctx: &mut Ctx<'_>) {
     let outcome = try_geoadd(ctx);
     ctx.conclude(outcome);

@@ -1,7 +1,8 @@
-//! Selection of the geohash cells that a search scans: the center's cell, and those of its eight
-//! neighbors that the search area overlaps.
+//! Selection of the geohash cells that a search scans.
 //!
-//! The selection matches Redis, because it determines the order of unsorted replies.
+//! A *cell* is the rectangle of the map that one geohash prefix covers. A search scans the cell
+//! that contains its center, and those of the eight adjacent cells that the search area overlaps.
+//! The selection must match Redis, because it determines the order of unsorted replies.
 
 use super::distance::{EARTH_RADIUS, Shape, degrees, radians};
 use super::geohash::{Area, Cell, Point, STEPS_MAX, Span};
@@ -9,7 +10,8 @@ use super::geohash::{Area, Cell, Point, STEPS_MAX, Span};
 /// Half the length of the equator in the Mercator projection, in meters.
 const MERCATOR_MAX: f64 = 20_037_726.37;
 
-/// Offsets of the center's cell and its neighbors, as (columns east, rows north), in search order.
+/// The order in which the 3x3 geohash cells around the search center are scanned. Each pair is an
+/// (east, north) offset from the center's cell.
 const ORDER: [(i8, i8); 9] = [
     (0, 0),
     (0, 1),
@@ -22,7 +24,7 @@ const ORDER: [(i8, i8); 9] = [
     (-1, -1),
 ];
 
-/// Returns the cells that cover the search area, in search order.
+/// Returns the geohash cells that cover the search area, in the order in which they are scanned.
 pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
     let bounds = bounds(center, shape);
     let mut steps = steps_for(shape, center.latitude);
@@ -38,7 +40,8 @@ pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
             1 => !above,
             _ => true,
         };
-        // Below 2 steps the cells are so large that every neighbor is searched.
+        // With a geohash precision of less than 2 bits per coordinate, a cell covers a quarter of
+        // the map, so all adjacent cells are searched without checking for overlap.
         steps < 2
             || (reaches(
                 east,
@@ -52,7 +55,8 @@ pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
     };
     let mut cells: Vec<Cell> = Vec::with_capacity(ORDER.len());
     for (east, north) in ORDER.into_iter().filter(needed) {
-        // On a coarse grid, different offsets can wrap around to the same cell.
+        // With very large geohash cells, two different offsets can wrap around the map to the same
+        // cell. Skip a cell that repeats the previous one.
         let next = cell.neighbor(east, north);
         if cells.len() < 2 || cells.last() != Some(&next) {
             cells.push(next);
@@ -68,7 +72,8 @@ fn bounds(center: Point, shape: Shape) -> Area {
         Shape::Box { width, height } => (width / 2.0, height / 2.0),
     };
     let latitude_reach = degrees(height / EARTH_RADIUS);
-    // Use the edge nearer the pole, where the same width spans more degrees of longitude.
+    // A distance spans more degrees of longitude closer to a pole. Compute the box's width at its
+    // edge nearest the pole, so that it is wide enough everywhere.
     let edge = if center.latitude < 0.0 {
         center.latitude - latitude_reach
     } else {
@@ -85,7 +90,8 @@ fn bounds(center: Point, shape: Shape) -> Area {
     }
 }
 
-/// Estimates the bits per coordinate at which a cell and its neighbors cover `shape`.
+/// Estimates the geohash precision, in bits per coordinate, at which a 3x3 block of cells is large
+/// enough to cover `shape`.
 fn steps_for(shape: Shape, latitude: f64) -> u32 {
     let mut reach = match shape {
         Shape::Circle { radius } => radius,
@@ -101,12 +107,12 @@ fn steps_for(shape: Shape, latitude: f64) -> u32 {
         reach *= 2.0;
         steps += 1;
     }
-    // Cells are narrower near the poles, so use a coarser grid there.
+    // Geohash cells become narrower toward the poles, so use larger cells at high latitudes.
     let nearer = u32::from(latitude.abs() > 66.0) + u32::from(latitude.abs() > 80.0);
     steps.saturating_sub(2 + nearer).clamp(1, STEPS_MAX)
 }
 
-/// Returns whether `bounds` extends past the 3x3 block of cells around `cell`.
+/// Returns whether `bounds` extends past the 3x3 block of geohash cells around `cell`.
 fn extends_past_neighbors(cell: Cell, bounds: Area) -> bool {
     let area = |east, north| cell.neighbor(east, north).area();
     area(0, 1).latitudes.max < bounds.latitudes.max
@@ -123,7 +129,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn cells_cover_every_point_of_small_circle(
+        fn geohash_cells_selected_for_radius_search_cover_every_point_in_radius(
             longitude in -170.0..170.0,
             latitude in -80.0..80.0,
             radius in 0.1..200_000.0,
@@ -147,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_map_search_uses_at_most_nine_cells() {
+    fn search_radius_covering_whole_earth_scans_at_most_nine_geohash_cells() {
         let center = Point::new(0.0, 0.0).unwrap();
         let all = cells(center, Shape::Circle { radius: 3e7 });
         assert!(

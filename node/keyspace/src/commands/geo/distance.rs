@@ -49,7 +49,9 @@ impl Shape {
                 if along_meridian(point.latitude, center.latitude) > height / 2.0 {
                     return None;
                 }
-                // The box's sides are curved, so measure its width at the point's latitude.
+                // The box's width is a distance along the Earth's surface, so it spans different
+                // longitudes at different latitudes. Measure the east-west distance at the point's
+                // own latitude.
                 let same_row = Point {
                     longitude: center.longitude,
                     latitude: point.latitude,

@@ -8,7 +8,8 @@ const LONGITUDES: Span = Span {
     min: -180.0,
     max: 180.0,
 };
-/// The latitude range that makes the Mercator projection square. Scores use this range.
+/// The range of valid latitudes, which is that of the Web Mercator projection. The geohashes that
+/// are stored as sorted set scores are relative to this range.
 const LATITUDES: Span = Span {
     min: -85.051_128_78,
     max: 85.051_128_78,
@@ -39,23 +40,24 @@ impl Span {
         self.min <= value && value <= self.max
     }
 
-    /// Divides the span into 2^`steps` equal parts, and returns the index of the one with `value`.
-    fn units(self, value: f64, steps: u32) -> u32 {
+    /// Quantizes a coordinate: divides the range into 2^`steps` equal intervals, and returns the
+    /// index of the interval that contains `value`.
+    fn interval_index(self, value: f64, steps: u32) -> u32 {
         let offset = (value - self.min) / (self.max - self.min);
         (offset * (1u64 << steps) as f64) as u64 as u32
     }
 
-    /// Divides the span into 2^`steps` equal parts, and returns the one at index `units`.
-    fn part(self, units: u32, steps: u32) -> Self {
+    /// Divides the range into 2^`steps` equal intervals, and returns the interval at `index`.
+    fn interval(self, index: u32, steps: u32) -> Self {
         let scale = self.max - self.min;
-        let edge = |units: f64| self.min + (units / (1u64 << steps) as f64) * scale;
+        let edge = |index: f64| self.min + (index / (1u64 << steps) as f64) * scale;
         Self {
-            min: edge(f64::from(units)),
-            max: edge(f64::from(units.wrapping_add(1))),
+            min: edge(f64::from(index)),
+            max: edge(f64::from(index.wrapping_add(1))),
         }
     }
 
-    /// Returns the midpoint, clamped to `all`.
+    /// Returns the midpoint of this interval, clamped to the valid coordinate range `all`.
     fn middle(self, all: Self) -> f64 {
         let middle = (self.min + self.max) / 2.0;
         middle.min(all.max).max(all.min)
@@ -70,7 +72,8 @@ pub(super) struct Point {
 }
 
 impl Point {
-    /// Returns `None` if a coordinate is outside the range that a score can encode.
+    /// Creates a point. Returns `None` if the longitude or the latitude is outside the range that
+    /// GEOADD accepts.
     pub(super) const fn new(longitude: f64, latitude: f64) -> Option<Self> {
         if LONGITUDES.contains(longitude) && LATITUDES.contains(latitude) {
             Some(Self {
@@ -82,7 +85,8 @@ impl Point {
         }
     }
 
-    /// Decodes a sorted set score to the center of its cell.
+    /// Decodes a geohash that is stored as a sorted set score. A geohash denotes a small rectangle,
+    /// so this returns the rectangle's center.
     pub(super) fn of_score(score: f64) -> Self {
         let cell = Cell {
             bits: bits_of(score),
@@ -95,10 +99,11 @@ impl Point {
         }
     }
 
-    /// Returns the cell that contains this point, at `steps` bits per coordinate.
+    /// Returns the geohash cell that contains this point, at a precision of `steps` bits per
+    /// coordinate.
     pub(super) fn cell(self, steps: u32) -> Cell {
-        let latitude = LATITUDES.units(self.latitude, steps);
-        let longitude = LONGITUDES.units(self.longitude, steps);
+        let latitude = LATITUDES.interval_index(self.latitude, steps);
+        let longitude = LONGITUDES.interval_index(self.longitude, steps);
         Cell {
             bits: interleave(latitude, longitude),
             steps,
@@ -112,10 +117,11 @@ impl Point {
 
     /// Returns the standard 11-character geohash, whose latitudes range from -90 to 90 degrees.
     pub(super) fn standard_geohash(self) -> [u8; 11] {
-        let latitude = ALL_LATITUDES.units(self.latitude, STEPS_MAX);
-        let longitude = LONGITUDES.units(self.longitude, STEPS_MAX);
+        let latitude = ALL_LATITUDES.interval_index(self.latitude, STEPS_MAX);
+        let longitude = LONGITUDES.interval_index(self.longitude, STEPS_MAX);
         let bits = interleave(latitude, longitude);
-        // Eleven digits need 55 bits but only 52 exist, so the last digit is always zero.
+        // Eleven base-32 digits hold 55 bits, but the geohash has only 52. As in Redis, the last
+        // digit is always `0`.
         let digit = |at: usize| {
             let shift = 52 - 5 * (at + 1).min(10);
             let index = if at == 10 { 0 } else { bits >> shift & 0x1f };
@@ -125,11 +131,11 @@ impl Point {
     }
 }
 
-/// A rectangle of the map: all positions whose geohashes share the prefix `bits`.
+/// A geohash cell: the rectangle of all positions whose geohashes start with the prefix `bits`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Cell {
     pub(super) bits: u64,
-    /// Number of bits per coordinate.
+    /// The precision of the geohash prefix, in bits per coordinate.
     pub(super) steps: u32,
 }
 
@@ -144,12 +150,12 @@ impl Cell {
     pub(super) fn area(self) -> Area {
         let (latitude, longitude) = deinterleave(self.bits);
         Area {
-            longitudes: LONGITUDES.part(longitude, self.steps),
-            latitudes: LATITUDES.part(latitude, self.steps),
+            longitudes: LONGITUDES.interval(longitude, self.steps),
+            latitudes: LATITUDES.interval(latitude, self.steps),
         }
     }
 
-    /// Returns the lowest 52-bit score in the cell.
+    /// Returns the lowest 52-bit geohash in this cell, which is its prefix padded with zeros.
     fn first(self) -> u64 {
         self.bits << (52 - self.steps * 2)
     }
@@ -158,7 +164,7 @@ impl Cell {
         self.first() as f64
     }
 
-    /// Returns the half-open range of the scores in the cell.
+    /// Returns the half-open range of sorted set scores of the positions in this geohash cell.
     pub(super) fn scores(self) -> (f64, f64) {
         let next = Self {
             bits: self.bits.wrapping_add(1),
@@ -167,11 +173,14 @@ impl Cell {
         (self.first_score(), next.first_score())
     }
 
-    /// Returns the adjacent cell at an offset of -1, 0 or 1 per axis, wrapping at the map's edges.
+    /// Returns an adjacent geohash cell. `east` and `north` are each -1, 0 or 1, and the result
+    /// wraps around at the edges of the map.
     pub(super) fn neighbor(self, east: i8, north: i8) -> Self {
         let unused = 64 - self.steps * 2;
         let moved = |own: u64, other: u64, by: i8| {
-            // Set the other coordinate's bits, so that a carry passes through them.
+            // Latitude and longitude bits are interleaved. To add or subtract 1 in one coordinate,
+            // fill the other coordinate's positions so that a carry or borrow propagates across
+            // them.
             let ones = other >> unused;
             let bits = self.bits & own;
             let sum = match by {
@@ -189,8 +198,10 @@ impl Cell {
     }
 }
 
-/// Converts a score to an integer. ZADD can store scores that are not geohashes, so out-of-range
-/// values reproduce the result of Redis' C cast on x86-64.
+/// Converts a sorted set score to the bits of a geohash.
+///
+/// ZADD can store arbitrary scores in a geospatial index. For a score outside the range of `u64`,
+/// the result matches the C cast that Redis performs on x86-64.
 fn bits_of(score: f64) -> u64 {
     const HALF: f64 = 9_223_372_036_854_775_808.0;
     if score < HALF {
@@ -212,7 +223,8 @@ fn deinterleave(bits: u64) -> (u32, u32) {
     (gather(bits), gather(bits >> 1))
 }
 
-/// The shift and mask for each round of `spread` and `gather`.
+/// The shift and the mask for each round of bit interleaving (Morton encoding), as used by `spread`
+/// and in reverse by `gather`.
 const GROUPS: [(u32, u64); 5] = [
     (16, 0x0000_ffff_0000_ffff),
     (8, 0x00ff_00ff_00ff_00ff),
@@ -284,7 +296,7 @@ mod tests {
         }
 
         #[test]
-        fn cell_contains_its_point_and_score(point in point(), steps in 1u32..=26) {
+        fn geohash_cell_of_point_contains_its_coordinates_and_its_score(point in point(), steps in 1u32..=26) {
             let cell = point.cell(steps);
             let area = cell.area();
             prop_assert!(area.longitudes.contains(point.longitude));
@@ -294,7 +306,7 @@ mod tests {
         }
 
         #[test]
-        fn neighbor_is_adjacent_and_reversible(point in point(), steps in 2u32..=26, east in -1i8..=1, north in -1i8..=1) {
+        fn neighbor_cell_is_one_step_away_and_opposite_step_returns_to_start(point in point(), steps in 2u32..=26, east in -1i8..=1, north in -1i8..=1) {
             let cell = point.cell(steps);
             let other = cell.neighbor(east, north);
             prop_assert_eq!(other.neighbor(-east, -north), cell);

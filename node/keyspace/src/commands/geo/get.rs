@@ -1,4 +1,4 @@
-//! GEODIST, GEOHASH and GEOPOS.
+//! The GEODIST, GEOHASH and GEOPOS commands.
 
 use shoal_resp::ReplyWriter;
 
@@ -10,7 +10,7 @@ use crate::ctx::Ctx;
 use crate::double;
 use crate::refusal::Refusal;
 
-/// GEODIST key member1 member2 [unit]
+/// Implements `GEODIST key member1 member2 [unit]`.
 pub(crate) fn geodist(ctx: &mut Ctx<'_>) {
     let outcome = try_geodist(ctx);
     ctx.conclude(outcome);
@@ -37,7 +37,7 @@ fn try_geodist(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// GEOHASH key [member [member ...]]
+/// Implements `GEOHASH key [member [member ...]]`.
 pub(crate) fn geohash(ctx: &mut Ctx<'_>) {
     let outcome = for_members(ctx, |reply, point| match point {
         Some(point) => reply.bulk(&point.standard_geohash()),
@@ -46,7 +46,7 @@ pub(crate) fn geohash(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// GEOPOS key [member [member ...]]
+/// Implements `GEOPOS key [member [member ...]]`.
 pub(crate) fn geopos(ctx: &mut Ctx<'_>) {
     let outcome = for_members(ctx, |reply, point| match point {
         Some(point) => reply_point(reply, point),

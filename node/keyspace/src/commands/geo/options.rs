@@ -14,9 +14,9 @@ pub(super) enum Form {
     Around { may_store: bool },
     /// GEORADIUSBYMEMBER: key, member, radius, unit.
     AroundMember { may_store: bool },
-    /// GEOSEARCH: key, then only options.
+    /// GEOSEARCH: the key, followed by keyword options such as FROMMEMBER and BYRADIUS.
     Search,
-    /// GEOSEARCHSTORE: destination, key, then only options.
+    /// GEOSEARCHSTORE: the destination and source keys, followed by keyword options.
     SearchStore,
 }
 
@@ -68,7 +68,8 @@ pub(super) struct Target<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Region {
-    /// After a successful parse, `None` only if the source key does not exist.
+    /// The center of the search. Once parsing has succeeded, this is `None` only if the center is
+    /// given as a member and the source key does not exist.
     pub(super) center: Option<Point>,
     pub(super) shape: Option<Shape>,
     /// Length in meters of the unit in which distances are returned.
@@ -92,7 +93,8 @@ pub(super) struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// Parses the arguments. Call it after the key lookup, so that WRONGTYPE takes precedence.
+    /// Parses the arguments of a search command. The caller must look up the key first, so that a
+    /// WRONGTYPE error takes precedence over argument errors.
     pub(super) fn parse(ctx: &Ctx<'a>, form: Form, location: Location) -> Result<Self, Refusal> {
         let reader = Reader {
             ctx,

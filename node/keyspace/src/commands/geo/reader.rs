@@ -43,7 +43,8 @@ impl<'a> Reader<'_, 'a> {
         match self.form {
             Form::Search | Form::SearchStore => Ok(nothing),
             Form::Around { .. } => around(point_arg(self.ctx, 2)?, 4),
-            // If the key does not exist, the radius and unit are not validated.
+            // GEORADIUSBYMEMBER on a missing key has no center. In that case, the radius and the
+            // unit are not validated.
             Form::AroundMember { .. } => match self.member(2)? {
                 Some(center) => around(center, 3),
                 None => Ok(nothing),
@@ -161,8 +162,8 @@ impl<'a> Reader<'_, 'a> {
         }
         let stores = (distances || is_word(word, "STORE")) && self.form.may_store() && self.has(1);
         if stores {
-            // Reject a second destination: key extraction could otherwise report a different key
-            // from the one that is written.
+            // Reject a second STORE or STOREDIST. With two of them, the code that extracts a
+            // command's keys could report a different destination from the one that is written.
             if options.target.is_some() {
                 return Err(Refusal::Syntax);
             }

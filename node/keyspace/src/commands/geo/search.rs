@@ -17,32 +17,33 @@ use crate::double;
 use crate::encodings::zset::{Range, ScoreRange, Zset, ZsetRef};
 use crate::refusal::Refusal;
 
-/// GEORADIUS key longitude latitude radius unit [options]
+/// Implements `GEORADIUS key longitude latitude radius unit [options]`.
 pub(crate) fn georadius(ctx: &mut Ctx<'_>) {
     search(ctx, Form::Around { may_store: true });
 }
 
-/// GEORADIUS_RO key longitude latitude radius unit [options]
+/// Implements `GEORADIUS_RO key longitude latitude radius unit [options]`.
 pub(crate) fn georadius_ro(ctx: &mut Ctx<'_>) {
     search(ctx, Form::Around { may_store: false });
 }
 
-/// GEORADIUSBYMEMBER key member radius unit [options]
+/// Implements `GEORADIUSBYMEMBER key member radius unit [options]`.
 pub(crate) fn georadiusbymember(ctx: &mut Ctx<'_>) {
     search(ctx, Form::AroundMember { may_store: true });
 }
 
-/// GEORADIUSBYMEMBER_RO key member radius unit [options]
+/// Implements `GEORADIUSBYMEMBER_RO key member radius unit [options]`.
 pub(crate) fn georadiusbymember_ro(ctx: &mut Ctx<'_>) {
     search(ctx, Form::AroundMember { may_store: false });
 }
 
-/// GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS …|BYBOX … [options]
+/// Implements `GEOSEARCH key FROMMEMBER member|FROMLONLAT longitude latitude BYRADIUS …|BYBOX …
+/// [options]`.
 pub(crate) fn geosearch(ctx: &mut Ctx<'_>) {
     search(ctx, Form::Search);
 }
 
-/// GEOSEARCHSTORE destination source FROMMEMBER … BYRADIUS … [options]
+/// Implements `GEOSEARCHSTORE destination source FROMMEMBER … BYRADIUS … [options]`.
 pub(crate) fn geosearchstore(ctx: &mut Ctx<'_>) {
     search(ctx, Form::SearchStore);
 }
@@ -102,7 +103,8 @@ fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
     found
 }
 
-/// Returns up to `limit` members inside the search area, in cell order.
+/// Returns up to `limit` members inside the search area, in the order in which the geohash cells
+/// are scanned rather than by distance.
 fn collect(zset: ZsetRef<'_>, center: Point, shape: Shape, limit: usize) -> Vec<Found<'_>> {
     let mut found = Vec::new();
     for cell in area::cells(center, shape) {

@@ -12,8 +12,8 @@ use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::times::{SetOptions, Target, is_past};
 
-/// HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]
-/// FIELDS numfields field [field ...]
+/// Implements `HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] FIELDS
+/// numfields field [field ...]`.
 pub(crate) fn hgetex(ctx: &mut Ctx<'_>) {
     let outcome = try_hgetex(ctx);
     ctx.conclude(outcome);
@@ -31,7 +31,8 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
     ctx.reply.array(fields.len());
     for name in fields.iter() {
         let repeated = found.contains(&name);
-        // An expiry time in the past deletes the field, so a repeated name returns null.
+        // An expiry time in the past deletes the field. If the command names that field again, the
+        // later occurrence must return null.
         let field = field_at(ctx, location, name).filter(|_| !(in_past && repeated));
         let wanted = match (field, when, options.persist) {
             (Some(_), Some(_), _) => true,
@@ -76,7 +77,7 @@ fn field_at<'c>(ctx: &'c Ctx<'_>, location: Location, name: &[u8]) -> Option<Fie
     field.is_alive(now).then_some(field)
 }
 
-/// HGETDEL key FIELDS numfields field [field ...]
+/// Implements `HGETDEL key FIELDS numfields field [field ...]`.
 pub(crate) fn hgetdel(ctx: &mut Ctx<'_>) {
     let outcome = try_hgetdel(ctx);
     ctx.conclude(outcome);
@@ -89,7 +90,8 @@ fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     let mut removed: Vec<&[u8]> = Vec::new();
     ctx.reply.array(fields.len());
     for name in fields.iter() {
-        // A repeated name returns null, because its first occurrence deletes the field.
+        // If the command names a field twice, the first occurrence deletes it, so the second must
+        // return null.
         let field = field_at(ctx, location, name).filter(|_| !removed.contains(&name));
         let value = field.map(|field| field.value.to_vec());
         match value {
@@ -116,9 +118,8 @@ fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// HSETEX key [NX | XX] [FNX | FXX]
-/// [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]
-/// FIELDS numfields field value [field value ...]
+/// Implements `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT time | PXAT
+/// time | KEEPTTL] FIELDS numfields field value [field value ...]`.
 pub(crate) fn hsetex(ctx: &mut Ctx<'_>) {
     let outcome = try_hsetex(ctx);
     ctx.conclude(outcome);
@@ -178,7 +179,8 @@ fn set_and_remove(ctx: &mut Ctx<'_>, location: Location, fields: Args<'_>) {
         hash.remove_all(removed.iter().copied(), tools)
     });
     fields_deleted_by_expiry(ctx, key, &removed, updated.emptied);
-    // Fields that did not exist before also count as expired.
+    // HSETEX behaves as if it set every field and the fields then expired at once. Fields that did
+    // not exist before therefore count as expired too.
     ctx.keyspace.stats.expired_fields += (fields.len() / 2 - removed.len()) as u64;
 }
 

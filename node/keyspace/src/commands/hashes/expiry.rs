@@ -19,25 +19,27 @@ const MISSING: i64 = -2;
 /// Reply code for a field without a TTL.
 const NO_TTL: i64 = -1;
 
-/// HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]
+/// Implements `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]`.
 pub(crate) fn hexpire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::SECONDS, "hexpire");
     ctx.conclude(outcome);
 }
 
-/// HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]
+/// Implements `HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]`.
 pub(crate) fn hpexpire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::MILLIS, "hpexpire");
     ctx.conclude(outcome);
 }
 
-/// HEXPIREAT key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]
+/// Implements `HEXPIREAT key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field
+/// [field ...]`.
 pub(crate) fn hexpireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_SECONDS, "hexpireat");
     ctx.conclude(outcome);
 }
 
-/// HPEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]
+/// Implements `HPEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field
+/// [field ...]`.
 pub(crate) fn hpexpireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_MILLIS, "hpexpireat");
     ctx.conclude(outcome);
@@ -70,7 +72,8 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     if codes.iter().any(|code| *code > 0) {
         let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
             for (code_of, name) in codes.iter_mut().zip(fields.iter()) {
-                // Recompute the code, because an earlier argument may have named the same field.
+                // Recompute the field's reply code. If the command names a field twice, the first
+                // occurrence has already changed its TTL or deleted it.
                 *code_of = code(hash.as_ref(), name, tools.hasher);
                 match *code_of {
                     1 => hash.set_expiry(name, Some(when), tools),
@@ -91,7 +94,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     Ok(())
 }
 
-/// HPERSIST key FIELDS numfields field [field ...]
+/// Implements `HPERSIST key FIELDS numfields field [field ...]`.
 pub(crate) fn hpersist(ctx: &mut Ctx<'_>) {
     let outcome = try_hpersist(ctx);
     ctx.conclude(outcome);
@@ -111,7 +114,8 @@ fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
         .zip(fields.iter())
         .filter(|(code, _)| **code >= 0)
     {
-        // A repeated name has already lost its TTL to the first occurrence.
+        // If the command names a field twice, the first occurrence removes the TTL, so the second
+        // reports that there is none.
         *code = if persisted.contains(&name) { NO_TTL } else { 1 };
         if *code == 1 {
             persisted.push(name);
@@ -122,24 +126,24 @@ fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// HTTL key FIELDS numfields field [field ...]
+/// Implements `HTTL key FIELDS numfields field [field ...]`.
 pub(crate) fn httl(ctx: &mut Ctx<'_>) {
     reply_times(ctx, |when, now| {
         (when.saturating_sub(now).max(0) + 500) / 1000
     });
 }
 
-/// HPTTL key FIELDS numfields field [field ...]
+/// Implements `HPTTL key FIELDS numfields field [field ...]`.
 pub(crate) fn hpttl(ctx: &mut Ctx<'_>) {
     reply_times(ctx, |when, now| when.saturating_sub(now).max(0));
 }
 
-/// HEXPIRETIME key FIELDS numfields field [field ...]
+/// Implements `HEXPIRETIME key FIELDS numfields field [field ...]`.
 pub(crate) fn hexpiretime(ctx: &mut Ctx<'_>) {
     reply_times(ctx, |when, _| when / 1000);
 }
 
-/// HPEXPIRETIME key FIELDS numfields field [field ...]
+/// Implements `HPEXPIRETIME key FIELDS numfields field [field ...]`.
 pub(crate) fn hpexpiretime(ctx: &mut Ctx<'_>) {
     reply_times(ctx, |when, _| when);
 }
@@ -150,7 +154,8 @@ fn reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) {
 }
 
 fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
-    // Unlike the write commands, these report a `numfields` mismatch as a plain syntax error.
+    // HTTL and the other TTL read commands report a wrong `numfields` as a plain syntax error,
+    // whereas the write commands have a specific message.
     let fields = parse_fields(ctx.args.slice(2..)).map_err(|error| match error {
         Refusal::NotInteger => error,
         _ => Refusal::Syntax,
@@ -187,7 +192,8 @@ fn reply_codes(ctx: &mut Ctx<'_>, codes: &[i64]) {
     codes.iter().for_each(|code| ctx.reply.integer(*code));
 }
 
-/// Updates the statistics and emits `hexpired` for `count` expired fields.
+/// Records that `count` hash fields expired: updates the statistics and emits the `hexpired`
+/// keyspace notification.
 pub(super) fn fields_expired(ctx: &mut Ctx<'_>, key: &[u8], count: u64) {
     if count > 0 {
         ctx.keyspace.stats.expired_fields += count;
@@ -195,7 +201,8 @@ pub(super) fn fields_expired(ctx: &mut Ctx<'_>, key: &[u8], count: u64) {
     }
 }
 
-/// Propagates and emits events for fields that were deleted by an expiry time in the past.
+/// Records that a command deleted fields by giving them an expiry time in the past. Propagates an
+/// HDEL, and emits the `hexpired` notification, followed by `del` if the hash became empty.
 pub(super) fn fields_deleted_by_expiry(
     ctx: &mut Ctx<'_>,
     key: &[u8],
@@ -210,7 +217,8 @@ pub(super) fn fields_deleted_by_expiry(
     }
 }
 
-/// Propagates and emits the event for fields whose expiry time was set to `when`.
+/// Records that the expiry time of fields was set to `when`: propagates an HPEXPIREAT and emits the
+/// `hexpire` keyspace notification.
 pub(super) fn fields_ttl_set(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], when: i64) {
     ctx.effects.changed(names.len() as u64);
     propagate_expiry(ctx.effects, key, names, when);

@@ -8,8 +8,11 @@ use crate::refusal::Refusal;
 const BAD_NUMFIELDS: Refusal =
     Refusal::Text("ERR numfields should be greater than 0 and match the provided number of fields");
 
-/// Splits `args` into the fields, of `width` arguments each, and the parsed options. The options
-/// may precede or follow the FIELDS clause, but not both.
+/// Parses a `FIELDS numfields ...` clause and the options around it. Returns the field arguments
+/// and the parsed options.
+///
+/// `width` is the number of arguments per field: 2 if each field has a value, and otherwise 1. The
+/// options may precede or follow the clause, but not both.
 pub(super) fn fields_and_options<'a, T>(
     args: Args<'a>,
     width: usize,
@@ -22,7 +25,8 @@ pub(super) fn fields_and_options<'a, T>(
     let (fields, after) = split_fields(args.slice(at + 2..), int_of(number)?, width)?;
     match (at, after.is_empty()) {
         (_, true) => Ok((fields, before)),
-        // An invalid option after the fields is reported as a `numfields` mismatch.
+        // An argument after the fields that is not a valid option could be a surplus field, so it
+        // is reported as a `numfields` mismatch.
         (0, false) => Ok((fields, options(after).map_err(|_| BAD_NUMFIELDS)?)),
         (_, false) => Err(BAD_NUMFIELDS),
     }
@@ -41,7 +45,8 @@ pub(super) fn parse_fields(args: Args<'_>) -> Result<Args<'_>, Refusal> {
     }
 }
 
-/// Splits `args` after `number` fields of `width` arguments each.
+/// Splits `args` into the arguments of the first `number` fields and the remainder. Each field
+/// takes `width` arguments.
 fn split_fields(
     args: Args<'_>,
     number: i64,

@@ -7,7 +7,7 @@ use crate::encodings::hash::{Hash, HashRef};
 use shoal_rdb::listpack::Element;
 use shoal_resp::ReplyWriter;
 
-/// HGET key field
+/// Implements `HGET key field`.
 pub(crate) fn hget(ctx: &mut Ctx<'_>) {
     let outcome = with_field(ctx, |reply, value| match value {
         Some(value) => bulk_item(reply, value),
@@ -16,13 +16,13 @@ pub(crate) fn hget(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// HEXISTS key field
+/// Implements `HEXISTS key field`.
 pub(crate) fn hexists(ctx: &mut Ctx<'_>) {
     let outcome = with_field(ctx, |reply, value| reply.integer(value.is_some().into()));
     ctx.conclude(outcome);
 }
 
-/// HSTRLEN key field
+/// Implements `HSTRLEN key field`.
 pub(crate) fn hstrlen(ctx: &mut Ctx<'_>) {
     let outcome = with_field(ctx, |reply, value| {
         reply.integer(value.map_or(0, |value| value.text(&mut itoa::Buffer::new()).len() as i64));
@@ -30,7 +30,8 @@ pub(crate) fn hstrlen(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// Passes the value of the field named by argument 2, if it exists, to `reply`.
+/// Looks up the field of a `COMMAND key field` request, and calls `reply` with its value, or with
+/// `None` if the field does not exist.
 #[inline]
 fn with_field(
     ctx: &mut Ctx<'_>,
@@ -45,7 +46,7 @@ fn with_field(
     Ok(())
 }
 
-/// HMGET key field [field ...]
+/// Implements `HMGET key field [field ...]`.
 pub(crate) fn hmget(ctx: &mut Ctx<'_>) {
     let outcome = try_hmget(ctx);
     ctx.conclude(outcome);
@@ -66,7 +67,7 @@ fn try_hmget(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// HLEN key
+/// Implements `HLEN key`.
 pub(crate) fn hlen(ctx: &mut Ctx<'_>) {
     let key = ctx.arg(1);
     let len = ctx.read_as::<Hash>(key);
@@ -76,7 +77,7 @@ pub(crate) fn hlen(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// HGETALL key
+/// Implements `HGETALL key`.
 pub(crate) fn hgetall(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, ReplyWriter::map, |reply, field, value| {
         bulk_item(reply, field);
@@ -85,7 +86,7 @@ pub(crate) fn hgetall(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// HKEYS key
+/// Implements `HKEYS key`.
 pub(crate) fn hkeys(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, ReplyWriter::array, |reply, field, _| {
         bulk_item(reply, field)
@@ -93,7 +94,7 @@ pub(crate) fn hkeys(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// HVALS key
+/// Implements `HVALS key`.
 pub(crate) fn hvals(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, ReplyWriter::array, |reply, _, value| {
         bulk_item(reply, value)

@@ -1,4 +1,4 @@
-//! HINCRBY and HINCRBYFLOAT.
+//! The HINCRBY and HINCRBYFLOAT commands.
 
 use super::expiry::fields_expired;
 use super::propagate::propagate_fields;
@@ -11,7 +11,7 @@ use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// HINCRBY key field increment
+/// Implements `HINCRBY key field increment`.
 pub(crate) fn hincrby(ctx: &mut Ctx<'_>) {
     let outcome = try_hincrby(ctx);
     ctx.conclude(outcome);
@@ -19,7 +19,7 @@ pub(crate) fn hincrby(ctx: &mut Ctx<'_>) {
 
 fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
     let by = ctx.int_arg(3)?;
-    let old = Number::find(ctx)?;
+    let old = OldField::find(ctx)?;
     let value = match &old.text {
         None => 0,
         Some(text) => parse_int(text).ok_or(Refusal::HashNotInteger)?,
@@ -28,7 +28,8 @@ fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
     let mut digits = itoa::Buffer::new();
     let text = digits.format(new).as_bytes();
     if old.store(ctx, text) {
-        // Replicas still hold the expired value and would increment it, so propagate the result.
+        // The field had expired, so the increment started from zero. Replicas still hold the
+        // expired value and would add to that, so propagate the result as an HSET instead.
         ctx.effects
             .instead(&[b"HSET", ctx.arg(1), ctx.arg(2), text]);
     }
@@ -37,7 +38,7 @@ fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// HINCRBYFLOAT key field increment
+/// Implements `HINCRBYFLOAT key field increment`.
 pub(crate) fn hincrbyfloat(ctx: &mut Ctx<'_>) {
     let outcome = try_hincrbyfloat(ctx);
     ctx.conclude(outcome);
@@ -48,7 +49,7 @@ fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     if !by.is_finite() {
         return Err(Refusal::NotFinite);
     }
-    let old = Number::find(ctx)?;
+    let old = OldField::find(ctx)?;
     let value = match &old.text {
         None => Extended::ZERO,
         Some(text) => Extended::parse(text).ok_or(Refusal::HashNotFloat)?,
@@ -63,7 +64,7 @@ fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// The state of a field before it is incremented.
-struct Number {
+struct OldField {
     /// Location of the hash in the keyspace.
     location: Location,
     /// The value, or `None` if the field is missing or expired.
@@ -72,7 +73,7 @@ struct Number {
     expire_at: Option<i64>,
 }
 
-impl Number {
+impl OldField {
     fn find(ctx: &mut Ctx<'_>) -> Result<Self, Refusal> {
         let (key, name) = (ctx.arg(1), ctx.arg(2));
         let location = ctx.locate_for_write::<Hash>(key)?;

@@ -1,7 +1,8 @@
-//! Propagation of hash fields that may have a TTL.
+//! Replication and AOF output for hash fields that may have a TTL.
 //!
-//! `HSETEX` is never propagated. Redis 7.4 supports field TTLs but lacks that command, and older
-//! servers can still apply the `HSET` when no field has a TTL.
+//! Such fields are propagated as `HSET` followed by `HPEXPIREAT`, never as `HSETEX`. Redis 7.4
+//! supports field TTLs but lacks `HSETEX`, and servers without field TTLs can still apply the
+//! `HSET` as long as no field has a TTL.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,8 @@ const FIELDS_PER_COMMAND: usize = 1024;
 /// A field's name, value and expiry time in Unix milliseconds.
 pub(super) type FieldState<'a> = (&'a [u8], &'a [u8], Option<i64>);
 
-/// Propagates one `HSET`, which clears any TTLs, and one `HPEXPIREAT` per distinct expiry time.
+/// Propagates the values and TTLs of `fields` to replicas and the AOF: one `HSET` for all fields,
+/// which clears their TTLs, and then one `HPEXPIREAT` per distinct expiry time.
 pub(super) fn propagate_fields<'a>(
     effects: &mut Effects,
     key: &'a [u8],

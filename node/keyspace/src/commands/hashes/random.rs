@@ -1,4 +1,4 @@
-//! HRANDFIELD.
+//! The HRANDFIELD command.
 
 use core::ops::ControlFlow;
 
@@ -10,7 +10,7 @@ use crate::ctx::Ctx;
 use crate::encodings::hash::Pair;
 use crate::refusal::Refusal;
 
-/// HRANDFIELD key [count [WITHVALUES]]
+/// Implements `HRANDFIELD key [count [WITHVALUES]]`.
 pub(crate) fn hrandfield(ctx: &mut Ctx<'_>) {
     let outcome = if ctx.args.len() > 2 {
         random_fields(ctx)

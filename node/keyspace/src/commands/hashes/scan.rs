@@ -1,4 +1,4 @@
-//! HSCAN.
+//! The HSCAN command.
 
 use super::hash_of;
 use crate::commands::Outcome;
@@ -8,7 +8,7 @@ use crate::encodings::hash::{HashRef, field_of};
 use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
-/// HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]
+/// Implements `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 pub(crate) fn hscan(ctx: &mut Ctx<'_>) {
     let outcome = try_hscan(ctx);
     ctx.conclude(outcome);
@@ -28,7 +28,8 @@ fn try_hscan(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Returns the next cursor and one page of fields and values. A listpack is returned in full.
+/// Performs one HSCAN step. Returns the next cursor and the matching fields and values. A
+/// listpack-encoded hash is returned whole in a single step.
 fn page<'h>(
     hash: HashRef<'h>,
     now: UnixMillis,

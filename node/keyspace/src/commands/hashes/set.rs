@@ -8,13 +8,13 @@ use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
-/// HSET key field value [field value ...]
+/// Implements `HSET key field value [field value ...]`.
 pub(crate) fn hset(ctx: &mut Ctx<'_>) {
     let outcome = set_all(ctx, "hset").map(|created| ctx.reply.integer(created));
     ctx.conclude(outcome);
 }
 
-/// HMSET key field value [field value ...]
+/// Implements `HMSET key field value [field value ...]`.
 pub(crate) fn hmset(ctx: &mut Ctx<'_>) {
     let outcome = set_all(ctx, "hmset").map(|_| ctx.reply.ok());
     ctx.conclude(outcome);
@@ -49,8 +49,8 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, Refusal> {
     Ok(created)
 }
 
-/// Sets a single field of a listpack hash in place. Returns whether the field is new, or `None` if
-/// this fast path does not apply.
+/// Tries to set a single field of a listpack-encoded hash by editing its bytes in place. Returns
+/// whether the field is new, or `None` if the caller must use the general update path.
 fn set_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     let (field, value) = (ctx.arg(2), ctx.arg(3));
     let options = ctx.keyspace.options();
@@ -65,7 +65,8 @@ fn set_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     let old = pack.find_pair(field).map(|pair| pair.value_at);
     let more = if old.is_some() { 0 } else { 2 };
     if pack.has_more_than(elements_max.saturating_sub(more)) {
-        // The hash must be converted to a hash table.
+        // The hash would exceed `hash-max-listpack-entries`. Fall back to the general update path,
+        // which converts it to a hash table.
         return None;
     }
     let done = ctx.keyspace.edit_inline(location, |entry| match old {
@@ -75,7 +76,7 @@ fn set_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     done.then_some(old.is_none())
 }
 
-/// HSETNX key field value
+/// Implements `HSETNX key field value`.
 pub(crate) fn hsetnx(ctx: &mut Ctx<'_>) {
     let outcome = try_hsetnx(ctx);
     ctx.conclude(outcome);
@@ -94,7 +95,8 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
         });
         ctx.effects.changed(1);
         if updated.result {
-            // Replicas still hold the expired field, so HSETNX would not replace it there.
+            // The field existed but had expired. Replicas still hold it, so HSETNX would do nothing
+            // there. Propagate an HSET instead.
             ctx.effects.instead(&[b"HSET", key, field, value]);
             fields_expired(ctx, key, 1);
         }
@@ -104,7 +106,7 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// HDEL key field [field ...]
+/// Implements `HDEL key field [field ...]`.
 pub(crate) fn hdel(ctx: &mut Ctx<'_>) {
     let outcome = try_hdel(ctx);
     ctx.conclude(outcome);

@@ -1,4 +1,4 @@
-//! PFADD.
+//! The PFADD command.
 
 use super::{change, hll_of};
 use crate::commands::Outcome;
@@ -6,7 +6,7 @@ use crate::ctx::Ctx;
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// PFADD key [element ...]
+/// Implements `PFADD key [element ...]`.
 pub(crate) fn pfadd(ctx: &mut Ctx<'_>) {
     let outcome = try_pfadd(ctx);
     ctx.conclude(outcome);
@@ -29,7 +29,8 @@ fn try_pfadd(ctx: &mut Ctx<'_>) -> Outcome {
         }
         Ok(())
     });
-    // Count the changes first, so that elements added before a corruption error are propagated.
+    // A corrupt HyperLogLog can fail partway through. Record the changes before returning the
+    // error, so that the elements that were already added are still replicated.
     ctx.effects.changed(raised);
     added.map_err(Refusal::from)?;
     if raised > 0 {

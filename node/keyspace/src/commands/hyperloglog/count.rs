@@ -5,7 +5,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::hyperloglog::{AT_CARDINALITY, Registers};
 
-/// PFCOUNT key [key ...]
+/// Implements `PFCOUNT key [key ...]`.
 pub(crate) fn pfcount(ctx: &mut Ctx<'_>) {
     let outcome = if ctx.args.len() > 2 {
         count_union(ctx)
@@ -42,7 +42,8 @@ fn count_one(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.keyspace.edit(location, |entry| {
             entry.edit_string(len, AT_CARDINALITY, &cardinality.to_le_bytes());
         });
-        // Caching changed the string's bytes, so propagate PFCOUNT to keep replicas identical.
+        // Caching the cardinality modified the string. Count that as a change, so that PFCOUNT is
+        // propagated and replicas keep identical bytes.
         ctx.effects.changed(1);
     }
     ctx.reply.integer(cardinality as i64);

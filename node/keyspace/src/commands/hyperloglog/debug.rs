@@ -9,7 +9,7 @@ use crate::hyperloglog::{Encoding, Registers};
 use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
-/// PFDEBUG GETREG | DECODE | ENCODING | TODENSE key
+/// Implements `PFDEBUG GETREG | DECODE | ENCODING | TODENSE key`.
 pub(crate) fn pfdebug(ctx: &mut Ctx<'_>) {
     let outcome = try_pfdebug(ctx);
     ctx.conclude(outcome);

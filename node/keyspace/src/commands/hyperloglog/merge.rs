@@ -1,4 +1,4 @@
-//! PFMERGE.
+//! The PFMERGE command.
 
 use super::{change, hll_of};
 use crate::commands::Outcome;
@@ -6,7 +6,7 @@ use crate::ctx::Ctx;
 use crate::events::EventClass;
 use crate::hyperloglog::{Encoding, Registers};
 
-/// PFMERGE destination [source ...]
+/// Implements `PFMERGE destination [source ...]`.
 pub(crate) fn pfmerge(ctx: &mut Ctx<'_>) {
     let outcome = try_pfmerge(ctx);
     ctx.conclude(outcome);
@@ -15,7 +15,7 @@ pub(crate) fn pfmerge(ctx: &mut Ctx<'_>) {
 fn try_pfmerge(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let (mut union, mut dense) = (Registers::new(), false);
-    // The destination is one of the sources.
+    // Start at the destination key, because PFMERGE includes its existing contents in the union.
     for source in ctx.args.iter().skip(1) {
         if let Some(entry) = ctx.keyspace.read(access, source, ctx.effects) {
             let hll = hll_of(entry)?;

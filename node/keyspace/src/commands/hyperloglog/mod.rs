@@ -37,8 +37,9 @@ fn hll_of(entry: &Entry) -> Result<Hll<'_>, Refusal> {
     ))
 }
 
-/// Applies `change` to the HyperLogLog at `location`, creating it under `key` if it is missing, and
-/// records an access. The caller must have checked the type of an existing value.
+/// Calls `change` on the HyperLogLog at `location` and updates the key's LRU or LFU data. If the
+/// key does not exist, first creates an empty HyperLogLog for `key`. The caller must have checked
+/// the type of an existing value.
 fn change<R>(
     ctx: &mut Ctx<'_>,
     key: &[u8],
@@ -63,7 +64,8 @@ fn change<R>(
     result
 }
 
-/// Converts the string at `location` to the `raw` encoding, as Redis does before reading registers.
+/// Makes `OBJECT ENCODING` report `raw` for the string at `location`, without changing its bytes.
+/// Redis converts the encoding in this way before it reads a HyperLogLog's registers.
 fn make_raw(ctx: &mut Ctx<'_>, location: Location) {
     ctx.keyspace
         .edit(location, |entry| entry.edit_string(0, 0, b""));

@@ -15,7 +15,7 @@ const ELEMENTS: u64 = 100_000;
 /// Maximum relative error in parts per million: six times the standard error of 1.04 / sqrt(2^14).
 const ERROR_MAX: u64 = 48_750;
 
-/// PFSELFTEST
+/// Implements `PFSELFTEST`.
 pub(crate) fn pfselftest(ctx: &mut Ctx<'_>) {
     let outcome = check_registers(ctx).and_then(|()| check_estimates(ctx));
     if outcome.is_ok() {

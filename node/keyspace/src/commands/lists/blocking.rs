@@ -8,13 +8,13 @@ use crate::ctx::Ctx;
 use crate::encodings::list::{End, List};
 use crate::refusal::Refusal;
 
-/// BLPOP key [key ...] timeout
+/// Implements `BLPOP key [key ...] timeout`.
 pub(crate) fn blpop(ctx: &mut Ctx<'_>) {
     let outcome = pop_first(ctx, End::Left);
     ctx.conclude(outcome);
 }
 
-/// BRPOP key [key ...] timeout
+/// Implements `BRPOP key [key ...] timeout`.
 pub(crate) fn brpop(ctx: &mut Ctx<'_>) {
     let outcome = pop_first(ctx, End::Right);
     ctx.conclude(outcome);
@@ -38,7 +38,7 @@ fn pop_first(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     Ok(())
 }
 
-/// BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]
+/// Implements `BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]`.
 pub(crate) fn blmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_blmpop(ctx);
     ctx.conclude(outcome);
@@ -53,7 +53,7 @@ fn try_blmpop(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout
+/// Implements `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
 pub(crate) fn blmove(ctx: &mut Ctx<'_>) {
     let outcome = try_blmove(ctx);
     ctx.conclude(outcome);
@@ -70,7 +70,7 @@ fn try_blmove(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// BRPOPLPUSH source destination timeout
+/// Implements `BRPOPLPUSH source destination timeout`.
 pub(crate) fn brpoplpush(ctx: &mut Ctx<'_>) {
     let outcome = try_brpoplpush(ctx);
     ctx.conclude(outcome);

@@ -1,4 +1,4 @@
-//! LSET, LINSERT and LREM.
+//! The LSET, LINSERT and LREM commands.
 
 use core::ops::ControlFlow;
 
@@ -10,7 +10,7 @@ use crate::encodings::pack::Needle;
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// LSET key index element
+/// Implements `LSET key index element`.
 pub(crate) fn lset(ctx: &mut Ctx<'_>) {
     let outcome = try_lset(ctx);
     ctx.conclude(outcome);
@@ -25,7 +25,8 @@ fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
     let index = ctx.int_arg(2)?;
     let set = ctx.update::<List, _>(key, location, |list, tools| {
         let (len, limits) = (list.as_ref().len(), Limits::of(tools.options));
-        // As in Redis, the encoding may be converted even if the index is out of range.
+        // Redis converts a listpack to a quicklist before it checks the index. Do so too, so that
+        // `OBJECT ENCODING` matches even if the index is out of range.
         list.make_room(text.len(), 1, &limits);
         let index = absolute(index, len).filter(|&index| index < len);
         if let Some(index) = index {
@@ -42,7 +43,7 @@ fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// LINSERT key BEFORE|AFTER pivot element
+/// Implements `LINSERT key BEFORE|AFTER pivot element`.
 pub(crate) fn linsert(ctx: &mut Ctx<'_>) {
     let outcome = try_linsert(ctx);
     ctx.conclude(outcome);
@@ -92,7 +93,7 @@ fn index_of(list: ListRef<'_>, text: &[u8]) -> Option<usize> {
     found
 }
 
-/// LREM key count element
+/// Implements `LREM key count element`.
 pub(crate) fn lrem(ctx: &mut Ctx<'_>) {
     let outcome = try_lrem(ctx);
     ctx.conclude(outcome);

@@ -53,7 +53,8 @@ fn span(start: i64, end: i64, len: usize) -> Range<usize> {
     }
 }
 
-/// Resolves an index that may count from the tail. Returns `None` if it precedes the first element.
+/// Converts a list index, which counts from the tail if negative, to an offset from the head.
+/// Returns `None` if a negative index is before the first element. The upper bound is not checked.
 fn absolute(index: i64, len: usize) -> Option<usize> {
     match usize::try_from(index) {
         Ok(index) => Some(index),
@@ -62,7 +63,8 @@ fn absolute(index: i64, len: usize) -> Option<usize> {
 }
 
 impl End {
-    /// Returns the command that is propagated for a pop from this end.
+    /// Returns the name of the non-blocking command that is sent to replicas for a pop from this
+    /// end.
     const fn pop_command(self) -> &'static [u8] {
         match self {
             Self::Left => b"LPOP",
@@ -89,7 +91,8 @@ fn note_popped(ctx: &mut Ctx<'_>, key: &[u8], end: End, count: usize, emptied: b
     note_removed(ctx, key, end.pop_event(), count, emptied);
 }
 
-/// Emits `event`, followed by `del` if the list became empty, and counts the changes.
+/// Records the removal of `count` elements: emits the keyspace notification `event`, followed by
+/// `del` if the list became empty, and counts the changes for replication and persistence.
 fn note_removed(ctx: &mut Ctx<'_>, key: &[u8], event: &'static str, count: usize, emptied: bool) {
     ctx.notify(EventClass::LIST, event, key);
     if emptied {
@@ -103,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn span_is_clamped_to_list_bounds() {
+    fn start_and_end_indexes_are_clamped_to_list_bounds() {
         for (start, end, expected) in [
             (0, -1, 0..5),
             (1, 3, 1..4),

@@ -1,4 +1,4 @@
-//! LPOP, RPOP and LMPOP.
+//! The LPOP, RPOP and LMPOP commands.
 
 use super::note_popped;
 use crate::commands::{Outcome, bulk_item, is_word};
@@ -10,13 +10,13 @@ use crate::refusal::Refusal;
 
 const COUNT_NOT_POSITIVE: Refusal = Refusal::Text("ERR count should be greater than 0");
 
-/// LPOP key [count]
+/// Implements `LPOP key [count]`.
 pub(crate) fn lpop(ctx: &mut Ctx<'_>) {
     let outcome = pop(ctx, End::Left);
     ctx.conclude(outcome);
 }
 
-/// RPOP key [count]
+/// Implements `RPOP key [count]`.
 pub(crate) fn rpop(ctx: &mut Ctx<'_>) {
     let outcome = pop(ctx, End::Right);
     ctx.conclude(outcome);
@@ -56,7 +56,7 @@ fn pop_several(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     Ok(())
 }
 
-/// LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count]
+/// Implements `LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count]`.
 pub(crate) fn lmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_lmpop(ctx);
     ctx.conclude(outcome);

@@ -1,4 +1,4 @@
-//! LPOS.
+//! The LPOS command.
 
 use core::ops::ControlFlow;
 
@@ -10,7 +10,7 @@ use crate::encodings::pack::Needle;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]
+/// Implements `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]`.
 pub(crate) fn lpos(ctx: &mut Ctx<'_>) {
     let outcome = try_lpos(ctx);
     ctx.conclude(outcome);
@@ -41,7 +41,8 @@ struct Options {
     direction: Direction,
     /// Number of matches to skip, derived from RANK.
     skip: u64,
-    /// Maximum number of matches, or 0 for all. With `None`, the reply is one index, not an array.
+    /// The COUNT option: the maximum number of matches, or 0 for all. If COUNT is absent, LPOS
+    /// replies with a single index instead of an array.
     count: Option<u64>,
     /// Maximum number of elements to compare (MAXLEN), or 0 for all.
     len_max: u64,

@@ -1,29 +1,29 @@
-//! LPUSH, RPUSH, LPUSHX and RPUSHX.
+//! The LPUSH, RPUSH, LPUSHX and RPUSHX commands.
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
 use crate::events::EventClass;
 
-/// LPUSH key element [element ...]
+/// Implements `LPUSH key element [element ...]`.
 pub(crate) fn lpush(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Left, Missing::Create);
     ctx.conclude(outcome);
 }
 
-/// RPUSH key element [element ...]
+/// Implements `RPUSH key element [element ...]`.
 pub(crate) fn rpush(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Right, Missing::Create);
     ctx.conclude(outcome);
 }
 
-/// LPUSHX key element [element ...]
+/// Implements `LPUSHX key element [element ...]`.
 pub(crate) fn lpushx(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Left, Missing::Leave);
     ctx.conclude(outcome);
 }
 
-/// RPUSHX key element [element ...]
+/// Implements `RPUSHX key element [element ...]`.
 pub(crate) fn rpushx(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Right, Missing::Leave);
     ctx.conclude(outcome);

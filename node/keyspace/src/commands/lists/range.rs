@@ -1,11 +1,11 @@
-//! LLEN, LINDEX, LRANGE and LTRIM.
+//! The LLEN, LINDEX, LRANGE and LTRIM commands.
 
 use super::{absolute, list_of, note_removed, span};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, Limits, List, ListRef};
 
-/// LLEN key
+/// Implements `LLEN key`.
 pub(crate) fn llen(ctx: &mut Ctx<'_>) {
     let outcome = try_llen(ctx);
     ctx.conclude(outcome);
@@ -18,7 +18,7 @@ fn try_llen(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// LINDEX key index
+/// Implements `LINDEX key index`.
 pub(crate) fn lindex(ctx: &mut Ctx<'_>) {
     let outcome = try_lindex(ctx);
     ctx.conclude(outcome);
@@ -38,7 +38,7 @@ fn try_lindex(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// LRANGE key start stop
+/// Implements `LRANGE key start stop`.
 pub(crate) fn lrange(ctx: &mut Ctx<'_>) {
     let outcome = try_lrange(ctx);
     ctx.conclude(outcome);
@@ -60,7 +60,7 @@ fn try_lrange(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// LTRIM key start stop
+/// Implements `LTRIM key start stop`.
 pub(crate) fn ltrim(ctx: &mut Ctx<'_>) {
     let outcome = try_ltrim(ctx);
     ctx.conclude(outcome);

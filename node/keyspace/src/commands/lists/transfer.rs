@@ -1,4 +1,4 @@
-//! LMOVE and RPOPLPUSH.
+//! The LMOVE and RPOPLPUSH commands.
 
 use super::{end_arg, note_popped};
 use crate::ctx::Ctx;
@@ -7,13 +7,13 @@ use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
-/// LMOVE source destination LEFT|RIGHT LEFT|RIGHT
+/// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(ctx: &mut Ctx<'_>) {
     let outcome = Ends::parse(ctx).and_then(|ends| ends.transfer(ctx));
     conclude(ctx, outcome);
 }
 
-/// RPOPLPUSH source destination
+/// Implements `RPOPLPUSH source destination`.
 pub(crate) fn rpoplpush(ctx: &mut Ctx<'_>) {
     let outcome = Ends::RIGHT_TO_LEFT.transfer(ctx);
     conclude(ctx, outcome);
@@ -62,7 +62,8 @@ impl Ends {
             return Ok(Moved::Nothing);
         }
         let to = ctx.locate_for_write::<List>(destination)?;
-        // Deleting an expired destination may have moved the source entry, so locate it again.
+        // Looking up the destination deletes it if it has expired, which can move other entries in
+        // the hash table. Look up the source's position again.
         let from = ctx.keyspace.locate(ctx.access(), source);
         let text = ctx
             .view_at::<List>(from)
@@ -92,7 +93,8 @@ impl Ends {
             list.push(self.to, text, &Limits::of(tools.options));
         });
         ctx.notify(EventClass::LIST, self.to.push_event(), destination);
-        // Creating the destination may have moved the source entry, so locate it again.
+        // Creating the destination key can move other entries in the hash table, so look up the
+        // source's position again.
         let from = ctx.keyspace.locate(ctx.access(), source);
         let popped = ctx.update::<List, _>(source, from, |list, tools| {
             list.drop_outermost(self.from, &Limits::of(tools.options));

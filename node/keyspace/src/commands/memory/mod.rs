@@ -1,16 +1,18 @@
-//! MEMORY USAGE. The other MEMORY subcommands concern the process, so the node implements them.
+//! The MEMORY USAGE command. The other MEMORY subcommands report on the whole process, so they are
+//! implemented outside of this crate.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::refusal::Refusal;
 
-/// MEMORY USAGE key [SAMPLES count]
+/// Implements `MEMORY USAGE key [SAMPLES count]`.
 pub(crate) fn memory_usage(ctx: &mut Ctx<'_>) {
     let outcome = try_usage(ctx);
     ctx.conclude(outcome);
 }
 
-/// Runs MEMORY USAGE. SAMPLES is validated but ignored, because the size of every value is tracked.
+/// Runs MEMORY USAGE. The SAMPLES option is validated but ignored: every value keeps track of its
+/// own size, so no sampling is needed.
 fn try_usage(ctx: &mut Ctx<'_>) -> Outcome {
     let mut at = 3;
     while at < ctx.args.len() {

@@ -1,4 +1,4 @@
-//! SADD, SREM and SMOVE.
+//! The SADD, SREM and SMOVE commands.
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
@@ -9,7 +9,7 @@ use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use shoal_rdb::listpack::Element;
 
-/// SADD key member [member ...]
+/// Implements `SADD key member [member ...]`.
 pub(crate) fn sadd(ctx: &mut Ctx<'_>) {
     let outcome = try_sadd(ctx);
     ctx.conclude(outcome);
@@ -30,8 +30,8 @@ fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Adds a single member to a listpack set in place. Returns whether the member is new, or `None` if
-/// this fast path does not apply.
+/// Tries to add a single member to a listpack-encoded set by editing its bytes in place. Returns
+/// whether the member is new, or `None` if the caller must use the general update path.
 fn add_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     let member = ctx.arg(2);
     let SetRef::Pack(pack) = ctx.view_at::<Set>(location)? else {
@@ -67,7 +67,7 @@ fn add_all(ctx: &mut Ctx<'_>, key: &[u8], location: Location) -> usize {
     added.result
 }
 
-/// SREM key member [member ...]
+/// Implements `SREM key member [member ...]`.
 pub(crate) fn srem(ctx: &mut Ctx<'_>) {
     let outcome = try_srem(ctx);
     ctx.conclude(outcome);
@@ -95,7 +95,7 @@ fn try_srem(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// SMOVE source destination member
+/// Implements `SMOVE source destination member`.
 pub(crate) fn smove(ctx: &mut Ctx<'_>) {
     let outcome = try_smove(ctx).map(|moved| ctx.reply.integer(moved.into()));
     ctx.conclude(outcome);
@@ -104,7 +104,7 @@ pub(crate) fn smove(ctx: &mut Ctx<'_>) {
 fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
     let (from, to, member) = (ctx.arg(1), ctx.arg(2), Element::Str(ctx.arg(3)));
     let access = ctx.access();
-    // A missing source replies 0 even if the destination has the wrong type.
+    // If the source does not exist, SMOVE replies 0 even if the destination has the wrong type.
     if !ctx
         .keyspace
         .find_for_write(access, from, ctx.effects)
@@ -140,7 +140,8 @@ fn add_moved(ctx: &mut Ctx<'_>, to: &[u8], member: Element<'_>) {
     let location = ctx.keyspace.locate(ctx.access(), to);
     let target = ctx.view_at::<Set>(location);
     if target.is_some_and(|set| set.contains(member, &ctx.keyspace.hasher)) {
-        // Skip `update`, which would signal the unchanged destination as modified for WATCH.
+        // The destination already has the member. Return without opening it for writing, which
+        // would abort transactions that WATCH it.
         return;
     }
     ctx.update(to, location, |set: &mut Set, tools| {

@@ -1,4 +1,4 @@
-//! SPOP and SRANDMEMBER.
+//! The SPOP and SRANDMEMBER commands.
 
 use core::ops::ControlFlow;
 
@@ -11,10 +11,10 @@ use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use crate::value::Value;
 
-/// Maximum number of members per SREM when SPOP is propagated.
+/// SPOP is replicated as SREM commands. This is the maximum number of members in each of them.
 const MEMBERS_PER_SREM: usize = 1024;
 
-/// SPOP key [count]
+/// Implements `SPOP key [count]`.
 pub(crate) fn spop(ctx: &mut Ctx<'_>) {
     let outcome = match ctx.args.len() {
         2 => pop_one(ctx),
@@ -79,7 +79,8 @@ fn pop_many(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Pops `count` members, which must be fewer than the set holds.
+/// Pops `count` random members and writes them to the reply. `count` must be less than the size of
+/// the set.
 fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.locate(access, key);
@@ -108,7 +109,7 @@ fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     }
 }
 
-/// SRANDMEMBER key [count]
+/// Implements `SRANDMEMBER key [count]`.
 pub(crate) fn srandmember(ctx: &mut Ctx<'_>) {
     let outcome = match ctx.args.len() {
         2 => random_member(ctx),

@@ -13,7 +13,7 @@ use crate::refusal::Refusal;
 use crate::value::Value;
 use shoal_resp::Args;
 
-/// SINTER key [key ...]
+/// Implements `SINTER key [key ...]`.
 pub(crate) fn sinter(ctx: &mut Ctx<'_>) {
     let outcome = try_sinter(ctx);
     ctx.conclude(outcome);
@@ -33,7 +33,7 @@ fn try_sinter(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// SINTERCARD numkeys key [key ...] [LIMIT limit]
+/// Implements `SINTERCARD numkeys key [key ...] [LIMIT limit]`.
 pub(crate) fn sintercard(ctx: &mut Ctx<'_>) {
     let outcome = try_sintercard(ctx).map(|count| ctx.reply.integer(count));
     ctx.conclude(outcome);
@@ -77,19 +77,19 @@ fn card_args<'a>(ctx: &Ctx<'a>) -> Result<(Args<'a>, i64), Refusal> {
     Ok((keys, limit))
 }
 
-/// SUNION key [key ...]
+/// Implements `SUNION key [key ...]`.
 pub(crate) fn sunion(ctx: &mut Ctx<'_>) {
     let outcome = reply_combined(ctx, union);
     ctx.conclude(outcome);
 }
 
-/// SDIFF key [key ...]
+/// Implements `SDIFF key [key ...]`.
 pub(crate) fn sdiff(ctx: &mut Ctx<'_>) {
     let outcome = reply_combined(ctx, difference);
     ctx.conclude(outcome);
 }
 
-/// A set operation. `None` inputs are missing keys.
+/// A function that computes the union or the difference of sets. A `None` input is a missing key.
 pub(super) type Combine = fn(&[Option<SetRef<'_>>], Tools<'_>) -> Set;
 
 fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
@@ -125,7 +125,8 @@ pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Locatio
         locations.push(location);
     }
     if ctx.keyspace.stats.expired != expired {
-        // Deleting an expired key may have moved other entries, so locate all keys again.
+        // One of the lookups deleted an expired key, which can move other entries in the hash
+        // table. The locations found earlier may be stale, so look them all up again.
         locations = keys
             .iter()
             .map(|key| ctx.keyspace.locate(access, key))

@@ -13,7 +13,7 @@ fn read<'c>(ctx: &'c mut Ctx<'_>) -> Result<Option<SetRef<'c>>, Refusal> {
     ctx.read_as::<Set>(key)
 }
 
-/// SCARD key
+/// Implements `SCARD key`.
 pub(crate) fn scard(ctx: &mut Ctx<'_>) {
     match read(ctx).map(|set| set.map_or(0, SetRef::len)) {
         Ok(len) => ctx.reply.integer(len as i64),
@@ -21,7 +21,7 @@ pub(crate) fn scard(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// SMEMBERS key
+/// Implements `SMEMBERS key`.
 pub(crate) fn smembers(ctx: &mut Ctx<'_>) {
     let outcome = try_smembers(ctx);
     ctx.conclude(outcome);
@@ -39,13 +39,13 @@ fn try_smembers(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// SISMEMBER key member
+/// Implements `SISMEMBER key member`.
 pub(crate) fn sismember(ctx: &mut Ctx<'_>) {
     let outcome = reply_membership(ctx, |_| {});
     ctx.conclude(outcome);
 }
 
-/// SMISMEMBER key member [member ...]
+/// Implements `SMISMEMBER key member [member ...]`.
 pub(crate) fn smismember(ctx: &mut Ctx<'_>) {
     let outcome = reply_membership(ctx, |ctx| ctx.reply.array(ctx.args.len().saturating_sub(2)));
     ctx.conclude(outcome);

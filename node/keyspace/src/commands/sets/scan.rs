@@ -1,4 +1,4 @@
-//! SSCAN.
+//! The SSCAN command.
 
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned, reply_page, scan_table};
@@ -8,7 +8,7 @@ use crate::encodings::set::{Set, SetRef};
 use crate::refusal::Refusal;
 use shoal_rdb::listpack::Element;
 
-/// SSCAN key cursor [MATCH pattern] [COUNT count]
+/// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub(crate) fn sscan(ctx: &mut Ctx<'_>) {
     let outcome = try_sscan(ctx);
     ctx.conclude(outcome);
@@ -28,7 +28,8 @@ fn try_sscan(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Returns the next cursor and one page of members. An intset or listpack is returned in full.
+/// Performs one SSCAN step. Returns the next cursor and the matching members. An intset or
+/// listpack-encoded set is returned whole in a single step.
 fn page<'s>(
     set: SetRef<'s>,
     cursor: Cursor,

@@ -1,4 +1,4 @@
-//! SINTERSTORE, SUNIONSTORE and SDIFFSTORE.
+//! The SINTERSTORE, SUNIONSTORE and SDIFFSTORE commands.
 
 use super::combine::{Combine, combined, find_sets, sets_at};
 use crate::commands::Outcome;
@@ -6,7 +6,7 @@ use crate::ctx::Ctx;
 use crate::encodings::set::{Set, difference, intersection, smallest_first, union};
 use crate::events::EventClass;
 
-/// SINTERSTORE destination key [key ...]
+/// Implements `SINTERSTORE destination key [key ...]`.
 pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) {
     let outcome = try_sinterstore(ctx);
     ctx.conclude(outcome);
@@ -22,13 +22,13 @@ fn try_sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// SUNIONSTORE destination key [key ...]
+/// Implements `SUNIONSTORE destination key [key ...]`.
 pub(crate) fn sunionstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, union, "sunionstore");
     ctx.conclude(outcome);
 }
 
-/// SDIFFSTORE destination key [key ...]
+/// Implements `SDIFFSTORE destination key [key ...]`.
 pub(crate) fn sdiffstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, difference, "sdiffstore");
     ctx.conclude(outcome);

@@ -1,5 +1,7 @@
-//! The input of SORT. The elements are copied, because a BY or GET lookup can delete an expired key
-//! and thereby modify the keyspace.
+//! Collection of the elements that SORT sorts.
+//!
+//! The elements are copied out of the source key rather than borrowed. A BY or GET lookup can
+//! delete an expired key, which modifies the keyspace and would invalidate borrowed elements.
 
 use shoal_rdb::listpack::Element;
 
@@ -47,8 +49,8 @@ pub(super) struct Elements {
     pub(super) is_limited: bool,
 }
 
-/// Copies the elements of the source key. If sorting is disabled, a list or sorted set keeps its
-/// own order, reversed for DESC.
+/// Copies the elements of the source key. If a BY pattern without `*` disables sorting, the
+/// elements of a list or sorted set are taken in their stored order, or in reverse for DESC.
 pub(super) fn collect(ctx: &mut Ctx<'_>, request: &mut Request<'_>) -> Result<Elements, Refusal> {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let deterministic = request.store.is_some() || ctx.is_scripted();
@@ -105,8 +107,11 @@ impl Elements {
         }
     }
 
-    /// Copies the members of a set. Sets are unordered, so `deterministic` forces an ALPHA sort if
-    /// sorting is disabled. This gives replicas the same STORE result, and scripts a stable one.
+    /// Copies the members of a set.
+    ///
+    /// A set has no defined order, so the result of `BY nosort` would be arbitrary. If
+    /// `deterministic` is set, an ALPHA sort is forced instead, so that STORE gives the same result
+    /// on replicas and scripts see a stable order.
     fn take_set(&mut self, set: SetRef<'_>, request: &mut Request<'_>, deterministic: bool) {
         if request.unsorted && deterministic {
             request.unsorted = false;

@@ -5,14 +5,17 @@ use crate::encodings::collection::Collection;
 use crate::encodings::hash::Hash;
 use crate::keyspace::Access;
 
-/// `#`, `prefix*suffix`, or `prefix*suffix->field`.
+/// A parsed BY or GET pattern of SORT: `#`, `prefix*suffix` or `prefix*suffix->field`. The `*` is
+/// replaced by the element to form a key name.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Pattern<'a> {
-    /// The element itself.
+    /// `#`, which yields the element itself.
     Element,
-    /// The string at a key.
+    /// `prefix*suffix`, which yields the string at the key formed by replacing `*` with the
+    /// element.
     Key { prefix: &'a [u8], suffix: &'a [u8] },
-    /// The value of a field of the hash at a key.
+    /// `prefix*suffix->field`, which yields a field of the hash at the key formed by replacing `*`
+    /// with the element.
     Field {
         prefix: &'a [u8],
         suffix: &'a [u8],
@@ -40,7 +43,8 @@ impl<'a> Pattern<'a> {
         }
     }
 
-    /// Returns the value for `element`, or `None` if it is missing or its key has another type.
+    /// Evaluates the pattern for `element`. Returns `None` if the resulting key or hash field does
+    /// not exist, or if the key has the wrong type.
     pub(super) fn value(&self, ctx: &mut Ctx<'_>, element: &[u8]) -> Option<Vec<u8>> {
         let (prefix, suffix) = match *self {
             Self::Element => return Some(element.to_vec()),

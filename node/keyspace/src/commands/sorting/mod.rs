@@ -1,4 +1,4 @@
-//! SORT and SORT_RO.
+//! The SORT and SORT_RO commands.
 
 mod elements;
 mod lookup;
@@ -16,14 +16,14 @@ use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
 use crate::events::EventClass;
 
-/// SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
-/// [STORE destination]
+/// Implements `SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
+/// [STORE destination]`.
 pub(crate) fn sort(ctx: &mut Ctx<'_>) {
     let outcome = Request::parse(ctx, true).and_then(|request| run(ctx, request));
     ctx.conclude(outcome);
 }
 
-/// SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
+/// Implements `SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]`.
 pub(crate) fn sort_ro(ctx: &mut Ctx<'_>) {
     let outcome = Request::parse(ctx, false).and_then(|request| run(ctx, request));
     ctx.conclude(outcome);

@@ -10,10 +10,11 @@ use crate::ctx::Ctx;
 use crate::double;
 use crate::refusal::Refusal;
 
-/// Weights longer than this many bytes are stored once for equal elements.
+/// With `BY pattern ALPHA`, a looked-up value longer than this many bytes is stored once and shared
+/// by all equal elements, instead of being copied for each.
 const SHARED_WEIGHT_LEN: usize = 256;
 
-/// The sort keys of the elements.
+/// The values by which SORT compares the elements, which Redis calls weights.
 enum Weights {
     /// Numeric weights. Ties are broken by comparing the elements as bytes.
     Numbers(Vec<f64>),
@@ -51,7 +52,9 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
     match (request.by, request.alpha) {
         (None, true) => Ok(Weights::Texts),
         (Some(by), true) => {
-            // Share long weights: one copy per repeated list element could exhaust memory.
+            // A list can repeat an element many times, and each occurrence looks up the same BY
+            // value. Share long values between equal elements, because a copy for each could
+            // exhaust memory.
             let mut shared = BTreeMap::new();
             let weight = |text| {
                 let value = by.value(ctx, text)?;

@@ -61,7 +61,8 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// Sets the BY pattern. One without `*` disables sorting, regardless of other BY options.
+    /// Sets the BY pattern. A pattern without `*` disables sorting, even if the command also has
+    /// another BY option.
     fn set_by(&mut self, pattern: &'a [u8], ctx: &Ctx<'_>) -> Result<(), Refusal> {
         if !pattern.contains(&b'*') {
             self.unsorted = true;

@@ -1,4 +1,4 @@
-//! XACK.
+//! The XACK command.
 
 use super::args::ids_from;
 use super::stream_location;
@@ -6,7 +6,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::Stream;
 
-/// XACK key group id [id ...]
+/// Implements `XACK key group id [id ...]`.
 pub(crate) fn xack(ctx: &mut Ctx<'_>) {
     let outcome = try_xack(ctx);
     ctx.conclude(outcome);

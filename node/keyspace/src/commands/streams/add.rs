@@ -1,4 +1,4 @@
-//! XADD.
+//! The XADD command.
 
 use super::trim::AddOrTrim;
 use crate::commands::Outcome;
@@ -9,8 +9,8 @@ use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
-/// XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED]
-/// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value [field value ...]
+/// Implements `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [MAXLEN | MINID [= | ~] threshold
+/// [LIMIT count]] * | id field value [field value ...]`.
 pub(crate) fn xadd(ctx: &mut Ctx<'_>) {
     let outcome = try_xadd(ctx);
     ctx.conclude(outcome);
@@ -55,7 +55,8 @@ fn next_id(
         }
         .max(after_last),
         Some(Parsed { ms, seq: Seq::Next }) if ms == last.ms && after_last.ms == ms => after_last,
-        // `ms-*` with an exhausted sequence yields `ms-0` here, which is rejected below.
+        // If `ms-*` has run out of sequence numbers, this arm yields `ms-0`. That is not greater
+        // than the last ID, so the check below rejects it.
         Some(Parsed { ms, seq }) => match seq {
             Seq::Given(seq) => StreamId { ms, seq },
             Seq::Missing | Seq::Next => StreamId { ms, seq: 0 },
@@ -114,7 +115,9 @@ fn append(ctx: &mut Ctx<'_>, location: Location, id: StreamId, options: &AddOrTr
         return Ok(());
     }
     let id_given = options.id.is_some_and(|id| id.seq != Seq::Next);
-    let threshold = trimmed.map(|trimmed| trimmed.left).unwrap_or_default();
+    let threshold = trimmed
+        .map(|trimmed| trimmed.exact_threshold)
+        .unwrap_or_default();
     options.propagate(ctx, (!id_given).then_some(text.as_bytes()), &threshold);
     ctx.signal(key);
     Ok(())

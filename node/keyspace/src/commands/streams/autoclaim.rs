@@ -1,4 +1,4 @@
-//! XAUTOCLAIM.
+//! The XAUTOCLAIM command.
 
 use super::args::start_of_range;
 use super::claim::{PelChange, propagate_pel, remove_deleted, write_claimed};
@@ -12,7 +12,7 @@ use crate::encodings::stream::{ConsumerKey, Entries, Group, Pending, Stream, Str
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]
+/// Implements `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(crate) fn xautoclaim(ctx: &mut Ctx<'_>) {
     let outcome = try_xautoclaim(ctx);
     ctx.conclude(outcome);
@@ -38,7 +38,8 @@ struct Found {
 
 fn try_xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
-    // Look up the key before parsing, so that the read is counted even if an argument is invalid.
+    // Look up the key before parsing the arguments, so that the keyspace hit or miss is counted
+    // even if an argument is invalid.
     let location = ctx.keyspace.read_location(ctx.access(), key, ctx.effects);
     let search = Search::parse(ctx)?;
     check_group(ctx, location, key, name)?;
@@ -92,7 +93,8 @@ fn write_reply(ctx: &mut Ctx<'_>, found: &Found, just_id: bool) {
 
 impl Search {
     fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
-        /// Redis rejects larger counts, whose allocation size would overflow.
+        /// The largest COUNT that Redis accepts. It rejects larger values because the size of the
+        /// buffer that it allocates for them would overflow.
         const COUNT_MAX: i64 = i64::MAX / 16;
         let min_idle = parse_int(ctx.arg(4)).ok_or(Refusal::Text(
             "ERR Invalid min-idle-time argument for XAUTOCLAIM",

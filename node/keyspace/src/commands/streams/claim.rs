@@ -1,4 +1,4 @@
-//! XCLAIM.
+//! The XCLAIM command.
 
 use super::args::strict_id;
 use super::propagate::{
@@ -13,8 +13,8 @@ use crate::encodings::stream::{ConsumerKey, Entries, Group, Pending, Stream, Str
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds]
-/// [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]
+/// Implements `XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms]
+/// [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`.
 pub(crate) fn xclaim(ctx: &mut Ctx<'_>) {
     let outcome = try_xclaim(ctx);
     ctx.conclude(outcome);
@@ -38,12 +38,15 @@ struct Claim {
 pub(super) enum PelChange {
     /// The entry was assigned to the claiming consumer.
     Claimed(Pending),
-    /// A deleted stream entry was removed from the PEL. Includes the previous owner's name.
+    /// The entry no longer exists in the stream, so it was removed from the pending entries list.
+    /// Holds its last delivery state and the name of the consumer that owned it.
     Deleted(Pending, std::sync::Arc<[u8]>),
 }
 
 impl PelChange {
-    /// Returns whether the entry was claimed. Propagating a claim also creates its consumer.
+    /// Returns whether the entry was claimed, as opposed to dropped because it had been deleted.
+    ///
+    /// A claim is propagated as an XCLAIM, which also creates the consumer on replicas.
     pub(super) const fn is_claim(&self) -> bool {
         matches!(self, Self::Claimed(_))
     }
@@ -110,7 +113,8 @@ fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_
             propagate_pel(ctx, target, consumer, id, change, last_id);
         }
     }
-    // A propagated XCLAIM carries LASTID, so SETID is only needed if there was none.
+    // Each XCLAIM that was propagated above also carries the group's last delivered ID. If that ID
+    // advanced but no XCLAIM was propagated, send it as an XGROUP SETID.
     if moved && changes.iter().all(Option::is_none) {
         propagate_position(ctx, target, last_id, read);
         ctx.effects.changed(1);
@@ -134,7 +138,8 @@ pub(super) fn write_claimed(ctx: &mut Ctx<'_>, key: &[u8], ids: &[StreamId], jus
     }
 }
 
-/// Counts a change to the PEL and propagates it as an XCLAIM.
+/// Sends a change of the pending entries list (PEL) to replicas and the AOF as an XCLAIM, and
+/// counts it as a write.
 pub(super) fn propagate_pel(
     ctx: &mut Ctx<'_>,
     target: GroupName<'_>,
@@ -154,7 +159,7 @@ pub(super) fn propagate_pel(
     }
 }
 
-/// Removes a deleted stream entry from the PEL.
+/// Removes an ID from the pending entries list because its entry was deleted from the stream.
 pub(super) fn remove_deleted(
     group: &mut Group,
     id: StreamId,
@@ -166,7 +171,11 @@ pub(super) fn remove_deleted(
 }
 
 impl Claim {
-    /// Claims `id` if it exists and has been idle long enough or, with FORCE, is not pending.
+    /// Tries to claim the entry `id` for the consumer `owner`, and returns the resulting change.
+    ///
+    /// A pending entry is claimed if it has been idle long enough. An entry that is not pending is
+    /// claimed only with FORCE. An ID that was deleted from the stream is removed from the pending
+    /// list.
     fn claim_one(
         &self,
         id: StreamId,
@@ -223,7 +232,8 @@ impl Claim {
             at += claim.parse_option(ctx, at)?;
         }
         if !(0..=ctx.now.0).contains(&claim.time) {
-            // The client's clock may be skewed, so use the current time instead of failing.
+            // The requested delivery time is negative or in the future. The client's clock may be
+            // skewed, so use the current time instead of failing.
             claim.time = ctx.now.0;
         }
         Ok(claim)

@@ -1,4 +1,4 @@
-//! XDEL.
+//! The XDEL command.
 
 use super::args::ids_from;
 use crate::commands::Outcome;
@@ -6,7 +6,7 @@ use crate::ctx::Ctx;
 use crate::encodings::stream::Stream;
 use crate::events::EventClass;
 
-/// XDEL key id [id ...]
+/// Implements `XDEL key id [id ...]`.
 pub(crate) fn xdel(ctx: &mut Ctx<'_>) {
     let outcome = try_xdel(ctx);
     ctx.conclude(outcome);

@@ -1,4 +1,4 @@
-//! XGROUP.
+//! The XGROUP command.
 
 use super::args::{any_id, strict_id};
 use super::{no_group_of_key, usage_error};
@@ -13,16 +13,16 @@ use crate::refusal::Refusal;
 const HELP: [&str; 14] = [
     "XGROUP <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "CREATE <key> <groupname> <id|$> [MKSTREAM] [ENTRIESREAD entries_read]",
-    "    Make a group that begins after an entry, $ being the last one. MKSTREAM makes",
-    "    the stream too, ENTRIESREAD tells how many entries come before.",
+    "    Create a group that reads entries after <id> ($ is the last ID). MKSTREAM creates",
+    "    a missing stream. ENTRIESREAD sets the counter from which the lag is computed.",
     "CREATECONSUMER <key> <groupname> <consumer>",
-    "    Make a consumer of a group.",
+    "    Add a consumer to a group.",
     "DELCONSUMER <key> <groupname> <consumer>",
-    "    Delete a consumer, and forget what is pending for it.",
+    "    Delete a consumer and discard its pending entries.",
     "DESTROY <key> <groupname>",
-    "    Delete a group.",
+    "    Delete a group with its consumers and pending entries.",
     "SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
-    "    Let a group go on after another entry.",
+    "    Set the last delivered ID of a group, so that it reads entries after <id>.",
     "HELP",
     "    Print this help.",
 ];
@@ -32,12 +32,12 @@ const NO_KEY: Refusal = Refusal::Text(
      option to create an empty stream automatically.",
 );
 
-/// XGROUP HELP
+/// Implements `XGROUP HELP`.
 pub(crate) fn xgroup_help(ctx: &mut Ctx<'_>) {
     super::reply::write_help(&mut ctx.reply, &HELP);
 }
 
-/// XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD entries-read]
+/// Implements `XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD entries-read]`.
 pub(crate) fn xgroup_create(ctx: &mut Ctx<'_>) {
     let outcome = try_create(ctx);
     ctx.conclude(outcome);
@@ -76,7 +76,7 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// XGROUP SETID key group id | $ [ENTRIESREAD entries-read]
+/// Implements `XGROUP SETID key group id | $ [ENTRIESREAD entries-read]`.
 pub(crate) fn xgroup_setid(ctx: &mut Ctx<'_>) {
     let outcome = try_setid(ctx);
     ctx.conclude(outcome);
@@ -103,7 +103,7 @@ fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// XGROUP DESTROY key group
+/// Implements `XGROUP DESTROY key group`.
 pub(crate) fn xgroup_destroy(ctx: &mut Ctx<'_>) {
     let outcome = try_destroy(ctx);
     ctx.conclude(outcome);
@@ -131,7 +131,7 @@ fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// XGROUP CREATECONSUMER key group consumer
+/// Implements `XGROUP CREATECONSUMER key group consumer`.
 pub(crate) fn xgroup_createconsumer(ctx: &mut Ctx<'_>) {
     let outcome = try_createconsumer(ctx);
     ctx.conclude(outcome);
@@ -157,7 +157,7 @@ fn try_createconsumer(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// XGROUP DELCONSUMER key group consumer
+/// Implements `XGROUP DELCONSUMER key group consumer`.
 pub(crate) fn xgroup_delconsumer(ctx: &mut Ctx<'_>) {
     let outcome = try_delconsumer(ctx);
     ctx.conclude(outcome);

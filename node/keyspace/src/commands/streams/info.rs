@@ -1,4 +1,4 @@
-//! XINFO.
+//! The XINFO command.
 
 use shoal_resp::ReplyWriter;
 
@@ -15,31 +15,31 @@ const HELP: [&str; 9] = [
     "CONSUMERS <key> <groupname>",
     "    List the consumers of a group.",
     "GROUPS <key>",
-    "    List the groups of a stream.",
+    "    List the consumer groups of a stream.",
     "STREAM <key> [FULL [COUNT <count>]]",
-    "    Describe a stream, or everything in it.",
+    "    Summarize a stream. FULL also lists its entries, groups and consumers.",
     "HELP",
     "    Print this help.",
 ];
 
-/// XINFO HELP
+/// Implements `XINFO HELP`.
 pub(crate) fn xinfo_help(ctx: &mut Ctx<'_>) {
     write_help(&mut ctx.reply, &HELP);
 }
 
-/// XINFO STREAM key [FULL [COUNT count]]
+/// Implements `XINFO STREAM key [FULL [COUNT count]]`.
 pub(crate) fn xinfo_stream(ctx: &mut Ctx<'_>) {
     let outcome = with_stream(ctx, stream);
     ctx.conclude(outcome);
 }
 
-/// XINFO GROUPS key
+/// Implements `XINFO GROUPS key`.
 pub(crate) fn xinfo_groups(ctx: &mut Ctx<'_>) {
     let outcome = with_stream(ctx, groups);
     ctx.conclude(outcome);
 }
 
-/// XINFO CONSUMERS key group
+/// Implements `XINFO CONSUMERS key group`.
 pub(crate) fn xinfo_consumers(ctx: &mut Ctx<'_>) {
     let outcome = with_stream(ctx, consumers);
     ctx.conclude(outcome);
@@ -101,7 +101,8 @@ pub(super) fn write_numbers(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     reply.integer(numbers.length.cast_signed());
     reply.bulk(b"radix-tree-keys");
     reply.integer(nodes);
-    // There is no radix tree, so report the minimum for one: a root and one node per key.
+    // Shoal does not store streams in a radix tree, but clients expect this field. Report the
+    // smallest plausible value: a root, plus one tree node per listpack.
     reply.bulk(b"radix-tree-nodes");
     reply.integer(nodes + 1);
     reply.bulk(b"last-generated-id");

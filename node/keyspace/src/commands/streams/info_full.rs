@@ -1,4 +1,4 @@
-//! XINFO STREAM key FULL.
+//! The FULL form of the XINFO STREAM command.
 
 use shoal_resp::ReplyWriter;
 

@@ -46,8 +46,8 @@ use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
-/// Looks up a stream and checks its type. The lookup counts as a read, as in Redis, even for
-/// commands that then modify the stream.
+/// Looks up a stream and checks its type. As in Redis, the lookup counts as a keyspace hit or miss
+/// even if the command goes on to modify the stream.
 fn stream_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, Refusal> {
     let access = ctx.access();
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
@@ -57,7 +57,8 @@ fn stream_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, Refusal> {
     }
 }
 
-/// Like `stream_location`, but fails with NOGROUP unless the stream and `group` exist.
+/// Looks up a stream and checks its type. Fails with NOGROUP unless both the stream and its
+/// consumer group `group` exist.
 fn group_location(ctx: &mut Ctx<'_>, key: &[u8], group: &[u8]) -> Result<Location, Refusal> {
     let location = stream_location(ctx, key)?;
     check_group(ctx, location, key, group)?;

@@ -1,4 +1,4 @@
-//! XPENDING.
+//! The XPENDING command.
 
 use shoal_resp::ReplyWriter;
 
@@ -10,7 +10,7 @@ use crate::ctx::Ctx;
 use crate::encodings::stream::{Group, Pending, StreamId};
 use crate::refusal::Refusal;
 
-/// XPENDING key group [[IDLE min-idle-time] start end count [consumer]]
+/// Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`.
 pub(crate) fn xpending(ctx: &mut Ctx<'_>) {
     let outcome = try_xpending(ctx);
     ctx.conclude(outcome);

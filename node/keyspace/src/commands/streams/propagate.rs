@@ -1,5 +1,8 @@
-//! Propagation of consumer group changes. Replicas and the AOF receive the resulting state instead
-//! of the original command, so that they do not repeat the selection of entries.
+//! Propagation of consumer group changes to replicas and the AOF.
+//!
+//! Commands such as XREADGROUP and XAUTOCLAIM select the entries that they act on. Replicas receive
+//! the resulting state instead of the original command, so that they cannot select different
+//! entries.
 
 use crate::ctx::Ctx;
 use crate::effects::Propagation;
@@ -13,14 +16,16 @@ pub(super) struct GroupName<'a> {
     pub(super) group: &'a [u8],
 }
 
-/// Disables verbatim propagation of the command. The caller propagates any effects explicitly.
+/// Prevents the command from being sent as is to replicas and the AOF. The caller must propagate
+/// equivalent commands for any changes that it makes.
 pub(super) fn suppress_verbatim(ctx: &mut Ctx<'_>) {
     if ctx.effects.propagation == Propagation::Verbatim {
         ctx.effects.propagation = Propagation::Nothing;
     }
 }
 
-/// Propagates the state of a pending entry as an XCLAIM. `id` is passed through unchanged.
+/// Propagates an XCLAIM that recreates the owner, delivery time and delivery count of a pending
+/// entry. `id` is the entry's ID, already formatted as text.
 pub(super) fn propagate_claim(
     ctx: &mut Ctx<'_>,
     target: GroupName<'_>,

@@ -1,4 +1,4 @@
-//! XRANGE, XREVRANGE, XLEN.
+//! The XRANGE, XREVRANGE and XLEN commands.
 
 use super::args::{end_of_range, start_of_range};
 use super::reply::write_entries;
@@ -8,7 +8,7 @@ use crate::ctx::Ctx;
 use crate::encodings::stream::Stream;
 use crate::refusal::Refusal;
 
-/// XLEN key
+/// Implements `XLEN key`.
 pub(crate) fn xlen(ctx: &mut Ctx<'_>) {
     let outcome = try_xlen(ctx);
     ctx.conclude(outcome);
@@ -23,13 +23,13 @@ fn try_xlen(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// XRANGE key start end [COUNT count]
+/// Implements `XRANGE key start end [COUNT count]`.
 pub(crate) fn xrange(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, false);
     ctx.conclude(outcome);
 }
 
-/// XREVRANGE key end start [COUNT count]
+/// Implements `XREVRANGE key end start [COUNT count]`.
 pub(crate) fn xrevrange(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, true);
     ctx.conclude(outcome);

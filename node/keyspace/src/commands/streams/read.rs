@@ -16,14 +16,14 @@ use crate::encodings::stream::id::{self, IdText, until_nul};
 use crate::encodings::stream::{Stream, StreamId};
 use crate::refusal::Refusal;
 
-/// XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]
+/// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xread(ctx: &mut Ctx<'_>) {
     let outcome = Options::parse(ctx, false).and_then(|options| read(ctx, &options));
     ctx.conclude(outcome);
 }
 
-/// XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key
-/// [key ...] id [id ...]
+/// Implements `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS
+/// key [key ...] id [id ...]`.
 pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) {
     suppress_verbatim(ctx);
     let outcome = Options::parse(ctx, true).and_then(|options| read(ctx, &options));
@@ -46,15 +46,17 @@ pub(super) struct Options<'a> {
 
 /// The position from which a stream is read.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum From {
-    /// Entries after this ID. For XREADGROUP, only the consumer's pending entries.
+pub(super) enum Start {
+    /// Read the entries after this ID. XREADGROUP reads only those that are pending for the
+    /// consumer.
     After(StreamId),
     /// Entries that the group has not delivered to any consumer (`>`).
     New,
 }
 
 fn read<'a>(ctx: &mut Ctx<'a>, options: &Options<'a>) -> Outcome {
-    // Validate all streams and IDs first, so that an error delivers nothing.
+    // Validate every stream and ID before reading any, so that a command that fails has not already
+    // marked entries as delivered.
     let starts = (0..options.streams)
         .map(|nth| options.start_of(ctx, nth))
         .collect::<Result<Vec<_>, _>>()?;
@@ -99,7 +101,8 @@ impl<'a> Options<'a> {
     fn parse_option(&mut self, ctx: &Ctx<'a>, at: usize, grouped: bool) -> Result<usize, Refusal> {
         let (option, more) = (ctx.arg(at), ctx.args.len() - at - 1);
         if more > 0 && is_word(option, "BLOCK") {
-            // Redis 7.0 refuses the option in scripts. Newer servers reply without blocking.
+            // Redis 7.0 rejects BLOCK inside a script, and so does Shoal when emulating it. Newer
+            // versions accept the option but do not block.
             if ctx.is_scripted() && ctx.keyspace.options().encodings_of_7_0 {
                 let text = b" command is not allowed with BLOCK option from scripts";
                 return Err(Refusal::Quoting([b"ERR ", ctx.arg(0), text].concat()));
@@ -144,7 +147,7 @@ impl<'a> Options<'a> {
     }
 
     /// Resolves the ID argument of the `nth` stream.
-    fn start_of(&self, ctx: &mut Ctx<'a>, nth: usize) -> Result<From, Refusal> {
+    fn start_of(&self, ctx: &mut Ctx<'a>, nth: usize) -> Result<Start, Refusal> {
         let (key, id) = (self.key(ctx, nth), ctx.arg(self.id_at(nth)));
         let location = stream_location(ctx, key)?;
         let stream = ctx.view_at::<Stream>(location);
@@ -159,7 +162,7 @@ impl<'a> Options<'a> {
                  consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just \
                  return an empty result set.",
             )),
-            (b"$", None) => Ok(From::After(
+            (b"$", None) => Ok(Start::After(
                 stream.map_or(id::MIN, |stream| stream.numbers().last_id),
             )),
             (b"+", Some(_)) => Err(Refusal::Text(
@@ -167,27 +170,29 @@ impl<'a> Options<'a> {
                  consumer by specifying a proper ID, or use the > ID to get new messages. The + ID would just \
                  return an empty result set.",
             )),
-            // `+` selects the last entry, so read after the ID that precedes it.
+            // The ID `+` requests the stream's last entry. Reads return entries after a given ID,
+            // so start just before that entry's ID.
             (b"+", None) => {
                 let last = stream.and_then(Stream::top_id).and_then(id::previous);
                 let end = stream.map_or(id::MIN, |stream| stream.numbers().last_id);
-                Ok(From::After(last.unwrap_or(end)))
+                Ok(Start::After(last.unwrap_or(end)))
             }
-            (b">", Some(_)) => Ok(From::New),
+            (b">", Some(_)) => Ok(Start::New),
             (b">", None) => Err(Refusal::Text(
                 "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> \
                  option.",
             )),
             (id, group) => match strict_id(id)? {
-                // Redis represents `>` as the maximum ID, so the two are equivalent.
-                id::MAX if group.is_some() => Ok(From::New),
-                id => Ok(From::After(id)),
+                // Redis represents `>` internally as the maximum ID, so XREADGROUP with that
+                // explicit ID also reads new entries.
+                id::MAX if group.is_some() => Ok(Start::New),
+                id => Ok(Start::After(id)),
             },
         }
     }
 
     /// Writes the reply for the `nth` stream. Returns whether anything was written.
-    fn serve(&self, ctx: &mut Ctx<'a>, nth: usize, start: From) -> bool {
+    fn serve(&self, ctx: &mut Ctx<'a>, nth: usize, start: Start) -> bool {
         let key = self.key(ctx, nth);
         match (self.group, start) {
             (Some((group, consumer)), start) => ReadGroup {
@@ -198,8 +203,8 @@ impl<'a> Options<'a> {
                 no_ack: self.no_ack,
             }
             .serve(ctx, start),
-            (None, From::After(after)) => self.serve_after(ctx, key, after),
-            (None, From::New) => false,
+            (None, Start::After(after)) => self.serve_after(ctx, key, after),
+            (None, Start::New) => false,
         }
     }
 
@@ -223,7 +228,7 @@ impl<'a> Options<'a> {
     }
 
     /// Handles a read without results: blocks if BLOCK was given, and otherwise replies null.
-    fn block_or_reply_null(&self, ctx: &mut Ctx<'a>, starts: &[From]) -> Outcome {
+    fn block_or_reply_null(&self, ctx: &mut Ctx<'a>, starts: &[Start]) -> Outcome {
         let Some(timeout) = self.block else {
             ctx.reply.null_array();
             return Ok(());
@@ -238,12 +243,15 @@ impl<'a> Options<'a> {
         Ok(())
     }
 
-    /// Returns the arguments with each `$` replaced by the stream's current last ID, for the retry
-    /// after blocking. Returns `None` if there is no `$`.
-    fn resolved(&self, ctx: &Ctx<'a>, starts: &[From]) -> Option<Vec<Vec<u8>>> {
+    /// Returns the command's arguments with each `$` replaced by the stream's current last ID, or
+    /// `None` if there is no `$`.
+    ///
+    /// A blocked command is executed again when it wakes up. By then, `$` would refer to the new
+    /// last entry, and the command would miss the entries that it was waiting for.
+    fn resolved(&self, ctx: &Ctx<'a>, starts: &[Start]) -> Option<Vec<Vec<u8>>> {
         let mut command: Option<Vec<Vec<u8>>> = None;
         for (nth, start) in starts.iter().enumerate() {
-            if let From::After(id) = start
+            if let Start::After(id) = start
                 && until_nul(ctx.arg(self.id_at(nth))) == b"$"
             {
                 let copy = || ctx.args.iter().map(<[u8]>::to_vec).collect();

@@ -4,12 +4,12 @@ use shoal_resp::Version;
 
 use super::propagate::{GroupName, propagate_claim, propagate_consumer, propagate_position};
 use super::reply::{write_entry, write_id};
-use super::{ConsumerRef, read::From, stream_in, touch_consumer};
+use super::{ConsumerRef, read::Start, stream_in, touch_consumer};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Pending, Stream, StreamId};
 
-/// A consumer's read from one stream.
+/// The arguments of XREADGROUP that apply to one of its streams.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadGroup<'a> {
     pub(super) key: &'a [u8],
@@ -28,12 +28,12 @@ impl<'a> ReadGroup<'a> {
     }
 
     /// Writes the reply for this stream. Returns whether anything was written.
-    pub(super) fn serve(&self, ctx: &mut Ctx<'_>, start: From) -> bool {
+    pub(super) fn serve(&self, ctx: &mut Ctx<'_>, start: Start) -> bool {
         let access = ctx.access();
         let location = ctx.keyspace.read_location(access, self.key, ctx.effects);
-        let delivers = start == From::New && self.last_delivered(ctx).is_some();
-        if start == From::New && !delivers && ctx.keyspace.options.encodings_of_7_0 {
-            // Redis 7.0 does not create the consumer when there are no new entries.
+        let delivers = start == Start::New && self.last_delivered(ctx).is_some();
+        if start == Start::New && !delivers && ctx.keyspace.options.encodings_of_7_0 {
+            // Emulate Redis 7.0, which does not create the consumer when there are no new entries.
             return false;
         }
         let Some(reader) = touch_consumer(ctx, self.key, location, self.group, self.consumer)
@@ -41,15 +41,16 @@ impl<'a> ReadGroup<'a> {
             return false;
         };
         if reader.new && (self.no_ack || !delivers) {
-            // No XCLAIM will be propagated that would create the consumer on replicas.
+            // Replicas normally create a new consumer when they apply the XCLAIM of a delivered
+            // entry. This read propagates no XCLAIM, so propagate the creation explicitly.
             propagate_consumer(ctx, self.target(), self.consumer);
         }
         match start {
-            From::After(after) => {
+            Start::After(after) => {
                 self.begin(ctx);
                 self.redeliver_pending(ctx, reader, after);
             }
-            From::New => {
+            Start::New => {
                 let Some(after) = self.last_delivered(ctx) else {
                     return false;
                 };
@@ -68,7 +69,8 @@ impl<'a> ReadGroup<'a> {
         ctx.reply.bulk(self.key);
     }
 
-    /// Returns the group's last delivered ID, or `None` if the stream has no newer entries.
+    /// Returns the group's last delivered ID if the stream has entries after it, or `None` if there
+    /// is nothing new to deliver.
     fn last_delivered(&self, ctx: &Ctx<'_>) -> Option<StreamId> {
         let location = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.view_at::<Stream>(location)?;
@@ -121,7 +123,8 @@ impl<'a> ReadGroup<'a> {
                 propagate_claim(ctx, target, consumer, text.as_bytes(), delivery, id);
             }
         }
-        // XCLAIM carries the last delivered ID, but not `entries-read`.
+        // Also propagate an XGROUP SETID, because the XCLAIM commands do not update the group's
+        // `entries-read` counter on replicas.
         propagate_position(ctx, self.target(), last_id, entries_read);
     }
 

@@ -12,14 +12,15 @@ use crate::encodings::stream::{Keep, Stream, StreamId, Trim};
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// The KEEPREF, DELREF or ACKED option.
+/// The KEEPREF, DELREF or ACKED option, which specifies how deleting a stream entry treats consumer
+/// groups that still refer to it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum References {
-    /// Delete the entry but leave it in the PELs.
+    /// KEEPREF: delete the entry, but leave its ID in the groups' pending entries lists.
     Keep,
-    /// Delete the entry and remove it from all PELs.
+    /// DELREF: delete the entry, and remove its ID from the pending entries lists of all groups.
     Delete,
-    /// Delete the entry only if all groups have read and acknowledged it.
+    /// ACKED: delete the entry only if all groups have read and acknowledged it.
     Acknowledged,
 }
 
@@ -35,13 +36,13 @@ impl References {
     }
 }
 
-/// XDELEX key [KEEPREF | DELREF | ACKED] IDS count id [id ...]
+/// Implements `XDELEX key [KEEPREF | DELREF | ACKED] IDS count id [id ...]`.
 pub(crate) fn xdelex(ctx: &mut Ctx<'_>) {
     let outcome = delete(ctx, 2, None);
     ctx.conclude(outcome);
 }
 
-/// XACKDEL key group [KEEPREF | DELREF | ACKED] IDS count id [id ...]
+/// Implements `XACKDEL key group [KEEPREF | DELREF | ACKED] IDS count id [id ...]`.
 pub(crate) fn xackdel(ctx: &mut Ctx<'_>) {
     let outcome = delete(ctx, 3, Some(ctx.arg(2)));
     ctx.conclude(outcome);
@@ -80,8 +81,8 @@ fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
     Ok(())
 }
 
-/// Parses the reference option and returns it with the argument indices of the IDs. If IDS is
-/// repeated, the last one applies.
+/// Parses `[KEEPREF | DELREF | ACKED] IDS count id [id ...]`. Returns the option and the argument
+/// indexes of the IDs. If the IDS clause is repeated, the last one applies.
 fn parse(ctx: &Ctx<'_>, mut at: usize) -> Result<(References, core::ops::Range<usize>), Refusal> {
     let (mut references, mut ids) = (None, None);
     while at < ctx.args.len() {
@@ -113,20 +114,24 @@ fn parse(ctx: &Ctx<'_>, mut at: usize) -> Result<(References, core::ops::Range<u
     Ok((references.unwrap_or(References::Keep), ids))
 }
 
-/// The entries that a command deleted or acknowledged. They are propagated as basic commands,
-/// because replicas may not support the original one.
+/// The entries that a command deleted or acknowledged.
+///
+/// These changes are propagated as XTRIM, XACK and XDEL, because a replica may be an older server
+/// that lacks XDELEX, XACKDEL and the DELREF and ACKED options.
 #[derive(Debug, Default)]
 pub(super) struct Deletions {
-    /// Deleted entries, excluding those covered by `trimmed_to`.
+    /// The IDs of individually deleted entries. Entries that were trimmed from the start of the
+    /// stream are recorded in `trimmed_to` instead.
     entries: Vec<StreamId>,
     /// The stream's length after its oldest entries were trimmed, if any were.
     trimmed_to: Option<u64>,
-    /// Entries removed from the PEL, by group name.
+    /// The IDs that were removed from each group's pending entries list, by group name.
     released: BTreeMap<Arc<[u8]>, Vec<StreamId>>,
 }
 
 impl Deletions {
-    /// Deletes an entry. Returns 1 if it was deleted, -1 if missing, or 2 if kept by ACKED.
+    /// Deletes an entry and returns its XDELEX reply code: 1 if it was deleted, -1 if it does not
+    /// exist, or 2 if the ACKED option kept it because a group has not acknowledged it.
     fn delete(&mut self, stream: &mut Stream, id: StreamId, references: References) -> i64 {
         match references {
             References::Acknowledged if stream.is_needed_by_groups(id) => return 2,
@@ -140,7 +145,8 @@ impl Deletions {
         1
     }
 
-    /// Removes an entry from one group's PEL. Returns whether it was pending there.
+    /// Removes an entry from one group's pending entries list. Returns whether it was pending
+    /// there.
     fn acknowledge(&mut self, stream: &mut Stream, group: &[u8], id: StreamId) -> bool {
         let released = stream.edit_group(group, |group, _, _| group.release(id));
         if released == Some(true) {
@@ -149,7 +155,7 @@ impl Deletions {
         released == Some(true)
     }
 
-    /// Removes an entry from the PELs of all groups.
+    /// Removes an entry from the pending entries lists of all groups.
     fn release(&mut self, stream: &mut Stream, id: StreamId) {
         for group in stream.groups_with_pending(id) {
             self.acknowledge(stream, &group, id);
@@ -179,7 +185,8 @@ impl Deletions {
             .take(usize::try_from(most).unwrap_or(usize::MAX))
             .collect();
         if references == References::Delete {
-            // DELREF skips no entries, so `ids` is a prefix of the stream.
+            // Unlike ACKED, DELREF never skips an entry. `ids` therefore holds exactly the oldest
+            // entries, and an ordinary trim by length removes them.
             let left = length - ids.len() as u64;
             stream.trim(Trim {
                 keep: Keep::Length(left),

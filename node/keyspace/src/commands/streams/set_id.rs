@@ -1,4 +1,4 @@
-//! XSETID.
+//! The XSETID command.
 
 use super::args::strict_id;
 use crate::commands::{Outcome, is_word};
@@ -8,7 +8,7 @@ use crate::encodings::stream::{Numbers, Stream, StreamId};
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]
+/// Implements `XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]`.
 pub(crate) fn xsetid(ctx: &mut Ctx<'_>) {
     let outcome = try_xsetid(ctx);
     ctx.conclude(outcome);

@@ -9,7 +9,8 @@ use crate::encodings::stream::{Keep, Stream, Trim};
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]
+/// Implements `XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count]
+/// [KEEPREF | DELREF | ACKED]`.
 pub(crate) fn xtrim(ctx: &mut Ctx<'_>) {
     let outcome = try_xtrim(ctx);
     ctx.conclude(outcome);
@@ -33,7 +34,7 @@ fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
         if let Some(removed) = &trimmed.removed {
             removed.propagate(ctx, key);
         } else {
-            options.propagate(ctx, None, &trimmed.left);
+            options.propagate(ctx, None, &trimmed.exact_threshold);
         }
         ctx.effects.changed(trimmed.deleted);
     }
@@ -66,8 +67,10 @@ pub(super) struct ParsedTrim {
 #[derive(Debug, Default)]
 pub(super) struct Trimmed {
     pub(super) deleted: u64,
-    /// For an approximate trim only, the exact threshold that reproduces it on any node layout.
-    pub(super) left: Vec<u8>,
+    /// For an approximate (`~`) trim, the exact MAXLEN or MINID threshold that has the same effect.
+    /// Replicas receive this threshold, because the effect of `~` depends on how entries are split
+    /// into nodes. Empty for an exact trim.
+    pub(super) exact_threshold: Vec<u8>,
     /// The deletions to propagate, if DELREF or ACKED was given.
     pub(super) removed: Option<Deletions>,
 }
@@ -115,11 +118,13 @@ impl AddOrTrim {
         Ok(parsed)
     }
 
-    /// Rewrites the command for replicas and the AOF if it is not deterministic or not portable.
+    /// Rewrites XADD or XTRIM for replicas and the AOF, if the original command is not
+    /// deterministic or older servers would reject it.
     ///
     /// `generated_id` replaces the ID argument of XADD, and `threshold` makes an approximate trim
-    /// exact. The reference option is dropped because only Redis 8.2 and newer accept it. A trim
-    /// whose result depends on that option must be propagated through [`Deletions`] instead.
+    /// exact. The KEEPREF, DELREF or ACKED option is dropped, because only Redis 8.2 and newer
+    /// accept it. A trim whose result depends on that option must be propagated through
+    /// [`Deletions`] instead.
     pub(super) fn propagate(
         &self,
         ctx: &mut Ctx<'_>,
@@ -163,7 +168,8 @@ impl AddOrTrim {
             ));
         }
         if ctx.from_primary {
-            // The primary sent an exact threshold, so no limit may apply.
+            // A command from the primary already has an exact threshold. Ignore any LIMIT, so that
+            // the replica deletes exactly the entries that the primary deleted.
             return Ok(());
         }
         let approximate = self.trim.as_ref().is_some_and(ParsedTrim::is_approximate);
@@ -179,7 +185,8 @@ impl AddOrTrim {
     }
 }
 
-/// Returns the default LIMIT for `~`: the entries of 100 nodes, but at most 1,000,000.
+/// Returns the default LIMIT of an approximate (`~`) trim: 100 times `stream-node-max-entries`,
+/// capped at 1,000,000, or 10,000 if that option is 0.
 fn default_limit(ctx: &Ctx<'_>) -> u64 {
     match ctx.keyspace.options.stream_node_max_entries {
         0 => 10_000,
@@ -217,19 +224,19 @@ impl ParsedTrim {
             let mut removed = Deletions::default();
             return Trimmed {
                 deleted: removed.trim(stream, self.trim, references),
-                left: Vec::new(),
+                exact_threshold: Vec::new(),
                 removed: Some(removed),
             };
         }
         let deleted = stream.trim(self.trim);
-        let left = match self.trim.keep {
+        let exact_threshold = match self.trim.keep {
             _ if !self.trim.approximate => Vec::new(),
             Keep::Length(_) => stream.numbers().length.to_string().into_bytes(),
             Keep::From(_) => IdText::new(stream.first_stored_id()).as_bytes().to_vec(),
         };
         Trimmed {
             deleted,
-            left,
+            exact_threshold,
             removed: None,
         }
     }

@@ -26,7 +26,8 @@ enum Operand<'a> {
 }
 
 impl<'a> Condition<'a> {
-    /// Parses a condition, taking its operand from `next`. Returns `None` if `word` is not one.
+    /// Parses an IFEQ, IFNE, IFDEQ or IFDNE option, taking its operand from `next`. Returns `None`
+    /// if `word` is none of these keywords.
     pub(crate) fn parse(
         word: &[u8],
         next: &mut impl Iterator<Item = &'a [u8]>,
@@ -56,7 +57,8 @@ impl<'a> Condition<'a> {
         same_kind && self.equal == other.equal
     }
 
-    /// Evaluates the condition. A missing value differs from every operand.
+    /// Evaluates the condition on a key's value. For a missing key (`None`), IFEQ and IFDEQ are
+    /// false, and IFNE and IFDNE are true.
     fn holds(&self, text: Option<&[u8]>) -> Result<bool, Refusal> {
         let matches = match (text, self.operand) {
             (None, _) => false,
@@ -86,7 +88,7 @@ fn parse_digest(text: &[u8]) -> Result<u64, Refusal> {
         ))
 }
 
-/// DIGEST key
+/// Implements `DIGEST key`.
 pub(crate) fn digest(ctx: &mut Ctx<'_>) {
     let outcome = try_digest(ctx);
     ctx.conclude(outcome);
@@ -104,7 +106,7 @@ fn try_digest(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// DELIFEQ key value
+/// Implements `DELIFEQ key value`.
 pub(crate) fn delifeq(ctx: &mut Ctx<'_>) {
     let outcome = try_delifeq(ctx);
     ctx.conclude(outcome);
@@ -121,7 +123,7 @@ fn try_delifeq(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]
+/// Implements `DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]`.
 pub(crate) fn delex(ctx: &mut Ctx<'_>) {
     let outcome = try_delex(ctx);
     ctx.conclude(outcome);
@@ -156,7 +158,8 @@ fn delete_if(ctx: &mut Ctx<'_>, location: Location, meets: bool) {
     if deleted {
         ctx.notify(EventClass::GENERIC, "del", key);
         ctx.effects.changed(1);
-        // Propagate a plain DEL, because older servers lack the conditional commands.
+        // Propagate a plain DEL, because a replica may be an older server without DELEX and
+        // DELIFEQ.
         ctx.effects.instead(&[b"DEL", key]);
     }
     ctx.reply.integer(deleted.into());

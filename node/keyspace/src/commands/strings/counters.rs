@@ -8,25 +8,25 @@ use crate::extended::Extended;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// INCR key
+/// Implements `INCR key`.
 pub(crate) fn incr(ctx: &mut Ctx<'_>) {
     let outcome = add(ctx, 1);
     ctx.conclude(outcome);
 }
 
-/// DECR key
+/// Implements `DECR key`.
 pub(crate) fn decr(ctx: &mut Ctx<'_>) {
     let outcome = add(ctx, -1);
     ctx.conclude(outcome);
 }
 
-/// INCRBY key increment
+/// Implements `INCRBY key increment`.
 pub(crate) fn incrby(ctx: &mut Ctx<'_>) {
     let outcome = ctx.int_arg(2).and_then(|by| add(ctx, by));
     ctx.conclude(outcome);
 }
 
-/// DECRBY key decrement
+/// Implements `DECRBY key decrement`.
 pub(crate) fn decrby(ctx: &mut Ctx<'_>) {
     let by = ctx
         .int_arg(2)
@@ -63,7 +63,7 @@ fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
     Ok(())
 }
 
-/// INCRBYFLOAT key increment
+/// Implements `INCRBYFLOAT key increment`.
 pub(crate) fn incrbyfloat(ctx: &mut Ctx<'_>) {
     let outcome = try_incrbyfloat(ctx);
     ctx.conclude(outcome);

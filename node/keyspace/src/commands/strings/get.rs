@@ -1,4 +1,4 @@
-//! GET, GETDEL, GETEX and STRLEN.
+//! The GET, GETDEL, GETEX and STRLEN commands.
 
 use crate::commands::{Outcome, len_of};
 use crate::ctx::Ctx;
@@ -34,14 +34,14 @@ pub(super) fn reply_value(ctx: &mut Ctx<'_>, key: &[u8]) -> Outcome {
     }
 }
 
-/// GET key
+/// Implements `GET key`.
 #[inline]
 pub(crate) fn get(ctx: &mut Ctx<'_>) {
     let outcome = reply_value(ctx, ctx.arg(1));
     ctx.conclude(outcome);
 }
 
-/// STRLEN key
+/// Implements `STRLEN key`.
 pub(crate) fn strlen(ctx: &mut Ctx<'_>) {
     let access = ctx.access();
     match ctx
@@ -54,7 +54,7 @@ pub(crate) fn strlen(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// GETDEL key
+/// Implements `GETDEL key`.
 pub(crate) fn getdel(ctx: &mut Ctx<'_>) {
     let outcome = try_getdel(ctx);
     ctx.conclude(outcome);
@@ -72,7 +72,7 @@ fn try_getdel(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]
+/// Implements `GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]`.
 pub(crate) fn getex(ctx: &mut Ctx<'_>) {
     let outcome = try_getex(ctx);
     ctx.conclude(outcome);

@@ -10,8 +10,8 @@ use crate::extended::Extended;
 use crate::refusal::Refusal;
 use crate::times::{SetOptions, Target};
 
-/// INCREX key [NX | XX] [BYINT number | BYFLOAT number] [LBOUND number] [UBOUND number] [SATURATE]
-/// [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] [ENX]
+/// Implements `INCREX key [NX | XX] [BYINT number | BYFLOAT number] [LBOUND number] [UBOUND number]
+/// [SATURATE] [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] [ENX]`.
 pub(crate) fn increx(ctx: &mut Ctx<'_>) {
     let outcome = Request::parse(ctx).and_then(|request| match request.by {
         (by, false) => request.run::<i64>(ctx, by),

@@ -1,17 +1,19 @@
-//! LCS: the longest common subsequence of two strings.
+//! The LCS command, which finds the longest common subsequence of two strings.
 //!
-//! Only two rows of the dynamic programming table are kept. To select the same subsequence as Redis
-//! among equally long ones, the backtracking direction is also stored, as one bit per cell.
+//! To save memory, only two rows of the dynamic programming table are kept, plus one bit per cell
+//! that records the direction for backtracking. That bit is enough to select the same subsequence
+//! as Redis when several are equally long.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// Size in bytes of a table cell in Redis, used to reject the same oversized inputs.
-const CELL: u64 = 4;
+/// Size in bytes of one cell of the dynamic programming table in Redis. Shoal needs less memory,
+/// but uses this size to reject the same oversized inputs as Redis.
+const REDIS_CELL_BYTES: u64 = 4;
 
-/// LCS key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]
+/// Implements `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]`.
 pub(crate) fn lcs(ctx: &mut Ctx<'_>) {
     let outcome = try_lcs(ctx);
     ctx.conclude(outcome);
@@ -36,7 +38,8 @@ fn try_lcs(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Returns the string named by argument `index`: empty if missing, `None` for another type.
+/// Returns a copy of the string at the key in argument `index`. A missing key yields an empty
+/// string, and a key of another type yields `None`.
 fn text_at(ctx: &mut Ctx<'_>, index: usize) -> Option<Vec<u8>> {
     let (access, key) = (ctx.access(), ctx.arg(index));
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
@@ -51,7 +54,7 @@ fn check_size(ctx: &Ctx<'_>, a: &[u8], b: &[u8]) -> Outcome {
         return Err(Refusal::Text("ERR String too long for LCS"));
     }
     let cells = (a.len() as u64 + 1).saturating_mul(b.len() as u64 + 1);
-    if cells.saturating_mul(CELL) > ctx.string_len_max() as u64 {
+    if cells.saturating_mul(REDIS_CELL_BYTES) > ctx.string_len_max() as u64 {
         return Err(Refusal::Text(
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
         ));
@@ -116,8 +119,9 @@ impl Options {
 struct Paths {
     /// The length of the longest common subsequence.
     len: u32,
-    /// One bit per pair of prefixes whose last bytes differ. Set if dropping the last byte of the
-    /// first string leaves a longer common subsequence than dropping that of the second.
+    /// The backtracking direction of each table cell, as a bitmap. When the two strings' bytes at a
+    /// cell differ, a set bit means to drop the byte of the first string, and a clear bit means to
+    /// drop that of the second.
     up: Vec<u64>,
     width: usize,
 }
@@ -133,7 +137,8 @@ impl Paths {
         };
         let mut above = vec![0_u32; b.len()];
         for (i, &byte) in a.iter().enumerate() {
-            // The values of the left and upper-left neighbors of the current cell.
+            // The LCS lengths in the table cells to the left and to the upper left of the current
+            // cell.
             let (mut left, mut corner) = (0, 0);
             for (j, (cell, &other)) in above.iter_mut().zip(b).enumerate() {
                 let up = *cell;
@@ -167,7 +172,8 @@ impl Paths {
             .is_some_and(|word| word >> (cell % 64) & 1 == 1)
     }
 
-    /// Calls `common` with the offsets in `a` and `b` of each subsequence byte, last to first.
+    /// Backtracks through the table. For each byte of the longest common subsequence, from last to
+    /// first, calls `common` with that byte's offsets in `a` and `b`.
     fn walk(&self, a: &[u8], b: &[u8], mut common: impl FnMut(usize, usize)) {
         let (mut i, mut j) = (a.len(), b.len());
         while i > 0 && j > 0 {

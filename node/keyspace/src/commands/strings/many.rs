@@ -1,4 +1,4 @@
-//! MGET, MSET, MSETNX and MSETEX.
+//! The MGET, MSET, MSETNX and MSETEX commands.
 
 use super::get::reply_with;
 use super::store::store;
@@ -7,19 +7,19 @@ use crate::ctx::Ctx;
 use crate::refusal::Refusal;
 use crate::times::{SetOptions, Target};
 
-/// MGET key [key ...]
+/// Implements `MGET key [key ...]`.
 pub(crate) fn mget(ctx: &mut Ctx<'_>) {
     ctx.reply.array(ctx.args.len().saturating_sub(1));
     ctx.for_keys(1, 1, |ctx, access, at| {
         let found = ctx.keyspace.read(access, ctx.arg(at), ctx.effects);
-        // A value of another type reads as missing.
+        // For a key that is not a string, MGET replies null instead of a WRONGTYPE error.
         if found.is_none_or(|entry| reply_with(&mut ctx.reply, entry).is_err()) {
             ctx.reply.null();
         }
     });
 }
 
-/// MSET key value [key value ...]
+/// Implements `MSET key value [key value ...]`.
 pub(crate) fn mset(ctx: &mut Ctx<'_>) {
     if ctx.args.len().is_multiple_of(2) {
         return ctx.refuse(&Refusal::Arity("mset"));
@@ -28,7 +28,7 @@ pub(crate) fn mset(ctx: &mut Ctx<'_>) {
     ctx.reply.ok();
 }
 
-/// MSETNX key value [key value ...]
+/// Implements `MSETNX key value [key value ...]`.
 pub(crate) fn msetnx(ctx: &mut Ctx<'_>) {
     if ctx.args.len().is_multiple_of(2) {
         return ctx.refuse(&Refusal::Arity("msetnx"));
@@ -47,8 +47,8 @@ pub(crate) fn msetnx(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(1);
 }
 
-/// MSETEX count key value [key value ...] [NX | XX]
-/// [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]
+/// Implements `MSETEX count key value [key value ...] [NX | XX] [EX seconds | PX milliseconds |
+/// EXAT time | PXAT time | KEEPTTL]`.
 pub(crate) fn msetex(ctx: &mut Ctx<'_>) {
     let outcome = try_msetex(ctx);
     ctx.conclude(outcome);
@@ -93,7 +93,7 @@ fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
         let value = pairs.get(at + 1).unwrap_or_default();
         let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
         store(ctx, location, key, value, when, options.keep_ttl);
-        // Propagate one SET per key, because older servers lack MSETEX.
+        // Propagate one SET per key, because a replica may be an older server without MSETEX.
         ctx.effects
             .instead(&[&[b"SET", key, value], expiry].concat());
     }

@@ -18,4 +18,4 @@ pub(crate) use lcs::lcs;
 pub(crate) use many::{mget, mset, msetex, msetnx};
 pub(crate) use ranges::{append, getrange, setrange, substr};
 pub(crate) use set::{getset, psetex, set, setex, setnx};
-pub(crate) use store::{blank, store_computed};
+pub(crate) use store::{store_computed, zero_filled};

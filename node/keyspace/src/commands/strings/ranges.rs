@@ -1,13 +1,13 @@
-//! APPEND, SETRANGE and GETRANGE.
+//! The APPEND, SETRANGE and GETRANGE commands.
 
-use super::store::{blank, payload_of};
+use super::store::{payload_of, zero_filled};
 use crate::commands::{Outcome, len_of, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// APPEND key value
+/// Implements `APPEND key value`.
 pub(crate) fn append(ctx: &mut Ctx<'_>) {
     let outcome = try_append(ctx);
     ctx.conclude(outcome);
@@ -45,7 +45,7 @@ fn checked_len(ctx: &Ctx<'_>, at: usize, len: usize) -> Result<usize, Refusal> {
     end.ok_or(Refusal::StringTooLong)
 }
 
-/// SETRANGE key offset value
+/// Implements `SETRANGE key offset value`.
 pub(crate) fn setrange(ctx: &mut Ctx<'_>) {
     let outcome = try_setrange(ctx);
     ctx.conclude(outcome);
@@ -63,7 +63,7 @@ fn try_setrange(ctx: &mut Ctx<'_>) -> Outcome {
     }
     let end = checked_len(ctx, offset, data.len())?;
     if !location.exists() {
-        let mut entry = blank(key, end);
+        let mut entry = zero_filled(key, end);
         entry.edit_string(end, offset, data);
         ctx.insert(location, key, entry);
     } else {
@@ -78,13 +78,13 @@ fn try_setrange(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// GETRANGE key start end
+/// Implements `GETRANGE key start end`.
 pub(crate) fn getrange(ctx: &mut Ctx<'_>) {
     let outcome = try_getrange(ctx);
     ctx.conclude(outcome);
 }
 
-/// SUBSTR key start end, the old name of GETRANGE
+/// Implements `SUBSTR key start end`, the old name of GETRANGE.
 pub(crate) fn substr(ctx: &mut Ctx<'_>) {
     getrange(ctx);
 }

@@ -1,4 +1,4 @@
-//! SET, SETNX, SETEX, PSETEX and GETSET.
+//! The SET, SETNX, SETEX, PSETEX and GETSET commands.
 
 use super::get::reply_value;
 use super::store::store;
@@ -7,8 +7,8 @@ use crate::ctx::Ctx;
 use crate::refusal::Refusal;
 use crate::times::{SetOptions, Target, TimeForm};
 
-/// SET key value [NX | XX] [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET]
-/// [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]
+/// Implements `SET key value [NX | XX] [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]
+/// [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]`.
 #[inline]
 pub(crate) fn set(ctx: &mut Ctx<'_>) {
     if ctx.args.len() > 3 {
@@ -49,12 +49,16 @@ fn set_with_options(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Rewrites SET for replicas and the AOF. The expiry becomes PXAT. GET is dropped because its reply
-/// is unused, and conditions such as IFEQ are dropped because older servers lack them.
+/// Rewrites SET for replicas and the AOF.
+///
+/// Any expiry becomes an absolute PXAT. The GET option is dropped because replicas discard the
+/// reply. Conditions such as IFEQ are dropped because a replica may be an older server that lacks
+/// them.
 fn propagate_set(ctx: &mut Ctx<'_>, options: &SetOptions<'_>, when: Option<i64>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
     if let Some(when) = when {
-        // Redis 7.0 rewrites the command even if it already has the form `SET key value PXAT time`.
+        // A command of the form `SET key value PXAT time` can be propagated unchanged, except when
+        // emulating Redis 7.0, which always rewrites it.
         let verbatim = ctx.args.len() == 5
             && crate::commands::is_word(ctx.arg(3), "PXAT")
             && !ctx.keyspace.options.encodings_of_7_0;
@@ -87,7 +91,7 @@ fn propagate_set_at(ctx: &mut Ctx<'_>, key: &[u8], value: &[u8], when: i64) {
     ]);
 }
 
-/// SETNX key value
+/// Implements `SETNX key value`.
 pub(crate) fn setnx(ctx: &mut Ctx<'_>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
     let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
@@ -98,13 +102,13 @@ pub(crate) fn setnx(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(1);
 }
 
-/// SETEX key seconds value
+/// Implements `SETEX key seconds value`.
 pub(crate) fn setex(ctx: &mut Ctx<'_>) {
     let outcome = set_expiring(ctx, TimeForm::SECONDS, "setex");
     ctx.conclude(outcome);
 }
 
-/// PSETEX key milliseconds value
+/// Implements `PSETEX key milliseconds value`.
 pub(crate) fn psetex(ctx: &mut Ctx<'_>) {
     let outcome = set_expiring(ctx, TimeForm::MILLIS, "psetex");
     ctx.conclude(outcome);
@@ -120,7 +124,7 @@ fn set_expiring(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Out
     Ok(())
 }
 
-/// GETSET key value
+/// Implements `GETSET key value`.
 pub(crate) fn getset(ctx: &mut Ctx<'_>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
     let outcome: Result<(), Refusal> = reply_value(ctx, key);

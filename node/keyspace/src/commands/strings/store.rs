@@ -40,7 +40,8 @@ pub(super) fn store(
     ctx.effects.changed(1);
 }
 
-/// Like [`store`], but takes an owned string, never integer-encodes it, and clears any TTL.
+/// Stores a string that a command has computed, such as the result of BITOP. Replaces any existing
+/// value and clears its TTL. Unlike [`store`], never uses the integer encoding.
 pub(crate) fn store_computed(ctx: &mut Ctx<'_>, location: Location, key: &[u8], text: Vec<u8>) {
     let payload = if text.len() > INLINE_MAX {
         Payload::Boxed(Box::new(Value::String(text.into())))
@@ -87,8 +88,9 @@ fn overwrite(
 }
 
 /// Returns a string entry of `len` zero bytes.
-pub(crate) fn blank(key: &[u8], len: usize) -> Entry {
-    // A zeroed allocation lets the allocator skip writing the pages of a large string.
+pub(crate) fn zero_filled(key: &[u8], len: usize) -> Entry {
+    // `vec![0; len]` requests zeroed memory from the allocator, which for a large string avoids
+    // writing to every page.
     let zeros = vec![0; len];
     let payload = if len > INLINE_MAX {
         Payload::Boxed(Box::new(Value::String(zeros.into())))

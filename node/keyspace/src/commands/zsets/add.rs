@@ -1,4 +1,4 @@
-//! ZADD and ZINCRBY.
+//! The ZADD and ZINCRBY commands.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -8,13 +8,13 @@ use crate::encodings::zset::{Full, Zset};
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]
+/// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]`.
 pub(crate) fn zadd(ctx: &mut Ctx<'_>) {
     let outcome = parse_and_add(ctx, false);
     ctx.conclude(outcome);
 }
 
-/// ZINCRBY key increment member
+/// Implements `ZINCRBY key increment member`.
 pub(crate) fn zincrby(ctx: &mut Ctx<'_>) {
     let outcome = parse_and_add(ctx, true);
     ctx.conclude(outcome);
@@ -121,8 +121,8 @@ fn parse_and_add(ctx: &mut Ctx<'_>, increment: bool) -> Outcome {
     add_pairs(ctx, options, &scores.ok_or(Refusal::NotFloat)?, member_at)
 }
 
-/// Adds or updates one member per score, and replies. `member_at` maps an index in `scores` to the
-/// argument index of its member.
+/// Adds or updates one member for each item of `scores`, and writes the reply of ZADD or GEOADD.
+/// `member_at(i)` returns the argument index of the member that belongs to `scores[i]`.
 pub(crate) fn add_pairs(
     ctx: &mut Ctx<'_>,
     options: ZaddOptions,
@@ -132,7 +132,7 @@ pub(crate) fn add_pairs(
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Zset>(key)?;
     let mut done = Added::default();
-    // XX must not create the key.
+    // With XX, a missing key must not be created, so there is nothing to do for it.
     if location.exists() || !options.old_only {
         let args = ctx.args;
         let member = |at| args.get(member_at(at)).unwrap_or_default();

@@ -10,17 +10,19 @@ use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use crate::value::Value;
 
-/// ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]
+/// Implements `ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]
+/// [WITHSCORES]`.
 pub(crate) fn zunion(ctx: &mut Ctx<'_>) {
     reply_combined(ctx, "zunion", Operation::Union);
 }
 
-/// ZINTER numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]
+/// Implements `ZINTER numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]
+/// [WITHSCORES]`.
 pub(crate) fn zinter(ctx: &mut Ctx<'_>) {
     reply_combined(ctx, "zinter", Operation::Intersection);
 }
 
-/// ZDIFF numkeys key [key ...] [WITHSCORES]
+/// Implements `ZDIFF numkeys key [key ...] [WITHSCORES]`.
 pub(crate) fn zdiff(ctx: &mut Ctx<'_>) {
     reply_combined(ctx, "zdiff", Operation::Difference);
 }
@@ -44,7 +46,7 @@ fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) {
     ctx.conclude(outcome);
 }
 
-/// ZINTERCARD numkeys key [key ...] [LIMIT limit]
+/// Implements `ZINTERCARD numkeys key [key ...] [LIMIT limit]`.
 pub(crate) fn zintercard(ctx: &mut Ctx<'_>) {
     let form = Form {
         name: "zintercard",
@@ -67,7 +69,7 @@ pub(super) enum Operation {
     Difference,
 }
 
-/// The fixed properties that distinguish the set operation commands from each other.
+/// Describes one command of the ZUNION, ZINTER and ZDIFF family, so that they can share a parser.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
     pub(super) name: &'static str,
@@ -158,11 +160,13 @@ impl Request {
         sources.collect()
     }
 
-    /// Computes the result. Even a small one is a tree, because a listpack cannot store -0.
+    /// Computes the union, intersection or difference. Even a small result uses the tree encoding,
+    /// because the listpack encoding would turn a score of -0 into 0.
     pub(super) fn combine(&self, ctx: &Ctx<'_>) -> Result<ZsetTree, Refusal> {
         let (mut sources, tools) = (self.sources(ctx), ctx.keyspace.tools());
         if self.form.operation != Operation::Difference {
-            // Add the scores in the same order as Redis, since the order affects rounding.
+            // Process the inputs from smallest to largest, as Redis does. Floating-point addition
+            // is not associative, so another order could round the scores differently.
             sources.sort_by_key(|source| source.len());
         }
         let result = match self.form.operation {

@@ -6,7 +6,7 @@ use crate::ctx::Ctx;
 use crate::encodings::zset::Range;
 use crate::refusal::Refusal;
 
-/// ZCARD key
+/// Implements `ZCARD key`.
 pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
     let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
         let len = zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len());
@@ -15,7 +15,7 @@ pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// ZSCORE key member
+/// Implements `ZSCORE key member`.
 pub(crate) fn zscore(ctx: &mut Ctx<'_>) {
     let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
         let zset = zset_at(ctx.keyspace, location);
@@ -27,7 +27,7 @@ pub(crate) fn zscore(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// ZMSCORE key member [member ...]
+/// Implements `ZMSCORE key member [member ...]`.
 pub(crate) fn zmscore(ctx: &mut Ctx<'_>) {
     let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
         let (zset, members) = (zset_at(ctx.keyspace, location), ctx.args.slice(2..));
@@ -42,13 +42,13 @@ pub(crate) fn zmscore(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// ZRANK key member [WITHSCORE]
+/// Implements `ZRANK key member [WITHSCORE]`.
 pub(crate) fn zrank(ctx: &mut Ctx<'_>) {
     let outcome = reply_rank(ctx, "zrank", |rank, _| rank);
     ctx.conclude(outcome);
 }
 
-/// ZREVRANK key member [WITHSCORE]
+/// Implements `ZREVRANK key member [WITHSCORE]`.
 pub(crate) fn zrevrank(ctx: &mut Ctx<'_>) {
     let outcome = reply_rank(ctx, "zrevrank", |rank, len| len - 1 - rank);
     ctx.conclude(outcome);
@@ -87,14 +87,14 @@ fn reply_rank(
     Ok(())
 }
 
-/// ZCOUNT key min max
+/// Implements `ZCOUNT key min max`.
 pub(crate) fn zcount(ctx: &mut Ctx<'_>) {
     let range = score_range(ctx.arg(2), ctx.arg(3)).map(Range::Scores);
     let outcome = range.and_then(|range| reply_count(ctx, &range));
     ctx.conclude(outcome);
 }
 
-/// ZLEXCOUNT key min max
+/// Implements `ZLEXCOUNT key min max`.
 pub(crate) fn zlexcount(ctx: &mut Ctx<'_>) {
     let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Texts);
     let outcome = range.and_then(|range| reply_count(ctx, &range));

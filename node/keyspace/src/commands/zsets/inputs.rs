@@ -60,7 +60,8 @@ pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, R
         locations.push(location);
     }
     if ctx.keyspace.stats.expired != expired {
-        // Deleting an expired key may have moved other entries, so locate all keys again.
+        // One of the lookups deleted an expired key, which can move other entries in the hash
+        // table. The locations found earlier may be stale, so look them all up again.
         let locate = |key| ctx.keyspace.locate(access, key);
         locations = keys.iter().map(locate).collect();
     }

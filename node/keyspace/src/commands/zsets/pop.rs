@@ -25,7 +25,8 @@ impl End {
         }
     }
 
-    /// Returns the command that is propagated for a pop from this end.
+    /// Returns the name of the non-blocking command that is sent to replicas for a pop from this
+    /// end.
     pub(super) const fn command(self) -> &'static [u8] {
         match self {
             Self::Min => b"ZPOPMIN",
@@ -34,13 +35,13 @@ impl End {
     }
 }
 
-/// ZPOPMIN key [count]
+/// Implements `ZPOPMIN key [count]`.
 pub(crate) fn zpopmin(ctx: &mut Ctx<'_>) {
     let outcome = try_pop(ctx, End::Min);
     ctx.conclude(outcome);
 }
 
-/// ZPOPMAX key [count]
+/// Implements `ZPOPMAX key [count]`.
 pub(crate) fn zpopmax(ctx: &mut Ctx<'_>) {
     let outcome = try_pop(ctx, End::Max);
     ctx.conclude(outcome);
@@ -57,7 +58,8 @@ fn try_pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     };
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Zset>(key)?;
-    // The reply is nested only in RESP3, and only if a count was given.
+    // Each member and its score form a nested array only in RESP3 with a count argument. Otherwise,
+    // the reply is a flat array.
     let layout = match ctx.reply.version() {
         Version::Resp3 if count.is_some() => Layout::Pairs,
         _ => Layout::Flat,
@@ -78,7 +80,8 @@ pub(super) fn popped_count(ctx: &Ctx<'_>, location: Location, count: usize) -> u
     zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len().min(count))
 }
 
-/// Pops `count` members and writes them without an array header. The set must have that many.
+/// Pops `count` members and writes them to the reply. The caller must have written the array
+/// header, so the sorted set must have at least `count` members.
 pub(super) fn pop(
     ctx: &mut Ctx<'_>,
     key: &[u8],

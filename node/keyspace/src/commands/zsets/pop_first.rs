@@ -11,13 +11,13 @@ use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 use shoal_resp::Args;
 
-/// BZPOPMIN key [key ...] timeout
+/// Implements `BZPOPMIN key [key ...] timeout`.
 pub(crate) fn bzpopmin(ctx: &mut Ctx<'_>) {
     let outcome = pop_or_wait(ctx, End::Min);
     ctx.conclude(outcome);
 }
 
-/// BZPOPMAX key [key ...] timeout
+/// Implements `BZPOPMAX key [key ...] timeout`.
 pub(crate) fn bzpopmax(ctx: &mut Ctx<'_>) {
     let outcome = pop_or_wait(ctx, End::Max);
     ctx.conclude(outcome);
@@ -38,7 +38,7 @@ fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     Ok(())
 }
 
-/// ZMPOP numkeys key [key ...] MIN|MAX [COUNT count]
+/// Implements `ZMPOP numkeys key [key ...] MIN|MAX [COUNT count]`.
 pub(crate) fn zmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_zmpop(ctx);
     ctx.conclude(outcome);
@@ -53,7 +53,7 @@ fn try_zmpop(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count]
+/// Implements `BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count]`.
 pub(crate) fn bzmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_bzmpop(ctx);
     ctx.conclude(outcome);

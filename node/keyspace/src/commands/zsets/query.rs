@@ -8,7 +8,7 @@ use crate::ctx::Ctx;
 use crate::encodings::zset::{Range, ZsetRef, ZsetWalk};
 use crate::refusal::Refusal;
 
-/// The kind of bounds that a range has.
+/// Whether a range's bounds are ranks, scores (BYSCORE) or strings (BYLEX).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum By {
     Rank,
@@ -16,14 +16,16 @@ pub(super) enum By {
     Lex,
 }
 
-/// The fixed properties that distinguish the ZRANGE variants from each other.
+/// Describes one command of the ZRANGE family, so that they can share a parser.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
     /// Argument index of the source key.
     pub(super) key_at: usize,
-    /// `None` if the BYSCORE and BYLEX options select the kind of bounds.
+    /// The kind of range that the command implies, as ZRANGEBYSCORE does. `None` if the BYSCORE and
+    /// BYLEX options choose it, as in ZRANGE.
     pub(super) by: Option<By>,
-    /// Whether the order is descending, or `None` if the REV option selects the order.
+    /// Whether the command implies descending order, as ZREVRANGE does. `None` if the REV option
+    /// chooses the order, as in ZRANGE.
     pub(super) reverse: Option<bool>,
     /// Whether the command accepts WITHSCORES.
     pub(super) may_have_scores: bool,
@@ -104,7 +106,8 @@ impl<'a> Query<'a> {
         options.check(by)?;
         let (first, second) = (form.key_at + 1, form.key_at + 2);
         let reverse = options.reverse.unwrap_or(false);
-        // A reversed score or lexicographic range lists its upper bound first.
+        // In descending order, a score or lexicographic range is written as `max min`, so swap the
+        // two arguments.
         let (min, max) = if reverse && by != By::Rank {
             (ctx.arg(second), ctx.arg(first))
         } else {
@@ -124,7 +127,8 @@ impl<'a> Query<'a> {
         })
     }
 
-    /// Returns whether the range is by rank, so that its size is known without reading members.
+    /// Returns whether the range is given by ranks. The size of such a range is known without
+    /// reading any members.
     pub(super) const fn is_by_rank(&self) -> bool {
         matches!(self.range, Range::Ranks(..))
     }
@@ -133,7 +137,8 @@ impl<'a> Query<'a> {
     pub(super) fn select<'z>(&self, zset: ZsetRef<'z>) -> ZsetWalk<'z> {
         let ranks = zset.ranks(&self.range);
         let ranks = match self.range {
-            // In reverse order, ranks count from the highest score.
+            // With REV, the requested ranks count from the highest score. Convert them to ranks
+            // that count from the lowest.
             Range::Ranks(..) if self.reverse => {
                 let len = zset.len();
                 len - ranks.end..len - ranks.start

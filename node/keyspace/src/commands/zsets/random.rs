@@ -1,4 +1,4 @@
-//! ZRANDMEMBER.
+//! The ZRANDMEMBER command.
 
 use rand_core::Rng;
 
@@ -10,7 +10,7 @@ use crate::encodings::zset::ZsetRef;
 use crate::refusal::Refusal;
 use shoal_resp::ReplyWriter;
 
-/// ZRANDMEMBER key [count [WITHSCORES]]
+/// Implements `ZRANDMEMBER key [count [WITHSCORES]]`.
 pub(crate) fn zrandmember(ctx: &mut Ctx<'_>) {
     let outcome = if ctx.args.len() > 2 {
         random_members(ctx)
@@ -67,7 +67,8 @@ fn repeating<R: Rng>(
     reply: &mut ReplyWriter<'_>,
     layout: Layout,
 ) {
-    // Indexing a listpack takes linear time, so collect its members once.
+    // Accessing a listpack-encoded set by index takes linear time, so collect the members into a
+    // vector once instead of scanning for every draw.
     let listed: Vec<_> = match zset {
         ZsetRef::Pack(_) if times > 1 => zset.iter().collect(),
         _ => Vec::new(),

@@ -5,32 +5,32 @@ use super::{Layout, read_location, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 
-/// ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]
+/// Implements `ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`.
 pub(crate) fn zrange(ctx: &mut Ctx<'_>) {
     reply_range(ctx, None, None);
 }
 
-/// ZREVRANGE key start stop [WITHSCORES]
+/// Implements `ZREVRANGE key start stop [WITHSCORES]`.
 pub(crate) fn zrevrange(ctx: &mut Ctx<'_>) {
     reply_range(ctx, Some(By::Rank), Some(true));
 }
 
-/// ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]
+/// Implements `ZRANGEBYSCORE key min max [WITHSCORES] [LIMIT offset count]`.
 pub(crate) fn zrangebyscore(ctx: &mut Ctx<'_>) {
     reply_range(ctx, Some(By::Score), Some(false));
 }
 
-/// ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]
+/// Implements `ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]`.
 pub(crate) fn zrevrangebyscore(ctx: &mut Ctx<'_>) {
     reply_range(ctx, Some(By::Score), Some(true));
 }
 
-/// ZRANGEBYLEX key min max [LIMIT offset count]
+/// Implements `ZRANGEBYLEX key min max [LIMIT offset count]`.
 pub(crate) fn zrangebylex(ctx: &mut Ctx<'_>) {
     reply_range(ctx, Some(By::Lex), Some(false));
 }
 
-/// ZREVRANGEBYLEX key max min [LIMIT offset count]
+/// Implements `ZREVRANGEBYLEX key max min [LIMIT offset count]`.
 pub(crate) fn zrevrangebylex(ctx: &mut Ctx<'_>) {
     reply_range(ctx, Some(By::Lex), Some(true));
 }

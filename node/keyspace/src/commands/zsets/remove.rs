@@ -7,7 +7,7 @@ use crate::encodings::collection::Updated;
 use crate::encodings::zset::{Range, Zset};
 use crate::events::EventClass;
 
-/// ZREM key member [member ...]
+/// Implements `ZREM key member [member ...]`.
 pub(crate) fn zrem(ctx: &mut Ctx<'_>) {
     let outcome = try_zrem(ctx);
     ctx.conclude(outcome);
@@ -27,7 +27,7 @@ fn try_zrem(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// ZREMRANGEBYRANK key start stop
+/// Implements `ZREMRANGEBYRANK key start stop`.
 pub(crate) fn zremrangebyrank(ctx: &mut Ctx<'_>) {
     let first = ctx.int_arg(2);
     let range = first.and_then(|first| Ok(Range::Ranks(first, ctx.int_arg(3)?)));
@@ -35,14 +35,14 @@ pub(crate) fn zremrangebyrank(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// ZREMRANGEBYSCORE key min max
+/// Implements `ZREMRANGEBYSCORE key min max`.
 pub(crate) fn zremrangebyscore(ctx: &mut Ctx<'_>) {
     let range = score_range(ctx.arg(2), ctx.arg(3)).map(Range::Scores);
     let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebyscore"));
     ctx.conclude(outcome);
 }
 
-/// ZREMRANGEBYLEX key min max
+/// Implements `ZREMRANGEBYLEX key min max`.
 pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) {
     let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Texts);
     let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebylex"));

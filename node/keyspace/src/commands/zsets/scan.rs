@@ -1,4 +1,4 @@
-//! ZSCAN.
+//! The ZSCAN command.
 
 use shoal_rdb::listpack::Element;
 
@@ -9,7 +9,7 @@ use crate::ctx::Ctx;
 use crate::encodings::zset::{END, ZsetRef, ZsetTree};
 use shoal_resp::ReplyWriter;
 
-/// ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]
+/// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
 pub(crate) fn zscan(ctx: &mut Ctx<'_>) {
     let outcome = try_zscan(ctx);
     ctx.conclude(outcome);
@@ -27,7 +27,8 @@ fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {
     let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::SortedSet)?;
     match zset {
         ZsetRef::Pack(pack) => {
-            // A listpack is returned in full, with the scores in their stored form.
+            // A listpack-encoded set is returned whole in a single step. Its scores are sent as
+            // they are stored, without reformatting.
             let wanted = |(member, _): &(Element<'_>, Element<'_>)| {
                 options.wants(member.text(&mut itoa::Buffer::new()))
             };

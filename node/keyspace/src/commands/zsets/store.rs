@@ -1,4 +1,4 @@
-//! ZRANGESTORE, ZUNIONSTORE, ZINTERSTORE and ZDIFFSTORE.
+//! The ZRANGESTORE, ZUNIONSTORE, ZINTERSTORE and ZDIFFSTORE commands.
 
 use super::combine::{Form as CombineForm, Operation, Request};
 use super::query::{Form, Query};
@@ -8,7 +8,7 @@ use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
 use crate::events::EventClass;
 
-/// ZRANGESTORE dst src min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]
+/// Implements `ZRANGESTORE dst src min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
 pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) {
     let outcome = try_zrangestore(ctx);
     ctx.conclude(outcome);
@@ -38,21 +38,21 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
-/// [AGGREGATE SUM|MIN|MAX]
+/// Implements `ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
+/// [AGGREGATE SUM|MIN|MAX]`.
 pub(crate) fn zunionstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zunionstore", Operation::Union);
     ctx.conclude(outcome);
 }
 
-/// ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
-/// [AGGREGATE SUM|MIN|MAX]
+/// Implements `ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
+/// [AGGREGATE SUM|MIN|MAX]`.
 pub(crate) fn zinterstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zinterstore", Operation::Intersection);
     ctx.conclude(outcome);
 }
 
-/// ZDIFFSTORE destination numkeys key [key ...]
+/// Implements `ZDIFFSTORE destination numkeys key [key ...]`.
 pub(crate) fn zdiffstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zdiffstore", Operation::Difference);
     ctx.conclude(outcome);
