@@ -11,7 +11,7 @@ use core::cell::Cell;
 
 use shoal_rdb::listpack::{Element, ListpackRef, bare, canonical_integer};
 
-use super::sought::EncodedNeedle;
+use super::needle::EncodedNeedle;
 
 /// Maximum size of a [`Pack`] in bytes. Saving converts it to a full listpack, which can be up to
 /// twice as large and must stay within the listpack limit of 1 GiB.

@@ -1,17 +1,17 @@
 //! Bitmap commands. Bit 0 is the most significant bit of a string's first byte.
 
+mod bitop;
 mod count;
 mod field;
 mod field_ops;
-mod operate;
 mod position;
 mod range;
 mod single;
 mod words;
 
+pub(crate) use bitop::bitop;
 pub(crate) use count::bitcount;
 pub(crate) use field::{bitfield, bitfield_ro};
-pub(crate) use operate::bitop;
 pub(crate) use position::bitpos;
 pub(crate) use single::{getbit, setbit};
 

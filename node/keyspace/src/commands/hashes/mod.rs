@@ -4,7 +4,7 @@ mod combined;
 mod expiry;
 mod fields;
 mod get;
-mod numbers;
+mod increment;
 mod propagate;
 mod random;
 mod scan;
@@ -15,7 +15,7 @@ pub(crate) use expiry::{
     hexpire, hexpireat, hexpiretime, hpersist, hpexpire, hpexpireat, hpexpiretime, hpttl, httl,
 };
 pub(crate) use get::{hexists, hget, hgetall, hkeys, hlen, hmget, hstrlen, hvals};
-pub(crate) use numbers::{hincrby, hincrbyfloat};
+pub(crate) use increment::{hincrby, hincrbyfloat};
 pub(crate) use propagate::propagate_hash;
 pub(crate) use random::hrandfield;
 pub(crate) use scan::hscan;

@@ -4,10 +4,10 @@
 //! expiry times if any field has a TTL. A large hash is a hash table of the same type as the
 //! keyspace, so each field is stored like a key, with its own optional expiry time.
 
-mod choice;
+mod random;
 mod timed;
 
-pub(crate) use choice::Pair;
+pub(crate) use random::Pair;
 pub(crate) use timed::{Field, TimedPack, TimedRef};
 
 use shoal_rdb::listpack::Element;

@@ -8,9 +8,9 @@
 //! `encodings_of_7_0` a set with a non-integer member is a hash table.
 
 mod algebra;
-mod choice;
 mod ints;
 mod iter;
+mod random;
 mod table;
 #[cfg(test)]
 mod tests;

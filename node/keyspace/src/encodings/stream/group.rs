@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::id::StreamId;
-use super::numbers::Numbers;
+use super::metadata::Numbers;
 
 /// The index of a consumer in its group. Indexes of deleted consumers are reused.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

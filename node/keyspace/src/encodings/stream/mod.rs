@@ -7,12 +7,12 @@
 mod entry;
 mod group;
 pub(crate) mod id;
+mod metadata;
 mod node;
 mod node_entries;
 mod nodes;
-mod numbers;
-mod parts;
 mod range;
+mod rdb;
 #[cfg(test)]
 mod tests;
 mod trim;
@@ -26,8 +26,8 @@ use shoal_rdb::listpack::ListpackFull;
 pub(crate) use entry::Entry;
 pub(crate) use group::{Consumer, ConsumerKey, Group, Pending};
 pub(crate) use id::StreamId;
+pub(crate) use metadata::Numbers;
 pub(crate) use nodes::NodeLimits;
-pub(crate) use numbers::Numbers;
 pub(crate) use range::Entries;
 pub(crate) use trim::{Keep, Trim};
 
