@@ -113,19 +113,19 @@ impl<'a> ScanOptions<'a> {
 
     /// Returns the number of reply elements per hash field or sorted set member: one with NOVALUES
     /// or NOSCORES, and otherwise two.
-    pub(crate) const fn parts(&self) -> usize {
+    pub(crate) const fn elements_per_item(&self) -> usize {
         if self.names_only { 1 } else { 2 }
     }
 
     /// Returns whether a key, field or member passes the MATCH filter.
-    pub(crate) fn wants(&self, text: &[u8]) -> bool {
+    pub(crate) fn matches_pattern(&self, text: &[u8]) -> bool {
         self.pattern
             .as_ref()
             .is_none_or(|pattern| pattern.matches(text))
     }
 
     /// Returns whether `kind` passes the TYPE filter. An unknown type name matches nothing.
-    pub(crate) fn wants_kind(&self, kind: Kind) -> bool {
+    pub(crate) fn matches_type(&self, kind: Kind) -> bool {
         self.kind
             .is_none_or(|wanted| wanted.eq_ignore_ascii_case(kind.name().as_bytes()))
     }

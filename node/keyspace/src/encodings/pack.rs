@@ -109,9 +109,9 @@ impl<'a> PackRef<'a> {
         let wanted = EncodedNeedle::new(text);
         let mut at = 0;
         loop {
-            let row = self.bytes.get(at..)?;
-            let size = bare::size(row)?;
-            if wanted.is_at(row) {
+            let encoded = self.bytes.get(at..)?;
+            let size = bare::size(encoded)?;
+            if wanted.is_at(encoded) {
                 return Some(at);
             }
             at += size;
@@ -125,10 +125,10 @@ impl<'a> PackRef<'a> {
         let wanted = EncodedNeedle::new(key);
         let mut key_at = 0;
         loop {
-            let row = self.bytes.get(key_at..)?;
-            let value_at = key_at + bare::size(row)?;
+            let encoded = self.bytes.get(key_at..)?;
+            let value_at = key_at + bare::size(encoded)?;
             let rest = self.bytes.get(value_at..)?;
-            if wanted.is_at(row) {
+            if wanted.is_at(encoded) {
                 let (value, _) = bare::decode(rest)?;
                 return Some(Pair {
                     key_at,

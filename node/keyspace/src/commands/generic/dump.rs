@@ -144,10 +144,10 @@ fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, Refusal> {
     ctx.keyspace.unpack(key, payload, when).map_err(|error| {
         ctx.effects.damaged(error.damage(payload));
         let mut text = format!("ERR {error}");
-        if let Some(lack) = error.lack(payload) {
+        if let Some(feature) = error.lack(payload) {
             let key = key.escape_ascii();
             text.push_str(&format!(
-                ": the value of key '{key}' cannot be held here: {lack}"
+                ": the value of key '{key}' is not supported by this server: {feature}"
             ));
         }
         Refusal::Quoting(text.into_bytes())

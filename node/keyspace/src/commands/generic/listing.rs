@@ -66,7 +66,7 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
             examined += 1;
             if !ctx.from_primary && is_expired(entry, ctx.now) {
                 expired.push(entry.key().to_vec());
-            } else if options.wants_kind(entry.kind()) && options.wants(entry.key()) {
+            } else if options.matches_type(entry.kind()) && options.matches_pattern(entry.key()) {
                 found.push(entry.key().to_vec());
             }
         });

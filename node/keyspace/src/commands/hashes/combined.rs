@@ -2,7 +2,7 @@
 
 use shoal_resp::Args;
 
-use super::expiry::{fields_deleted_by_expiry, fields_expired, fields_ttl_set, persist_fields};
+use super::expiry::{persist_fields, record_deleted_by_expiry, record_expired, record_ttl_set};
 use super::fields::{fields_and_options, parse_fields};
 use super::propagate::propagate_fields;
 use crate::commands::Outcome;
@@ -55,7 +55,7 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
             let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
                 hash.remove_all(found.iter().copied(), tools)
             });
-            fields_deleted_by_expiry(ctx, key, &found, updated.emptied);
+            record_deleted_by_expiry(ctx, key, &found, updated.emptied);
         }
         Some(when) => {
             ctx.update(key, location, |hash: &mut Hash, tools| {
@@ -63,7 +63,7 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
                     .iter()
                     .for_each(|name| hash.set_expiry(name, Some(when), tools));
             });
-            fields_ttl_set(ctx, key, &found, when);
+            record_ttl_set(ctx, key, &found, when);
         }
     }
     Ok(())
@@ -169,7 +169,7 @@ fn set_and_remove(ctx: &mut Ctx<'_>, location: Location, fields: Args<'_>) {
         }
     }
     if removed.is_empty() {
-        fields_expired(ctx, key, fields.len() as u64 / 2);
+        record_expired(ctx, key, fields.len() as u64 / 2);
         if !location.exists() {
             ctx.notify(EventClass::GENERIC, "del", key);
         }
@@ -178,7 +178,7 @@ fn set_and_remove(ctx: &mut Ctx<'_>, location: Location, fields: Args<'_>) {
     let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
         hash.remove_all(removed.iter().copied(), tools)
     });
-    fields_deleted_by_expiry(ctx, key, &removed, updated.emptied);
+    record_deleted_by_expiry(ctx, key, &removed, updated.emptied);
     // HSETEX behaves as if it set every field and the fields then expired at once. Fields that did
     // not exist before therefore count as expired too.
     ctx.keyspace.stats.expired_fields += (fields.len() / 2 - removed.len()) as u64;
@@ -218,7 +218,7 @@ fn set(
     });
     ctx.effects.changed(fields.len() as u64 / 2);
     let (expired, written) = updated.result;
-    fields_expired(ctx, key, expired);
+    record_expired(ctx, key, expired);
     propagate_fields(ctx.effects, key, written);
     ctx.notify(EventClass::HASH, "hset", key);
     if when.is_some() {

@@ -85,9 +85,9 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
         let changed = fields.iter().zip(&codes).filter(|(_, code)| **code > 0);
         let changed: Vec<&[u8]> = changed.map(|(name, _)| name).collect();
         if in_past {
-            fields_deleted_by_expiry(ctx, key, &changed, updated.emptied);
+            record_deleted_by_expiry(ctx, key, &changed, updated.emptied);
         } else {
-            fields_ttl_set(ctx, key, &changed, when);
+            record_ttl_set(ctx, key, &changed, when);
         }
     }
     reply_codes(ctx, &codes);
@@ -194,7 +194,7 @@ fn reply_codes(ctx: &mut Ctx<'_>, codes: &[i64]) {
 
 /// Records that `count` hash fields expired: updates the statistics and emits the `hexpired`
 /// keyspace notification.
-pub(super) fn fields_expired(ctx: &mut Ctx<'_>, key: &[u8], count: u64) {
+pub(super) fn record_expired(ctx: &mut Ctx<'_>, key: &[u8], count: u64) {
     if count > 0 {
         ctx.keyspace.stats.expired_fields += count;
         ctx.notify(EventClass::HASH, "hexpired", key);
@@ -203,7 +203,7 @@ pub(super) fn fields_expired(ctx: &mut Ctx<'_>, key: &[u8], count: u64) {
 
 /// Records that a command deleted fields by giving them an expiry time in the past. Propagates an
 /// HDEL, and emits the `hexpired` notification, followed by `del` if the hash became empty.
-pub(super) fn fields_deleted_by_expiry(
+pub(super) fn record_deleted_by_expiry(
     ctx: &mut Ctx<'_>,
     key: &[u8],
     names: &[&[u8]],
@@ -211,7 +211,7 @@ pub(super) fn fields_deleted_by_expiry(
 ) {
     ctx.effects.changed(names.len() as u64);
     ctx.effects.instead(&[&[b"HDEL", key], names].concat());
-    fields_expired(ctx, key, names.len() as u64);
+    record_expired(ctx, key, names.len() as u64);
     if emptied {
         ctx.notify(EventClass::GENERIC, "del", key);
     }
@@ -219,7 +219,7 @@ pub(super) fn fields_deleted_by_expiry(
 
 /// Records that the expiry time of fields was set to `when`: propagates an HPEXPIREAT and emits the
 /// `hexpire` keyspace notification.
-pub(super) fn fields_ttl_set(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], when: i64) {
+pub(super) fn record_ttl_set(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], when: i64) {
     ctx.effects.changed(names.len() as u64);
     propagate_expiry(ctx.effects, key, names, when);
     ctx.notify(EventClass::HASH, "hexpire", key);

@@ -114,7 +114,10 @@ fn list<'a>(
         .map(hash_of)
         .transpose()?;
     let now = access.now_for_fields();
-    header(&mut ctx.reply, hash.map_or(0, |hash| hash.count_alive(now)));
+    header(
+        &mut ctx.reply,
+        hash.map_or(0, |hash| hash.count_unexpired(now)),
+    );
     if let Some(hash) = hash {
         hash.for_each(now, |field, value| each(&mut ctx.reply, field, value));
     }

@@ -1,6 +1,6 @@
 //! The HINCRBY and HINCRBYFLOAT commands.
 
-use super::expiry::fields_expired;
+use super::expiry::record_expired;
 use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
@@ -95,7 +95,7 @@ impl OldField {
             hash.put(name, text, Lifetime::Kept, tools) == Before::Expired
         });
         ctx.effects.changed(1);
-        fields_expired(ctx, key, updated.result.into());
+        record_expired(ctx, key, updated.result.into());
         updated.result
     }
 }

@@ -38,7 +38,7 @@ fn page<'h>(
 ) -> (Cursor, Vec<Element<'h>>) {
     let mut found = Vec::new();
     let mut keep = |field: Element<'h>, value: Element<'h>| {
-        if options.wants(field.text(&mut itoa::Buffer::new())) {
+        if options.matches_pattern(field.text(&mut itoa::Buffer::new())) {
             found.push(field);
             if !options.names_only {
                 found.push(value);

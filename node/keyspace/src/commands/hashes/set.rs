@@ -1,6 +1,6 @@
 //! Commands that set and delete hash fields.
 
-use super::expiry::fields_expired;
+use super::expiry::record_expired;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Before, Hash, HashRef, Lifetime};
@@ -44,7 +44,7 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, Refusal> {
         updated.result
     };
     ctx.effects.changed(set);
-    fields_expired(ctx, key, expired);
+    record_expired(ctx, key, expired);
     ctx.notify(EventClass::HASH, "hset", key);
     Ok(created)
 }
@@ -98,7 +98,7 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
             // The field existed but had expired. Replicas still hold it, so HSETNX would do nothing
             // there. Propagate an HSET instead.
             ctx.effects.instead(&[b"HSET", key, field, value]);
-            fields_expired(ctx, key, 1);
+            record_expired(ctx, key, 1);
         }
         ctx.notify(EventClass::HASH, "hset", key);
     }

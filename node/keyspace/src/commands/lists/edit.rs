@@ -2,7 +2,7 @@
 
 use core::ops::ControlFlow;
 
-use super::{absolute, note_removed};
+use super::{absolute, record_removed};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List, ListRef};
@@ -120,7 +120,7 @@ fn try_lrem(ctx: &mut Ctx<'_>) -> Outcome {
         list.remove_equal(text, max, direction, &Limits::of(tools.options))
     });
     if removed.result > 0 {
-        note_removed(ctx, key, "lrem", removed.result, removed.emptied);
+        record_removed(ctx, key, "lrem", removed.result, removed.emptied);
     }
     ctx.reply.integer(removed.result as i64);
     Ok(())

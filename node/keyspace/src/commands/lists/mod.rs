@@ -87,13 +87,13 @@ impl End {
     }
 }
 
-fn note_popped(ctx: &mut Ctx<'_>, key: &[u8], end: End, count: usize, emptied: bool) {
-    note_removed(ctx, key, end.pop_event(), count, emptied);
+fn record_popped(ctx: &mut Ctx<'_>, key: &[u8], end: End, count: usize, emptied: bool) {
+    record_removed(ctx, key, end.pop_event(), count, emptied);
 }
 
 /// Records the removal of `count` elements: emits the keyspace notification `event`, followed by
 /// `del` if the list became empty, and counts the changes for replication and persistence.
-fn note_removed(ctx: &mut Ctx<'_>, key: &[u8], event: &'static str, count: usize, emptied: bool) {
+fn record_removed(ctx: &mut Ctx<'_>, key: &[u8], event: &'static str, count: usize, emptied: bool) {
     ctx.notify(EventClass::LIST, event, key);
     if emptied {
         ctx.notify(EventClass::GENERIC, "del", key);

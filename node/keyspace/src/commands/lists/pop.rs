@@ -1,6 +1,6 @@
 //! The LPOP, RPOP and LMPOP commands.
 
-use super::note_popped;
+use super::record_popped;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List};
@@ -151,12 +151,12 @@ pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], location: Location, end: 
     let popped = ctx
         .keyspace
         .update::<List, _>(access, key, location, |list, tools| {
-            if let Some(element) = list.as_ref().outermost(end) {
+            if let Some(element) = list.as_ref().peek(end) {
                 bulk_item(reply, element);
             }
-            list.drop_outermost(end, &Limits::of(tools.options));
+            list.remove_end(end, &Limits::of(tools.options));
         });
-    note_popped(ctx, key, end, 1, popped.emptied);
+    record_popped(ctx, key, end, 1, popped.emptied);
 }
 
 /// Pops up to `count` elements from the list at `location` into the reply. Returns their number.
@@ -183,6 +183,6 @@ fn pop_range_reply(
             list.remove(from, count, &Limits::of(tools.options));
             count
         });
-    note_popped(ctx, key, end, popped.result, popped.emptied);
+    record_popped(ctx, key, end, popped.result, popped.emptied);
     popped.result
 }

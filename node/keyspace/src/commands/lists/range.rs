@@ -1,6 +1,6 @@
 //! The LLEN, LINDEX, LRANGE and LTRIM commands.
 
-use super::{absolute, list_of, note_removed, span};
+use super::{absolute, list_of, record_removed, span};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, Limits, List, ListRef};
@@ -78,7 +78,7 @@ fn try_ltrim(ctx: &mut Ctx<'_>) -> Outcome {
             list.remove(0, kept.start, &limits);
             len - kept.len()
         });
-        note_removed(ctx, key, "ltrim", cut.result, cut.emptied);
+        record_removed(ctx, key, "ltrim", cut.result, cut.emptied);
         if !ctx.keyspace.signals.is_idle() {
             // As in Redis, signal the key as modified (for WATCH) even if no element was removed.
             ctx.keyspace

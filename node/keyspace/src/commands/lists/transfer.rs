@@ -1,6 +1,6 @@
 //! The LMOVE and RPOPLPUSH commands.
 
-use super::{end_arg, note_popped};
+use super::{end_arg, record_popped};
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
 use crate::events::EventClass;
@@ -67,7 +67,7 @@ impl Ends {
         let from = ctx.keyspace.locate(ctx.access(), source);
         let text = ctx
             .view_at::<List>(from)
-            .and_then(|list| list.outermost(self.from))
+            .and_then(|list| list.peek(self.from))
             .map(|element| element.to_vec())
             .unwrap_or_default();
         if source == destination {
@@ -84,7 +84,7 @@ impl Ends {
             list.rotate(self.from, self.to, text, &Limits::of(tools.options));
         });
         ctx.notify(EventClass::LIST, self.to.push_event(), key);
-        note_popped(ctx, key, self.from, 1, false);
+        record_popped(ctx, key, self.from, 1, false);
     }
 
     fn move_between_lists(self, ctx: &mut Ctx<'_>, to: Location, text: &[u8]) {
@@ -97,8 +97,8 @@ impl Ends {
         // source's position again.
         let from = ctx.keyspace.locate(ctx.access(), source);
         let popped = ctx.update::<List, _>(source, from, |list, tools| {
-            list.drop_outermost(self.from, &Limits::of(tools.options));
+            list.remove_end(self.from, &Limits::of(tools.options));
         });
-        note_popped(ctx, source, self.from, 1, popped.emptied);
+        record_popped(ctx, source, self.from, 1, popped.emptied);
     }
 }

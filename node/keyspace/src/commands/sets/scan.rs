@@ -37,7 +37,7 @@ fn page<'s>(
 ) -> (Cursor, Vec<Element<'s>>) {
     let mut found = Vec::new();
     let mut keep = |member: Element<'s>| {
-        if options.wants(member.text(&mut itoa::Buffer::new())) {
+        if options.matches_pattern(member.text(&mut itoa::Buffer::new())) {
             found.push(member);
         }
     };

@@ -215,7 +215,7 @@ impl<'a> Options<'a> {
         let (Some(stream), Some(first)) = (stream, id::next(after)) else {
             return false;
         };
-        if !stream.has_beyond(after) {
+        if !stream.has_entries_after(after) {
             return false;
         }
         if ctx.reply.version() == Version::Resp2 {

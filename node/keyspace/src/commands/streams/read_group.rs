@@ -75,7 +75,7 @@ impl<'a> ReadGroup<'a> {
         let location = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.view_at::<Stream>(location)?;
         let last = stream.group(self.group)?.last_id;
-        stream.has_beyond(last).then_some(last)
+        stream.has_entries_after(last).then_some(last)
     }
 
     /// Writes the entries after `after` and, unless NOACK was given, marks them as pending.

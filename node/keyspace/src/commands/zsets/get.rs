@@ -96,7 +96,7 @@ pub(crate) fn zcount(ctx: &mut Ctx<'_>) {
 
 /// Implements `ZLEXCOUNT key min max`.
 pub(crate) fn zlexcount(ctx: &mut Ctx<'_>) {
-    let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Texts);
+    let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Lex);
     let outcome = range.and_then(|range| reply_count(ctx, &range));
     ctx.conclude(outcome);
 }

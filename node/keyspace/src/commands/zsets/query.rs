@@ -116,7 +116,7 @@ impl<'a> Query<'a> {
         let range = match by {
             By::Rank => Range::Ranks(ctx.int_arg(first)?, ctx.int_arg(second)?),
             By::Score => Range::Scores(score_range(min, max)?),
-            By::Lex => Range::Texts(lex_range(min, max)?),
+            By::Lex => Range::Lex(lex_range(min, max)?),
         };
         Ok(Self {
             range,
@@ -144,7 +144,7 @@ impl<'a> Query<'a> {
                 len - ranks.end..len - ranks.start
             }
             Range::Ranks(..) => ranks,
-            Range::Scores(_) | Range::Texts(_) => self.limited(ranks),
+            Range::Scores(_) | Range::Lex(_) => self.limited(ranks),
         };
         zset.walk(ranks, self.reverse)
     }

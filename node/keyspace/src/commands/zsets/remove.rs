@@ -44,7 +44,7 @@ pub(crate) fn zremrangebyscore(ctx: &mut Ctx<'_>) {
 
 /// Implements `ZREMRANGEBYLEX key min max`.
 pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) {
-    let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Texts);
+    let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Lex);
     let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebylex"));
     ctx.conclude(outcome);
 }

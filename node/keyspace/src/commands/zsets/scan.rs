@@ -30,12 +30,12 @@ fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {
             // A listpack-encoded set is returned whole in a single step. Its scores are sent as
             // they are stored, without reformatting.
             let wanted = |(member, _): &(Element<'_>, Element<'_>)| {
-                options.wants(member.text(&mut itoa::Buffer::new()))
+                options.matches_pattern(member.text(&mut itoa::Buffer::new()))
             };
             let found: Vec<_> = pack.pairs().filter(wanted).collect();
             ctx.reply.array(2);
             ctx.reply.bulk(b"0");
-            ctx.reply.array(found.len() * options.parts());
+            ctx.reply.array(found.len() * options.elements_per_item());
             for (member, score) in found {
                 bulk_item(&mut ctx.reply, member);
                 if !options.names_only {
@@ -62,7 +62,7 @@ fn scan_tree<'t>(
         examined += 1;
         next = tree.scan(next, |member, score| {
             examined += 1;
-            if options.wants(member) {
+            if options.matches_pattern(member) {
                 found.push((member, score));
             }
         });
@@ -78,7 +78,7 @@ fn reply_page(
 ) {
     reply.array(2);
     reply.bulk(itoa::Buffer::new().format(next).as_bytes());
-    reply.array(found.len() * options.parts());
+    reply.array(found.len() * options.elements_per_item());
     for &(member, score) in found {
         reply.bulk(member);
         if !options.names_only {

@@ -164,7 +164,7 @@ impl Hash {
     pub(crate) fn expect(&mut self, count: usize, tools: Tools<'_>) {
         let options = tools.options;
         if count > options.hash_max_listpack_entries && !options.encodings_of_7_0 {
-            self.become_table(tools.hasher);
+            self.convert_to_table(tools.hasher);
         }
     }
 
@@ -186,7 +186,7 @@ impl Hash {
             if !matches!(lifetime, Lifetime::Until(_)) {
                 let new = set_in_pack(pack, name, value);
                 if pack.has_more_than(max.saturating_mul(2)) {
-                    self.become_table(tools.hasher);
+                    self.convert_to_table(tools.hasher);
                 }
                 return if new {
                     Before::Missing
@@ -213,7 +213,7 @@ impl Hash {
             Self::Timed(timed) => {
                 timed.put(name, value, expire_at);
                 if timed.pack().has_more_than(max.saturating_mul(3)) {
-                    self.become_table(tools.hasher);
+                    self.convert_to_table(tools.hasher);
                 } else if expire_at.is_none() {
                     self.drop_unused_ttls();
                 }
@@ -258,11 +258,11 @@ impl Hash {
             Self::Table(_) => return,
         };
         if field.len() > max || value.len() > max || !pack.has_room_for(field.len() + value.len()) {
-            self.become_table(tools.hasher);
+            self.convert_to_table(tools.hasher);
         }
     }
 
-    fn become_table(&mut self, hasher: &KeyHasher) {
+    fn convert_to_table(&mut self, hasher: &KeyHasher) {
         if matches!(self, Self::Table(_)) {
             return;
         }
@@ -329,7 +329,7 @@ impl Hash {
             pack.len() / 2 <= options.hash_max_listpack_entries && !pack.as_ref().iter().any(long);
         let mut hash = Self::Pack(pack);
         if !fits {
-            hash.become_table(tools.hasher);
+            hash.convert_to_table(tools.hasher);
         }
         hash
     }
@@ -368,7 +368,7 @@ impl<'a> HashRef<'a> {
     }
 
     /// Returns the number of unexpired fields.
-    pub(crate) fn count_alive(self, now: UnixMillis) -> usize {
+    pub(crate) fn count_unexpired(self, now: UnixMillis) -> usize {
         if !self.has_ttls() {
             return self.len();
         }

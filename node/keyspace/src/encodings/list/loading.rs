@@ -6,8 +6,8 @@ use crate::encodings::collection::Collection as _;
 impl List {
     /// Appends a quicklist node loaded from RDB, given as `count` listpack-encoded elements. If the
     /// node exceeds `limits`, its elements are pushed one by one so that they fill several nodes.
-    pub(crate) fn append_encoded(&mut self, row: &[u8], count: usize, limits: &Limits) {
-        let node = Node::from_encoded(row, u32::try_from(count).unwrap_or(u32::MAX));
+    pub(crate) fn append_encoded(&mut self, encoded: &[u8], count: usize, limits: &Limits) {
+        let node = Node::from_encoded(encoded, u32::try_from(count).unwrap_or(u32::MAX));
         if limits.exceeded_by(node.listpack_bytes(), count) {
             let mut list = self.take_quicklist();
             node.for_each(|element| {

@@ -116,15 +116,15 @@ impl List {
     }
 
     #[inline]
-    pub(crate) fn drop_outermost(&mut self, end: End, limits: &Limits) {
+    pub(crate) fn remove_end(&mut self, end: End, limits: &Limits) {
         match self {
             Self::Pack(pack) if end == End::Left => pack.remove(0, 1),
             Self::Pack(pack) => {
                 let last = pack.as_ref().position_of(pack.len().saturating_sub(1));
                 pack.remove(last, 1);
             }
-            Self::Listpack(node) => node.drop_outermost(end),
-            Self::Quicklist(list) => list.drop_outermost(end),
+            Self::Listpack(node) => node.remove_end(end),
+            Self::Quicklist(list) => list.remove_end(end),
         }
         self.shrink(limits);
     }
@@ -158,11 +158,11 @@ impl List {
     /// a copy of that element.
     pub(crate) fn rotate(&mut self, from: End, to: End, text: &[u8], limits: &Limits) {
         if let Self::Quicklist(list) = self {
-            list.drop_outermost(from);
+            list.remove_end(from);
             list.push(to, text, limits);
             self.shrink(limits);
         } else {
-            self.drop_outermost(from, limits);
+            self.remove_end(from, limits);
             self.push(to, text, limits);
         }
     }

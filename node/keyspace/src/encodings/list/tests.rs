@@ -60,11 +60,8 @@ fn apply(list: &mut List, model: &mut Model, limits: &mut Limits, edit: Edit) {
             }
         }
         Edit::Pop(left) if !model.is_empty() => {
-            let popped = list
-                .as_ref()
-                .outermost(end(left))
-                .map(|found| found.to_vec());
-            list.drop_outermost(end(left), limits);
+            let popped = list.as_ref().peek(end(left)).map(|found| found.to_vec());
+            list.remove_end(end(left), limits);
             assert_eq!(popped, Some(pop(model, left)));
         }
         Edit::Set(at, text) if !model.is_empty() => {
@@ -211,10 +208,10 @@ fn list_becomes_quicklist_above_limit_and_listpack_at_half() {
     assert_eq!(list.as_ref().encoding(&options), "listpack");
     list.push(End::Left, b"x", &limits);
     assert_eq!(list.as_ref().encoding(&options), "quicklist");
-    list.drop_outermost(End::Right, &limits);
-    list.drop_outermost(End::Left, &limits);
+    list.remove_end(End::Right, &limits);
+    list.remove_end(End::Left, &limits);
     assert_eq!(list.as_ref().encoding(&options), "quicklist");
-    list.drop_outermost(End::Left, &limits);
+    list.remove_end(End::Left, &limits);
     assert_eq!(list.as_ref().encoding(&options), "listpack");
     let old = Options {
         encodings_of_7_0: true,
@@ -231,7 +228,7 @@ fn removing_most_elements_releases_memory() {
     assert!(full < 100_000 * 20, "{full}");
     for i in 0..99_000 {
         let end = end(i % 3 == 0);
-        list.drop_outermost(end, &limits);
+        list.remove_end(end, &limits);
     }
     assert!(
         list.heap_bytes() < full / 20,

@@ -37,12 +37,12 @@ impl<'a> ListRef<'a> {
     }
 
     #[inline]
-    pub(crate) fn outermost(self, end: End) -> Option<Element<'a>> {
+    pub(crate) fn peek(self, end: End) -> Option<Element<'a>> {
         match (self, end) {
             (Self::Pack(pack), End::Left) => pack.iter().next(),
             (Self::Pack(pack), End::Right) => pack.iter().last(),
-            (Self::Listpack(node), _) => node.outermost(end),
-            (Self::Quicklist(list), _) => list.outermost(end),
+            (Self::Listpack(node), _) => node.peek(end),
+            (Self::Quicklist(list), _) => list.peek(end),
         }
     }
 

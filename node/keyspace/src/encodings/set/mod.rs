@@ -130,7 +130,7 @@ impl Set {
             Self::Table(_) => return,
         };
         if count > max && !options.encodings_of_7_0 {
-            self.become_table(tools.hasher);
+            self.convert_to_table(tools.hasher);
         }
     }
 
@@ -142,7 +142,7 @@ impl Set {
                 let new = ints.insert(number);
                 let max = tools.options.set_max_intset_entries.min(Ints::LEN_MAX);
                 if new && ints.view().len() > max {
-                    self.become_table(tools.hasher);
+                    self.convert_to_table(tools.hasher);
                 }
                 return new;
             }
@@ -157,7 +157,7 @@ impl Set {
                 pack.push(text);
                 return true;
             }
-            self.become_table(tools.hasher);
+            self.convert_to_table(tools.hasher);
         }
         match self {
             Self::Table(table) => table.insert(text, tools.hasher),
@@ -199,11 +199,11 @@ impl Set {
             }
             *self = Self::Pack(pack);
         } else {
-            self.become_table(tools.hasher);
+            self.convert_to_table(tools.hasher);
         }
     }
 
-    fn become_table(&mut self, hasher: &KeyHasher) {
+    fn convert_to_table(&mut self, hasher: &KeyHasher) {
         let mut table = SetTable::default();
         for member in self.as_ref().iter() {
             table.insert(member.text(&mut itoa::Buffer::new()), hasher);

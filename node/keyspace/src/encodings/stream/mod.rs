@@ -79,7 +79,7 @@ impl Stream {
     }
 
     /// Returns `true` if the stream contains an entry with an ID greater than `id`.
-    pub(crate) fn has_beyond(&self, id: StreamId) -> bool {
+    pub(crate) fn has_entries_after(&self, id: StreamId) -> bool {
         id < self.numbers.last_id && self.top_id().is_some_and(|top| top > id)
     }
 

@@ -26,7 +26,7 @@ const BYTES_MAX: usize = 1 << 30;
 pub(crate) struct Node(Listpack);
 
 #[derive(Clone, Debug)]
-pub(super) struct Head<'a> {
+pub(super) struct Header<'a> {
     /// Number of entries that are not deleted.
     pub(super) live: u64,
     /// Number of entries that are marked as deleted but are still stored in the node.
@@ -74,12 +74,12 @@ impl Node {
     }
 
     /// Parses the header. Returns `None` only for a malformed node, which validation rules out.
-    pub(super) fn head(&self) -> Option<Head<'_>> {
+    pub(super) fn header(&self) -> Option<Header<'_>> {
         let mut elements = self.0.iter();
         let live = number(elements.next()?)?;
         let deleted = number(elements.next()?)?;
         let field_count = number(elements.next()?)?;
-        Some(Head {
+        Some(Header {
             live: live.cast_unsigned(),
             deleted: deleted.cast_unsigned(),
             field_count: usize::try_from(field_count).ok()?,
@@ -104,8 +104,9 @@ impl Node {
         };
         let fits = self.as_bytes().len().saturating_add(text_len) < bytes_max;
         let few = || {
-            self.head()
-                .is_some_and(|head| head.live.saturating_add(head.deleted) < limits.entries as u64)
+            self.header().is_some_and(|header| {
+                header.live.saturating_add(header.deleted) < limits.entries as u64
+            })
         };
         fits && (limits.entries == 0 || few())
     }
@@ -118,10 +119,10 @@ impl Node {
         id: StreamId,
         fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone,
     ) -> Result<(), ListpackFull> {
-        let Some(head) = self.head() else {
+        let Some(header) = self.header() else {
             return Err(ListpackFull);
         };
-        let (live, master) = (head.live, head.has_fields(fields.clone()));
+        let (live, master) = (header.live, header.has_fields(fields.clone()));
         self.0.append(|out| {
             out.number(if master { SAME_FIELDS } else { 0 });
             out.number(id.ms.wrapping_sub(from.ms).cast_signed());
@@ -138,13 +139,13 @@ impl Node {
     /// Marks entries as deleted. Each item of `entries` is an entry's current flags and the byte
     /// offset of those flags. The offsets must be in ascending order.
     pub(super) fn mark_deleted(&mut self, entries: &[(i64, usize)]) -> Result<(), ListpackFull> {
-        let Some(head) = self.head() else {
+        let Some(header) = self.header() else {
             return Ok(());
         };
         let count = entries.len() as u64;
         let (live, deleted) = (
-            head.live.saturating_sub(count),
-            head.deleted.saturating_add(count),
+            header.live.saturating_sub(count),
+            header.deleted.saturating_add(count),
         );
         // Update the last entry first. Rewriting an integer can change its encoded size, which
         // would invalidate the offsets of the entries after it.
@@ -169,19 +170,19 @@ impl Node {
     /// to which the stored IDs are relative.
     pub(super) fn entries(&self, from: StreamId) -> NodeEntries<'_> {
         let mut elements = self.0.iter_end();
-        let head = self.head();
-        if let Some(head) = &head {
-            elements = head.fields.clone();
+        let header = self.header();
+        if let Some(header) = &header {
+            elements = header.fields.clone();
             // Skip the rest of the header, which is the shared field names and a terminating zero.
-            for _ in 0..=head.field_count {
+            for _ in 0..=header.field_count {
                 elements.next();
             }
         }
-        NodeEntries::new(from, head, elements)
+        NodeEntries::new(from, header, elements)
     }
 
     pub(super) fn entries_back(&self, from: StreamId) -> NodeEntriesBack<'_> {
-        NodeEntriesBack::new(NodeEntries::new(from, self.head(), self.0.iter_end()))
+        NodeEntriesBack::new(NodeEntries::new(from, self.header(), self.0.iter_end()))
     }
 }
 
@@ -210,7 +211,7 @@ fn push_fields<'f>(
     out.number(2 * count + 4);
 }
 
-impl Head<'_> {
+impl Header<'_> {
     /// Returns `true` if `fields` has the same field names, in the same order, as the node's
     /// header.
     fn has_fields<'f>(&self, fields: impl Iterator<Item = (&'f [u8], &'f [u8])>) -> bool {

@@ -4,7 +4,7 @@ use shoal_rdb::listpack::{Element, ListpackIter};
 
 use super::entry::{Entry, Fields, SAME_FIELDS};
 use super::id::StreamId;
-use super::node::Head;
+use super::node::Header;
 
 /// An iterator over the entries of a stream node, including those marked as deleted.
 #[derive(Clone, Debug)]
@@ -17,9 +17,13 @@ pub(super) struct NodeEntries<'a> {
 
 impl<'a> NodeEntries<'a> {
     /// Creates an iterator that starts at the current position of `elements`.
-    pub(super) fn new(from: StreamId, head: Option<Head<'a>>, elements: ListpackIter<'a>) -> Self {
-        let (master, master_count) = match head {
-            Some(head) => (head.fields, head.field_count),
+    pub(super) fn new(
+        from: StreamId,
+        header: Option<Header<'a>>,
+        elements: ListpackIter<'a>,
+    ) -> Self {
+        let (master, master_count) = match header {
+            Some(header) => (header.fields, header.field_count),
             None => (elements.clone(), 0),
         };
         Self {

@@ -99,7 +99,7 @@ impl Zset {
         };
         let too_long = self.is_empty() && first_len > options.zset_max_listpack_value;
         if too_many || too_long {
-            self.become_tree(tools.hasher);
+            self.convert_to_tree(tools.hasher);
         }
     }
 
@@ -151,14 +151,14 @@ impl Zset {
                 return Ok(None);
             }
         }
-        self.become_tree(tools.hasher);
+        self.convert_to_tree(tools.hasher);
         match self {
             Self::Tree(tree) => tree.set(member, score, tools.hasher),
             Self::Pack(_) => Err(Full),
         }
     }
 
-    fn become_tree(&mut self, hasher: &KeyHasher) {
+    fn convert_to_tree(&mut self, hasher: &KeyHasher) {
         if let Self::Pack(pack) = self {
             let mut tree = ZsetTree::default();
             let mut digits = itoa::Buffer::new();

@@ -112,7 +112,7 @@ pub(crate) enum Range<'a> {
     /// An inclusive range of ranks. Negative ranks count from the end.
     Ranks(i64, i64),
     Scores(ScoreRange),
-    Texts(LexRange<'a>),
+    Lex(LexRange<'a>),
 }
 
 /// Converts inclusive ranks, where negative ones count from the end, to a half-open range that is

@@ -32,7 +32,7 @@ proptest! {
         limit in 0usize..40,
         (min, max) in range(),
         (first, last) in (-45i64..45, -45i64..45),
-        down: bool,
+        reverse: bool,
     ) {
         let options = Options { zset_max_listpack_entries: limit, ..Options::default() };
         let hasher = KeyHasher::new(3);
@@ -57,11 +57,11 @@ proptest! {
         let scores = ScoreRange::parse(min.as_bytes(), max.as_bytes()).unwrap();
         let inside = |score: f64| !scores.is_below(score) && scores.is_not_above(score);
         let mut expected: Vec<_> = all.iter().filter(|(_, s)| inside(*s)).cloned().collect();
-        if down {
+        if reverse {
             expected.reverse();
         }
         let ranks = view.ranks(&Range::Scores(scores));
-        prop_assert_eq!(listed(view.walk(ranks, down)), expected);
+        prop_assert_eq!(listed(view.walk(ranks, reverse)), expected);
         let ranks = view.ranks(&Range::Ranks(first, last));
         let rest: Vec<_> = all[..ranks.start].iter().chain(&all[ranks.end..]).cloned().collect();
         prop_assert_eq!(zset.remove_ranks(ranks.clone(), &hasher), ranks.len());
@@ -83,7 +83,7 @@ proptest! {
         let range = LexRange::parse(min.as_bytes(), max.as_bytes()).unwrap();
         let inside = |text: &&String| !range.is_below(text.as_bytes()) && range.is_not_above(text.as_bytes());
         let expected: Vec<_> = texts.iter().filter(inside).map(|text| text.clone().into_bytes()).collect();
-        let ranks = zset.as_ref().ranks(&Range::Texts(range));
+        let ranks = zset.as_ref().ranks(&Range::Lex(range));
         let found: Vec<_> = zset.as_ref().walk(ranks, false).map(|(text, _)| text.to_vec()).collect();
         prop_assert_eq!(found, expected);
     }

@@ -55,7 +55,7 @@ impl<'a> ZsetRef<'a> {
                 |_, score| range.is_not_above(score),
                 |tree, below| tree.seek_score(|score| range_side(range, score, below)),
             ),
-            Range::Texts(range) => self.between(
+            Range::Lex(range) => self.between(
                 |text, _| range.is_below(text),
                 |text, _| range.is_not_above(text),
                 |tree, below| {
@@ -104,14 +104,14 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
-    /// Iterates over the members and scores in `ranks`, descending if `down` is set.
-    pub(crate) fn walk(self, ranks: Ranks<usize>, down: bool) -> ZsetWalk<'a> {
+    /// Iterates over the members and scores in `ranks`, descending if `reverse` is set.
+    pub(crate) fn walk(self, ranks: Ranks<usize>, reverse: bool) -> ZsetWalk<'a> {
         let left = ranks.len();
         let steps = match self {
             Self::Pack(pack) => {
                 let at = pack.position_of(ranks.start * 2);
                 let up = pack.iter_from(at);
-                if down {
+                if reverse {
                     let mut up = core::iter::from_fn({
                         let mut up = up;
                         move || next_pair(&mut up)
@@ -122,12 +122,12 @@ impl<'a> ZsetRef<'a> {
                 }
             }
             Self::Tree(tree) => {
-                let first = if down {
+                let first = if reverse {
                     ranks.end.wrapping_sub(1)
                 } else {
                     ranks.start
                 };
-                Steps::Tree(tree.walk(first, down))
+                Steps::Tree(tree.walk(first, reverse))
             }
         };
         ZsetWalk { steps, left }

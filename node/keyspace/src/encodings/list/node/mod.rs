@@ -42,18 +42,18 @@ impl Node {
     }
 
     pub(in crate::encodings::list) fn of_pack(pack: PackRef<'_>) -> Self {
-        let mut row = Vec::with_capacity(pack.as_bytes().len() + pack.len() + pack.len() / 8);
+        let mut encoded = Vec::with_capacity(pack.as_bytes().len() + pack.len() + pack.len() / 8);
         let mut count = 0;
         for element in pack.iter() {
-            encode(element).append_to(&mut row);
+            encode(element).append_to(&mut encoded);
             count += 1;
         }
-        Self::from_buffer(row.into(), count, false)
+        Self::from_buffer(encoded.into(), count, false)
     }
 
     /// Creates a node from the validated body of a listpack, without header and terminator.
-    pub(in crate::encodings::list) fn from_encoded(row: &[u8], count: u32) -> Self {
-        Self::from_buffer(row.into(), count, false)
+    pub(in crate::encodings::list) fn from_encoded(encoded: &[u8], count: u32) -> Self {
+        Self::from_buffer(encoded.into(), count, false)
     }
 
     fn from_buffer(memory: Box<[u8]>, count: u32, plain: bool) -> Self {
@@ -67,9 +67,9 @@ impl Node {
     }
 
     pub(in crate::encodings::list) fn to_pack(&self) -> Pack {
-        let mut row = Vec::with_capacity(self.row().len());
-        self.for_each(|element| bare::encode_element(element, &mut row));
-        Pack::from_bytes(row)
+        let mut encoded = Vec::with_capacity(self.row().len());
+        self.for_each(|element| bare::encode_element(element, &mut encoded));
+        Pack::from_bytes(encoded)
     }
 
     /// Returns the listpack-encoded elements, or the unencoded element of a plain node.
@@ -103,7 +103,7 @@ impl Node {
     }
 
     #[inline]
-    pub(in crate::encodings::list) fn outermost(&self, end: End) -> Option<Element<'_>> {
+    pub(in crate::encodings::list) fn peek(&self, end: End) -> Option<Element<'_>> {
         if self.plain {
             return Some(Element::Str(self.row()));
         }
@@ -124,17 +124,20 @@ impl Node {
 
     /// Returns the byte offset of the element at `index`, or the end offset if there is none.
     pub(in crate::encodings::list) fn offset_of(&self, index: usize) -> usize {
-        let (row, len) = (self.row(), self.len());
+        let (encoded, len) = (self.row(), self.len());
         if index <= len / 2 {
             let mut offset = 0;
             for _ in 0..index {
-                offset += row.get(offset..).and_then(first_element).map_or(0, size);
+                offset += encoded
+                    .get(offset..)
+                    .and_then(first_element)
+                    .map_or(0, size);
             }
             return offset;
         }
-        let mut offset = row.len();
+        let mut offset = encoded.len();
         for _ in index..len {
-            offset = row.get(..offset).and_then(last_element).map_or(0, size);
+            offset = encoded.get(..offset).and_then(last_element).map_or(0, size);
         }
         offset
     }
@@ -189,11 +192,11 @@ impl Node {
     }
 
     #[inline]
-    pub(in crate::encodings::list) fn drop_outermost(&mut self, end: End) {
-        let (row, plain) = (self.row(), self.plain);
+    pub(in crate::encodings::list) fn remove_end(&mut self, end: End) {
+        let (encoded, plain) = (self.row(), self.plain);
         match end {
-            End::Left if !plain => self.start += first_element(row).map_or(row.len(), size),
-            End::Right if !plain => self.end = self.start + last_element(row).map_or(0, size),
+            End::Left if !plain => self.start += first_element(encoded).map_or(encoded.len(), size),
+            End::Right if !plain => self.end = self.start + last_element(encoded).map_or(0, size),
             End::Left | End::Right => self.start = self.end,
         }
         self.count = self.count.saturating_sub(1);
@@ -253,7 +256,7 @@ impl Node {
     fn retain(&mut self, mut keep: impl FnMut(Element<'_>) -> bool) {
         if self.plain {
             if !keep(Element::Str(self.row())) {
-                self.drop_outermost(End::Left);
+                self.remove_end(End::Left);
             }
             return;
         }

@@ -96,7 +96,7 @@ impl Quicklist {
             };
             self.edit(other, |node| node.push(end, text));
             self.len += 1;
-            self.join_around(pivot, limits);
+            self.merge_around(pivot, limits);
         } else {
             self.put(position.node + 1, node_of(text, limits));
         }
@@ -178,57 +178,57 @@ impl Quicklist {
         }
         if left < max {
             self.len -= max - left;
-            self.join_sparse(limits);
+            self.merge_sparse(limits);
         }
         max - left
     }
 
     /// Drops empty nodes. If the list has many nodes, also merges adjacent nodes whose combined
     /// size is at most half the node limit.
-    fn join_sparse(&mut self, limits: &Limits) {
+    fn merge_sparse(&mut self, limits: &Limits) {
         /// Nodes are merged only in lists with more nodes than this. Merging a short list into one
         /// node could change its `OBJECT ENCODING` to `listpack` earlier than Redis does.
         const MERGE_THRESHOLD: usize = 16;
         let many = self.nodes.len() > MERGE_THRESHOLD;
         let half = |bytes, len| limits.is_within_half(bytes, len);
-        let mut joined: VecDeque<Node> = VecDeque::with_capacity(self.nodes.len());
+        let mut merged: VecDeque<Node> = VecDeque::with_capacity(self.nodes.len());
         for node in self.nodes.drain(..).filter(|node| !node.is_empty()) {
-            match joined.back_mut() {
-                Some(last) if many && may_join(last, &node, half) => last.append(&node),
-                _ => joined.push_back(node),
+            match merged.back_mut() {
+                Some(last) if many && can_merge(last, &node, half) => last.append(&node),
+                _ => merged.push_back(node),
             }
         }
-        self.bytes = joined.iter().map(Node::heap_bytes).sum();
-        self.nodes = joined;
+        self.bytes = merged.iter().map(Node::heap_bytes).sum();
+        self.nodes = merged;
         self.shrink_deque();
     }
 
     /// After a split, merges adjacent nodes that fit into one. Only `node` and the two nodes on
     /// each side of it are considered.
-    fn join_around(&mut self, node: usize, limits: &Limits) {
+    fn merge_around(&mut self, node: usize, limits: &Limits) {
         let mut node = node;
-        node -= usize::from(node > 1 && self.join(node - 2, limits));
-        self.join(node + 1, limits);
-        node -= usize::from(node > 0 && self.join(node - 1, limits));
-        self.join(node, limits);
+        node -= usize::from(node > 1 && self.merge(node - 2, limits));
+        self.merge(node + 1, limits);
+        node -= usize::from(node > 0 && self.merge(node - 1, limits));
+        self.merge(node, limits);
     }
 
     /// Merges a node with its successor if the limits allow. Returns `true` if they were merged.
-    fn join(&mut self, first: usize, limits: &Limits) -> bool {
+    fn merge(&mut self, first: usize, limits: &Limits) -> bool {
         let (a, b) = (self.nodes.get(first), self.nodes.get(first + 1));
         let allowed = |bytes, len| !limits.exceeded_by(bytes, len);
-        let joins = a.zip(b).is_some_and(|(a, b)| may_join(a, b, allowed));
-        if joins && let Some(second) = self.take(first + 1) {
+        let merges = a.zip(b).is_some_and(|(a, b)| can_merge(a, b, allowed));
+        if merges && let Some(second) = self.take(first + 1) {
             self.len += second.len();
             self.edit(first, |node| node.append(&second));
         }
-        joins
+        merges
     }
 }
 
 /// Returns `true` if two nodes can be merged: both must be listpack-encoded rather than plain, and
 /// `allowed` must accept their combined size in bytes and element count.
-fn may_join(a: &Node, b: &Node, allowed: impl Fn(usize, usize) -> bool) -> bool {
+fn can_merge(a: &Node, b: &Node, allowed: impl Fn(usize, usize) -> bool) -> bool {
     let bytes = a.listpack_bytes() + b.row().len();
     !a.is_plain() && !b.is_plain() && allowed(bytes, a.len() + b.len())
 }

@@ -69,8 +69,8 @@ impl Quicklist {
     }
 
     #[inline]
-    pub(in crate::encodings::list) fn outermost(&self, end: End) -> Option<Element<'_>> {
-        self.outer_node(end)?.outermost(end)
+    pub(in crate::encodings::list) fn peek(&self, end: End) -> Option<Element<'_>> {
+        self.outer_node(end)?.peek(end)
     }
 
     #[inline]
@@ -102,11 +102,11 @@ impl Quicklist {
     }
 
     #[inline]
-    pub(in crate::encodings::list) fn drop_outermost(&mut self, end: End) {
+    pub(in crate::encodings::list) fn remove_end(&mut self, end: End) {
         let at = self.outer_index(end);
         self.len -= 1;
         if self.edit(at, |node| {
-            node.drop_outermost(end);
+            node.remove_end(end);
             node.is_empty()
         }) == Some(true)
         {

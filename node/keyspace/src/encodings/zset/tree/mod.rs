@@ -190,11 +190,11 @@ impl ZsetTree {
         Some((self.members.text(item.handle), item.score))
     }
 
-    /// Iterates over members and scores starting at rank `from`, descending if `down` is set.
-    pub(crate) fn walk(&self, from: usize, down: bool) -> MemberWalk<'_> {
+    /// Iterates over members and scores starting at rank `from`, descending if `reverse` is set.
+    pub(crate) fn walk(&self, from: usize, reverse: bool) -> MemberWalk<'_> {
         MemberWalk {
             tree: self,
-            walk: self.order.walk(from, down),
+            walk: self.order.walk(from, reverse),
         }
     }
 

@@ -46,7 +46,7 @@ impl Branch {
     }
 
     /// Merges an underfull child with an adjacent sibling, if both fit into one node.
-    pub(super) fn join(&mut self, at: usize, freed: &mut (usize, usize)) {
+    pub(super) fn merge(&mut self, at: usize, freed: &mut (usize, usize)) {
         let Some(size) = self.children.get(at).map(Node::size) else {
             return;
         };

@@ -189,7 +189,7 @@ impl Branch {
         let (at, inside) = self.child_with(rank)?;
         let item = self.children.get_mut(at)?.remove(inside, freed)?;
         self.refresh(at);
-        self.join(at, freed);
+        self.merge(at, freed);
         Some(item)
     }
 

@@ -128,9 +128,9 @@ impl Order {
         leaf.get(at)
     }
 
-    /// Iterates starting at rank `from`, descending if `down` is set.
-    pub(super) fn walk(&self, from: usize, down: bool) -> Walk<'_> {
-        Walk::new(self, from, down)
+    /// Iterates starting at rank `from`, descending if `reverse` is set.
+    pub(super) fn walk(&self, from: usize, reverse: bool) -> Walk<'_> {
+        Walk::new(self, from, reverse)
     }
 
     /// Inserts a member at `rank`, which must be its correct position in the order.

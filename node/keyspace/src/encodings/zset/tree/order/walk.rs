@@ -11,18 +11,18 @@ pub(in crate::encodings::zset::tree) struct Walk<'o> {
     /// The rank of the next member. After a descending iteration has returned rank 0, this wraps
     /// around to `usize::MAX`, which ends the iteration.
     next: usize,
-    down: bool,
+    reverse: bool,
     leaf: Option<&'o Leaf>,
     /// The index of the next member in `leaf`.
     at: usize,
 }
 
 impl<'o> Walk<'o> {
-    pub(super) const fn new(order: &'o Order, from: usize, down: bool) -> Self {
+    pub(super) const fn new(order: &'o Order, from: usize, reverse: bool) -> Self {
         Self {
             order,
             next: from,
-            down,
+            reverse,
             leaf: None,
             at: 0,
         }
@@ -34,7 +34,7 @@ impl Walk<'_> {
     /// prefetching. Returns `None` if that member is not in the current leaf.
     #[inline]
     pub(in crate::encodings::zset::tree) fn ahead(&self, steps: usize) -> Option<Handle> {
-        let at = if self.down {
+        let at = if self.reverse {
             self.at.wrapping_sub(steps)
         } else {
             self.at.wrapping_add(steps)
@@ -59,7 +59,7 @@ impl Iterator for Walk<'_> {
                 leaf.get(at)?
             }
         };
-        let step = if self.down { usize::MAX } else { 1 };
+        let step = if self.reverse { usize::MAX } else { 1 };
         self.next = self.next.wrapping_add(step);
         self.at = self.at.wrapping_add(step);
         Some(item)
