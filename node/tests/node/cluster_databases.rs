@@ -195,7 +195,7 @@ fn aof_with_more_databases_than_configured_fails_startup() {
         .current_dir(file.parent().unwrap());
     let (succeeded, _) = run_to_end(command);
     assert!(!succeeded);
-    assert!(node.log().contains("keys of database 2"), "{}", node.log());
+    assert!(node.log().contains("selects database 2"), "{}", node.log());
 }
 
 #[test]

@@ -171,7 +171,7 @@ fn assert_atomic_migration_to_redis_fails(cluster: &Cluster) {
     let slot = slots[0].split('-').next().unwrap();
     let refusal = source.migrate_slots(slot, slot, target);
     assert!(
-        refusal.ends_with("Move its slots with redis-cli --cluster reshard."),
+        refusal.ends_with("Move the slots with redis-cli --cluster reshard."),
         "{refusal}"
     );
     let view = cluster.wait_until_healthy();

@@ -114,7 +114,10 @@ fn migration_to_target_with_fewer_databases_fails() {
     world.cmd(SOURCE, &migrate_slots());
     world.advance_ms(15_000);
     let known = world.cmd(SOURCE, "CLUSTER GETSLOTMIGRATIONS");
-    assert!(known.contains("The target answered: "), "{known}");
+    assert!(
+        known.contains("The target replied with an error: "),
+        "{known}"
+    );
     assert_eq!(counts(&mut world, SOURCE), [1, 2, 3, 4]);
     let there = world.cmd(TARGET, &format!("CLUSTER COUNTKEYSINSLOT {SLOT}"));
     assert_eq!(there, ":0\r\n");
@@ -200,7 +203,7 @@ fn replica_with_fewer_databases_logs_sync_error() {
     world.append_conf(E, "cluster-databases 1\n");
     world.restart_empty(E);
     world.advance_ms(5000);
-    let reason = "keys of database 1, and there are only 1";
+    let reason = "uses database 1, but 'databases' is only 1";
     assert!(world.logged(E, reason), "{}", world.log());
 }
 

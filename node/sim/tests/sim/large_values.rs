@@ -144,7 +144,7 @@ fn chunked_migrate_fails_if_partial_key_loses_its_ttl() {
         }
         world.advance_ms(3000);
         let reply = world.read(client);
-        assert!(reply.contains("vanished"), "{reply}");
+        assert!(reply.contains("expired or was deleted"), "{reply}");
         let there = asking(&mut world, TARGET, &format!("EXISTS {{la2}}{key}"));
         assert_eq!(there, ":0\r\n");
     }

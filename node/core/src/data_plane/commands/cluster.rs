@@ -65,9 +65,9 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let name: &[u8] = if sync { b"del" } else { b"unlink" };
     let imports = &mut plane.migrations.imports;
     imports.abort_slot(slot, "Data was flushed", &mut plane.outbox);
-    let spec = lookup(name).expect("a command");
+    let spec = lookup(name).expect("DEL and UNLINK are in the command table");
     let Handler::Keyspace(run) = spec.handler else {
-        unreachable!("keys are deleted by the keyspace");
+        unreachable!("DEL and UNLINK are keyspace commands");
     };
     for db in 0..plane.settings.databases {
         let keys = plane.keyspace.keys_of(db, slot, usize::MAX);
@@ -102,8 +102,8 @@ pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Bulks(cx.keyspace.keys_of(db, slot, count)))
 }
 
-const OTHER_DATABASES: &str = "ERR This slot is on the move, and has keys in other databases than this one, too. Move it with \
-     CLUSTER MIGRATESLOTS, or SELECT each database";
+const OTHER_DATABASES: &str = "ERR This slot is being migrated and also has keys in other \
+    databases. Move it with CLUSTER MIGRATESLOTS, or SELECT each database and migrate its keys";
 
 /// Handles `CLUSTER GETSLOTMIGRATIONS`.
 pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -127,7 +127,7 @@ pub(crate) fn forward(
     } = &mut request
     {
         *keys_here = keys_in_named_slot(&plane.keyspace, args);
-        *replicas_know = !SlotReplicator::of(plane).replicas_want_slots();
+        *replicas_know = !SlotReplicator::of(plane).can_replicate_setslot();
     }
     ask_control(plane, call, request).into()
 }
@@ -215,7 +215,7 @@ pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
 pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
 fn set_flag(cx: SlotContext<'_>, call: &Call<'_>, flag: Flags, on: bool) -> Outcome {
-    // These commands are allowed in standalone mode for a client that sent `CLIENT CAPA REDIRECT`.
+    // In standalone mode, allow the command only for a client that sent `CLIENT CAPA REDIRECT`.
     // Such a client needs `READONLY` to read from a replica without being redirected to the
     // primary.
     let follows = cx

@@ -62,7 +62,7 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    fn want(&self, key: &[u8], kind: &str) -> bool {
+    fn matches(&self, key: &[u8], kind: &str) -> bool {
         self.kind.is_none_or(|wanted| is_word(wanted, kind))
             && self
                 .pattern
@@ -76,7 +76,7 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
         return Err(NO_CLUSTER.into());
     }
     let options = Options::parse(call)?;
-    let order = order(cx.keyspace);
+    let seed_fingerprint = seed_fingerprint(cx.keyspace);
     let cursor = call.arg(1).unwrap_or_default();
     let of_pattern = options.pattern.and_then(Slot::of_pattern);
     let only = options.slot.or(of_pattern);
@@ -87,7 +87,7 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
         let first = only.or_else(|| Slot::new(0));
         (first.map(|slot| (slot, 0)), Vec::new())
     } else {
-        match parse_cursor(cursor, order) {
+        match parse_cursor(cursor, seed_fingerprint) {
             None => return Err("ERR Invalid cursor".into()),
             Some((slot, _)) if options.slot.is_some_and(|wanted| wanted != slot) => {
                 return Err("ERR Cursor slot mismatch with SLOT argument".into());
@@ -105,8 +105,8 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     let next = next.map_or_else(
         || "0".to_owned(),
         |(slot, position)| {
-            let order = if position == 0 { 0 } else { order };
-            format!("{order}-{{{}}}-{position}", tag_of(slot))
+            let seed_fingerprint = if position == 0 { 0 } else { seed_fingerprint };
+            format!("{seed_fingerprint}-{{{}}}-{position}", tag_of(slot))
         },
     );
     let mut reply = cx.clients.reply(call.client);
@@ -137,7 +137,7 @@ fn scan(
             examined += 1;
             let mut on_key = |key: &[u8], kind: &str| {
                 examined += 1;
-                if options.want(key, kind) {
+                if options.matches(key, kind) {
                     found.push(key.to_vec());
                 }
             };
@@ -158,34 +158,37 @@ fn scan(
 
 /// Returns a nonzero fingerprint of this node's hash seed. The seed determines the order in which
 /// keys are scanned, so a cursor position is valid only on nodes with the same fingerprint.
-fn order(keyspace: &Keyspace) -> u16 {
+fn seed_fingerprint(keyspace: &Keyspace) -> u16 {
     keyspace.know(b"").hash() as u16 | 1
 }
 
 /// Returns the slot of a cursor and its position within that slot. If the cursor was issued by a
 /// node with a different hash seed, the position is 0, which restarts the slot.
-fn parse_cursor(cursor: &[u8], order: u16) -> Option<(Slot, u64)> {
+fn parse_cursor(cursor: &[u8], seed_fingerprint: u16) -> Option<(Slot, u64)> {
     let text = core::str::from_utf8(cursor).ok()?;
     let (fingerprint, rest) = text.split_once('-')?;
     let (tag, position) = rest.rsplit_once('-')?;
     tag.strip_prefix('{')?.strip_suffix('}')?;
     let position: u64 = position.parse().ok()?;
-    let is_ours = fingerprint.parse::<u64>().ok()? == u64::from(order);
-    Some((Slot::of_key(cursor), if is_ours { position } else { 0 }))
+    let is_own_cursor = fingerprint.parse::<u64>().ok()? == u64::from(seed_fingerprint);
+    Some((
+        Slot::of_key(cursor),
+        if is_own_cursor { position } else { 0 },
+    ))
 }
 
 /// Returns a four-character hash tag that maps to `slot`.
 ///
-/// No search is needed, because CRC16 is linear. The tag `@@@@` maps to slot `OF_ZEROS`, and
-/// flipping the tag bits in `CHANGES[n]` flips exactly bit `n` of the slot.
+/// No search is needed, because CRC16 is linear. The tag `@@@@` maps to slot `BASE_SLOT`, and
+/// flipping the tag bits in `BIT_FLIPS[n]` flips exactly bit `n` of the slot.
 fn tag_of(slot: Slot) -> String {
-    const OF_ZEROS: u16 = 13881;
-    const CHANGES: [u16; 14] = [
+    const BASE_SLOT: u16 = 13881;
+    const BIT_FLIPS: [u16; 14] = [
         0x88d4, 0x808a, 0x9007, 0x9efb, 0x19a2, 0x0c93, 0x1184, 0x8eed, 0x1efb, 0x8022, 0x89c4,
         0x82aa, 0x9447, 0x967b,
     ];
-    let changed = slot.get() ^ OF_ZEROS;
-    let changes = CHANGES.iter().enumerate();
+    let changed = slot.get() ^ BASE_SLOT;
+    let changes = BIT_FLIPS.iter().enumerate();
     let changes = changes.filter(|(bit, _)| changed >> bit & 1 == 1);
     let letters = changes.fold(0, |letters, (_, change)| letters ^ change);
     let letter = |at: u16| char::from(b'@' + (letters >> (4 * at) & 15) as u8);

@@ -62,8 +62,8 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if names.is_empty() {
         return Ok(Reply::Ok);
     }
-    // Some options can only be applied by the I/O driver. Block the client until the driver reports
-    // the result through `DataPlane::options_applied`.
+    // Some options can only be applied by the I/O driver. Block the client until the I/O driver
+    // reports the result through `DataPlane::options_applied`.
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Driver(ticket));
     plane.pending_options.insert(ticket, changes);
@@ -86,7 +86,7 @@ pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// `CONFIG REWRITE`: blocks the client until the driver has written the file.
+/// `CONFIG REWRITE`: blocks the client until the I/O driver has written the file.
 pub(crate) fn rewrite(cx: ConfigContext<'_>, call: &Call<'_>) -> Outcome {
     if cx.process.config_file.is_empty() {
         return Err("ERR The server is running without a config file".into());
@@ -173,11 +173,11 @@ impl DataPlane {
         self.slot_stats.switch(self.settings.slot_stats);
         self.watch_memory();
         Notifier::of(self).limit_tracking_table();
-        let around = AofContext::new(&self.snapshots, self.is_replica());
+        let aof_context = AofContext::new(&self.snapshots, self.is_replica());
         let (options, dir) = (self.config.append_only(), self.config.dir());
         let starting = self.loading.is_starting();
         self.aof
-            .set_options(options, dir, starting, around, &mut self.outbox);
+            .set_options(options, dir, starting, aof_context, &mut self.outbox);
         self.follow_up();
         for change in changes {
             if change.id == Id::REQUIREPASS {

@@ -43,15 +43,21 @@ pub(super) const ACL: Lines = &[
     ("GETUSER <username>", "Get the user's details."),
     (
         "GENPASS [<bits>]",
-        "Invent a password of 256 bits, or as many as you say.",
+        "Return a random password with <bits> bits (default: 256).",
     ),
-    ("LIST", "Show all users as lines of a configuration file."),
-    ("LOAD", "Read the users from the ACL file again."),
-    ("LOG [<count> | RESET]", "Show what was denied of late."),
-    ("SAVE", "Write the users into the ACL file."),
+    (
+        "LIST",
+        "List all users and their rules, in the format of the ACL file.",
+    ),
+    ("LOAD", "Replace all users with those in the ACL file."),
+    (
+        "LOG [<count> | RESET]",
+        "List recent denied commands and failed authentications, or clear that list.",
+    ),
+    ("SAVE", "Write all users to the ACL file."),
     (
         "SETUSER <username> <attribute> [<attribute> ...]",
-        "Make a user, or change one.",
+        "Create a user, or change the rules of an existing one.",
     ),
     ("USERS", "List the names of all users."),
     ("WHOAMI", "Return the name of the current user."),
@@ -64,7 +70,8 @@ pub(super) const CLIENT: Lines = &[
     ),
     (
         "CAPA <capability> [...]",
-        "Say what the client can do: REDIRECT is to follow a replica's word to its primary.",
+        "Declare client capabilities. REDIRECT: the client follows redirections from a replica \
+         to its primary.",
     ),
     ("GETNAME", "Return the name of the current connection."),
     (
@@ -79,12 +86,13 @@ pub(super) const CLIENT: Lines = &[
     ("KILL <ip:port>", "Kill connection made from <ip:port>."),
     (
         "KILL <option> <value> [<option> <value> [...]]",
-        "Kill connections by [NOT-](ID, TYPE, ADDR, LADDR, IP, USER, NAME, FLAGS, LIB-NAME, LIB-VER, DB, CAPA), IDLE, \
-         MAXAGE; SKIPME YES|NO spares this one (default: yes).",
+        "Close the connections that match all filters: [NOT-](ID, TYPE, ADDR, LADDR, IP, USER, \
+         NAME, FLAGS, LIB-NAME, LIB-VER, DB, CAPA), IDLE, MAXAGE. SKIPME YES|NO sets whether the \
+         current connection is excluded (default: YES).",
     ),
     (
         "LIST [options ...]",
-        "Return information about client connections; the options of KILL choose some.",
+        "Return information about client connections. Accepts the same filters as KILL.",
     ),
     (
         "NO-EVICT (ON|OFF)",
@@ -112,7 +120,7 @@ pub(super) const CLIENT: Lines = &[
     ),
     (
         "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]",
-        "Tell this connection of changes of the keys that it has read.",
+        "Turn invalidation messages for client-side caching on or off.",
     ),
     (
         "TRACKINGINFO",
@@ -131,14 +139,18 @@ pub(super) const CLIENT: Lines = &[
 pub(super) const COMMANDLOG: Lines = &[
     (
         "GET <count> (SLOW|LARGE-REQUEST|LARGE-REPLY)",
-        "Return the last <count> commands (-1: all) that were slow, came with a large request or got a large reply: \
-         id, time, microseconds or bytes, arguments, address and name of the client.",
+        "Return the last <count> entries (-1: all) of the log of slow commands, large requests \
+         or large replies. Each has an ID, a timestamp, the duration in microseconds or the size \
+         in bytes, the arguments, and the client's address and name.",
     ),
     (
         "LEN (SLOW|LARGE-REQUEST|LARGE-REPLY)",
-        "Return the length of a log.",
+        "Return the number of entries in the given command log.",
     ),
-    ("RESET (SLOW|LARGE-REQUEST|LARGE-REPLY)", "Empty a log."),
+    (
+        "RESET (SLOW|LARGE-REQUEST|LARGE-REPLY)",
+        "Delete all entries of the given command log.",
+    ),
 ];
 
 pub(super) const CONFIG: Lines = &[
@@ -160,115 +172,152 @@ pub(super) const CONFIG: Lines = &[
 pub(super) const FUNCTION: Lines = &[
     (
         "LOAD [REPLACE] <FUNCTION CODE>",
-        "Load a library; its first line names it.",
+        "Load a function library. The first line of the code declares its name.",
     ),
     ("DELETE <LIBRARY NAME>", "Delete a library."),
     (
         "LIST [LIBRARYNAME PATTERN] [WITHCODE]",
-        "Return the libraries and their functions, with their code if asked.",
+        "List the libraries and their functions. WITHCODE includes the source code.",
     ),
     (
         "STATS",
-        "Return the function that runs, and how many libraries and functions there are.",
+        "Return the currently running function, and the numbers of libraries and functions.",
     ),
-    ("KILL", "End the function that runs."),
+    ("KILL", "Stop the currently running function."),
     ("FLUSH [ASYNC|SYNC]", "Delete all libraries."),
-    ("DUMP", "Return all libraries in one payload."),
+    (
+        "DUMP",
+        "Serialize all libraries into a payload for FUNCTION RESTORE.",
+    ),
     (
         "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]",
-        "Load the libraries of a payload; APPEND refuses names that are taken.",
+        "Load the libraries from a FUNCTION DUMP payload. APPEND fails if a library already \
+         exists.",
     ),
 ];
 
 pub(super) const HOTKEYS: Lines = &[
     (
         "GET",
-        "Return what a session found; without one, the keys that were used the most in the last window.",
+        "Return the results of the tracking session or, without one, the most accessed keys in \
+         the last sampling window.",
     ),
-    ("RESET", "Forget what was found."),
+    ("RESET", "Discard the collected hot key statistics."),
     (
         "START METRICS <count> [CPU] [NET] [COUNT <k>] [DURATION <seconds>] [SAMPLE <ratio>] [SLOTS <count> <slot> ...]",
-        "Begin a session that finds the keys that take the most time or traffic.",
+        "Start a tracking session that finds the keys with the most CPU time or network traffic.",
     ),
-    ("STOP", "End the session; GET still shows what it found."),
+    (
+        "STOP",
+        "Stop the tracking session. GET still returns its results.",
+    ),
 ];
 
 pub(super) const LATENCY: Lines = &[
-    ("DOCTOR", "Say what looks wrong with the latency."),
-    ("GRAPH <event>", "Draw the spikes of an event."),
-    ("HISTORY <event>", "Return the spikes of an event."),
-    ("LATEST", "Return the latest spike of each event."),
+    (
+        "DOCTOR",
+        "Return a report of latency problems, with advice.",
+    ),
+    (
+        "GRAPH <event>",
+        "Return an ASCII graph of the latency spikes of an event.",
+    ),
+    (
+        "HISTORY <event>",
+        "Return the timestamp and duration of each latency spike of an event.",
+    ),
+    (
+        "LATEST",
+        "Return the most recent latency spike of each event.",
+    ),
     (
         "RESET [<event> ...]",
-        "Forget the spikes of events, or of all of them.",
+        "Delete the recorded latency spikes of the given events (default: all).",
     ),
     (
         "HISTOGRAM [COMMAND ...]",
-        "Return how long commands take, as cumulative distributions.",
+        "Return cumulative latency histograms of the given commands (default: all).",
     ),
 ];
 
 pub(super) const MEMORY: Lines = &[
-    ("DOCTOR", "Say what looks wrong with the memory."),
-    ("MALLOC-STATS", "Show what the allocator says of itself."),
-    ("PURGE", "Ask the allocator to give back what is unused."),
-    ("STATS", "Show what the memory is used for."),
+    ("DOCTOR", "Return a report of memory problems, with advice."),
+    (
+        "MALLOC-STATS",
+        "Return the memory allocator's own statistics.",
+    ),
+    (
+        "PURGE",
+        "Ask the allocator to release unused memory to the operating system.",
+    ),
+    ("STATS", "Return the memory usage by category."),
     (
         "USAGE <key> [SAMPLES <count>]",
-        "Return the bytes that <key> and its value take. Nothing has to be sampled.",
+        "Return the memory usage of <key> and its value, in bytes. SAMPLES is accepted but not \
+         needed.",
     ),
 ];
 
 pub(super) const MODULE: Lines = &[
-    ("LIST", "Return the list of loaded modules; it is empty."),
-    ("LOAD <path> [<arg> ...]", "Refused: there are no modules."),
+    ("LIST", "List the loaded modules. The list is always empty."),
+    (
+        "LOAD <path> [<arg> ...]",
+        "Always fails, because modules are not supported.",
+    ),
     (
         "LOADEX <path> [[CONFIG NAME VALUE]...] [ARGS ...]",
-        "Refused: there are no modules.",
+        "Always fails, because modules are not supported.",
     ),
-    ("UNLOAD <name>", "Refused: there are no modules."),
+    (
+        "UNLOAD <name>",
+        "Always fails, because modules are not supported.",
+    ),
 ];
 
 pub(super) const PUBSUB: Lines = &[
     (
         "CHANNELS [<pattern>]",
-        "Return the channels that a client listens to, those that fit the pattern.",
+        "List the channels that have subscribers, optionally only those matching <pattern>.",
     ),
-    ("NUMPAT", "Return the number of patterns."),
+    (
+        "NUMPAT",
+        "Return the number of distinct patterns that have subscribers.",
+    ),
     (
         "NUMSUB [<channel> ...]",
-        "Return the number of subscribers of channels, patterns not counted.",
+        "Return the number of subscribers of each channel, excluding pattern subscriptions.",
     ),
     (
         "SHARDCHANNELS [<pattern>]",
-        "Return the shard channels that a client listens to.",
+        "List the shard channels that have subscribers, optionally only those matching <pattern>.",
     ),
     (
         "SHARDNUMSUB [<shardchannel> ...]",
-        "Return the number of subscribers of shard channels.",
+        "Return the number of subscribers of each shard channel.",
     ),
 ];
 
 pub(super) const SCRIPT: Lines = &[
     (
         "DEBUG (YES|SYNC|NO)",
-        "Refused but for NO: there is no debugger.",
+        "Only NO is accepted, because the Lua debugger is not supported.",
     ),
     (
         "EXISTS <sha1> [<sha1> ...]",
         "Return which of these scripts are cached.",
     ),
-    ("FLUSH [ASYNC|SYNC]", "Forget all cached scripts."),
-    ("KILL", "End the script that runs."),
+    ("FLUSH [ASYNC|SYNC]", "Delete all cached scripts."),
+    ("KILL", "Stop the currently running script."),
     ("LOAD <script>", "Cache a script without running it."),
-    ("SHOW <sha1>", "Return the text of a cached script."),
+    ("SHOW <sha1>", "Return the source code of a cached script."),
 ];
 
 pub(super) const SLOWLOG: Lines = &[
     (
         "GET [<count>]",
-        "Return the last <count> slow commands (default: 10, -1: all) with id, time, \
-         microseconds, arguments, address and name of the client.",
+        "Return the last <count> slow commands (default: 10, -1: all). Each entry has an ID, a \
+         timestamp, the duration in microseconds, the arguments, and the client's address and \
+         name.",
     ),
     ("LEN", "Return the length of the slow log."),
     ("RESET", "Empty the slow log."),

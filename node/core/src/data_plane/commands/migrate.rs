@@ -48,11 +48,11 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             b"RESTORE"
         },
         replace: request.replace,
-        divides: plane.settings.cluster_enabled && is_open && !request.copy && !has_user,
+        split_large_values: plane.settings.cluster_enabled && is_open && !request.copy && !has_user,
     };
     let ticket = plane.outbox.new_ticket();
     plane.clients.block(call.client, Blocked::Migrate(ticket));
-    let order = KeyMigrationSpec {
+    let spec = KeyMigrationSpec {
         client: call.client,
         ticket,
         request,
@@ -60,7 +60,7 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         keys,
         restore,
     };
-    plane.migrations.send_keys(order, &mut plane.outbox);
+    plane.migrations.send_keys(spec, &mut plane.outbox);
     plane.advance_migrations();
     Flow::Stop
 }
@@ -108,9 +108,9 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
     });
     let now = call.now.unix();
     for request in requests {
-        let order = SlotExportSpec {
-            row: SlotMigration {
-                name: draw_name(cx.rng),
+        let spec = SlotExportSpec {
+            info: SlotMigration {
+                name: random_name(cx.rng),
                 exports: true,
                 slots: request.slots,
                 source: cx.view.me().id,
@@ -127,12 +127,12 @@ pub(crate) fn migrateslots(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flo
             requester,
             node_timeout: cx.config.cluster_node_timeout(),
         };
-        cx.migrations.export_slots(order, cx.outbox);
+        cx.migrations.export_slots(spec, cx.outbox);
     }
     Flow::Stop
 }
 
-fn draw_name(rng: &mut impl Rng) -> String {
+fn random_name(rng: &mut impl Rng) -> String {
     (0..5).map(|_| format!("{:08x}", rng.next_u32())).collect()
 }
 

@@ -82,6 +82,6 @@ macro_rules! handlers {
 /// commands that the keyspace crate executes, and for those that only group subcommands.
 #[allow(
     clippy::useless_conversion,
-    reason = "some handlers take the whole plane"
+    reason = "some handlers take the whole data plane"
 )]
 static HANDLERS: [Option<NodeHandler>; NUMBERS] = shoal_commands::full_table!(handlers);

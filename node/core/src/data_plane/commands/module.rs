@@ -10,9 +10,9 @@ use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::Outcome;
 use crate::data_plane::outbox::Outbox;
 
-const CLOSED: &str = "ERR MODULE command not allowed. If the enable-module-command option is set to \"local\", you \
-     can run it from a local connection, otherwise you need to set this option in the configuration file, and then \
-     restart the server.";
+const NOT_ALLOWED: &str = "ERR MODULE command not allowed. If the enable-module-command \
+     option is set to \"local\", you can run it from a local connection, otherwise you need to \
+     set this option in the configuration file, and then restart the server.";
 
 /// Handles `MODULE LIST`, whose reply is always empty.
 pub(super) fn list(clients: &mut Clients, call: &Call<'_>) -> Flow {
@@ -31,9 +31,9 @@ context! {
 /// Handles `MODULE LOAD` and `MODULE LOADEX`, which always fail.
 pub(super) fn load(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
     if !is_allowed(cx.config.enable_module_command(), cx.clients, call) {
-        return Err(CLOSED.into());
+        return Err(NOT_ALLOWED.into());
     }
-    let text = "Modules cannot be loaded: their interface is that of redis-server's own memory.";
+    let text = "Cannot load the module: Shoal does not support the Redis module API.";
     cx.outbox.log(LogLevel::Warning, text);
     Err("ERR Error loading the extension. Please check the server logs.".into())
 }
@@ -41,7 +41,7 @@ pub(super) fn load(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
 /// Handles `MODULE UNLOAD`, which always fails.
 pub(super) fn unload(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
     if !is_allowed(cx.config.enable_module_command(), cx.clients, call) {
-        return Err(CLOSED.into());
+        return Err(NOT_ALLOWED.into());
     }
     Err("ERR Error unloading module: no such module with that name".into())
 }

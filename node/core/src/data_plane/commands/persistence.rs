@@ -80,11 +80,11 @@ pub(crate) fn bgrewriteaof(cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
         let text = "ERR Background append only file rewriting already in progress";
         return cx.clients.error(call.client, text);
     }
-    let around = AofContext::new(cx.snapshots, cx.upstream.is_some());
+    let aof_context = AofContext::new(cx.snapshots, cx.upstream.is_some());
     let done = if cx.snapshots.is_saving_in_background() || executing {
         cx.aof.schedule_rewrite();
         "scheduled"
-    } else if cx.aof.begin_rewrite(around, cx.outbox) {
+    } else if cx.aof.begin_rewrite(aof_context, cx.outbox) {
         "started"
     } else {
         let text = "ERR Can't execute an AOF background rewriting. Please check the server logs for more information.";

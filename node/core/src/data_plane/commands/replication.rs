@@ -11,7 +11,7 @@ use shoal_replication::{
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_i64};
-use crate::data_plane::persistence::{lost_data::LostData, shutdown::order_failover};
+use crate::data_plane::persistence::{lost_data::LostData, shutdown::send_failover_command};
 use crate::data_plane::replication::handover::{
     FailoverTimeout, Handover, Target, synced_replicas,
 };
@@ -170,7 +170,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .handle_psync(key_of(call.client), &name, request, primary, now);
     let source = match successor {
         Some(_) => Upstream::None,
-        None => source_of(&plane.into()),
+        None => upstream_state(&plane.into()),
     };
     let timed_fields = plane.keyspace.has_timed_fields();
     plane.primary.set_timed_fields(timed_fields);
@@ -190,16 +190,16 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             failover: false,
             ..request
         };
-        let source = source_of(&plane.into());
+        let source = upstream_state(&plane.into());
         answer = plane
             .primary
             .psync(call.now, key_of(call.client), request, source);
     }
     plane.stats.sync_partial_err += plane.primary.stats().partial_refused - refused;
-    let flow = attach(plane.into(), call, answer);
+    let flow = register_replica(plane.into(), call, answer);
     if let Some(id) = successor {
         let (stream, primary) = (&mut plane.stream, &mut plane.primary);
-        order_failover(id, &name, stream, primary, &mut plane.outbox);
+        send_failover_command(id, &name, stream, primary, &mut plane.outbox);
     }
     flow
 }
@@ -209,16 +209,16 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     if has_pending_output(cx.clients, call) {
         return cx.clients.error(call.client, PENDING_OUTPUT);
     }
-    let source = source_of(&cx);
+    let source = upstream_state(&cx);
     let timed_fields = cx.keyspace.has_timed_fields();
     cx.primary.set_timed_fields(timed_fields);
     let answer = cx.primary.sync(call.now, key_of(call.client), source);
-    attach(cx, call, answer)
+    register_replica(cx, call, answer)
 }
 
 /// Returns whether this node is a primary, a replica with its link up or down, or in the middle of
 /// a `FAILOVER`. That determines whether it may serve `SYNC` and `PSYNC`.
-fn source_of(cx: &ReplicationContext<'_>) -> Upstream {
+fn upstream_state(cx: &ReplicationContext<'_>) -> Upstream {
     match &cx.upstream {
         _ if cx.handover.is_active() => Upstream::FailingOver,
         // A primary that restarted without its data would erase its replicas in a full resync.
@@ -235,7 +235,7 @@ fn has_pending_output(clients: &Clients, call: &Call<'_>) -> bool {
     session.is_some_and(|session| session.unsent() > 0 && !session.is_replica())
 }
 
-fn attach(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
+fn register_replica(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
     let name = replica_name(cx.primary, cx.clients, call.client);
     match answer {
         PsyncAnswer::Ignored | PsyncAnswer::BecomePrimary => return Flow::Next,
@@ -342,11 +342,11 @@ fn begin_failover(cx: ReplicationContext<'_>, call: &Call<'_>) -> Result<(), &'s
     }
     let request = FailoverRequest::parse(call)?;
     let target = failover_target(&cx, &request)?;
-    let patience = request.timeout.map(|timeout| FailoverTimeout {
+    let timeout = request.timeout.map(|timeout| FailoverTimeout {
         until: call.now.instant + timeout,
         force: request.force,
     });
-    cx.handover.begin(target, patience, cx.outbox);
+    cx.handover.begin(target, timeout, cx.outbox);
     Ok(())
 }
 

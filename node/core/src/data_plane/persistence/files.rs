@@ -5,7 +5,7 @@
 use shoal_config::Config;
 use shoal_slots::Now;
 
-use super::aof::{AofContext, AofPurpose, Unread};
+use super::aof::{AofContext, AofPurpose, IgnoredFile};
 use super::loading::{FullResync, LoadStep};
 use super::snapshots::{Scheduler, SnapshotStep, TransferStep};
 use crate::data_plane::DataPlane;
@@ -23,7 +23,7 @@ pub(crate) enum DiskPurpose {
     /// An operation on the AOF.
     Aof(AofPurpose),
     /// A check for data files that were not loaded at startup.
-    Unread(Unread),
+    IgnoredFile(IgnoredFile),
     /// An operation on the ACL file.
     Acl {
         step: AclStep,
@@ -79,10 +79,12 @@ impl DataPlane {
                         .aof
                         .handle_result(purpose, result, took, context, &mut plane.outbox);
                 }
-                DiskPurpose::Unread(what) => {
+                DiskPurpose::IgnoredFile(what) => {
                     let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();
                     let (path, outbox) = (rdb_path(&plane.config), &mut plane.outbox);
-                    plane.aof.report_unread(what, &result, &path, empty, outbox);
+                    plane
+                        .aof
+                        .report_ignored_file(what, &result, &path, empty, outbox);
                 }
                 DiskPurpose::Snapshot { file, step } => {
                     if FullResync::of(plane).file_step_done(file, step, &result) {

@@ -22,28 +22,28 @@ use crate::messages::ToControl;
 const COLLECTION_PERIOD: Duration = Duration::from_millis(1500);
 /// A replica that has not sent `PSYNC` for this long is no longer considered for promotion, because
 /// it is down or follows another primary.
-const CLAIM_AGE_MAX: Duration = Duration::from_secs(5);
+const OFFER_AGE_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for the chosen replica to win its election.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
 
 /// The recovery state of a primary that has lost its data.
 #[derive(Debug, Default)]
 pub(crate) struct LostData {
-    loss: Option<Loss>,
+    recovery: Option<Recovery>,
 }
 
 #[derive(Debug)]
-struct Loss {
+struct Recovery {
     /// When the node started.
     since: Instant,
     /// The replicas that have sent `PSYNC`, by address.
-    claims: BTreeMap<String, Claim>,
+    offers: BTreeMap<String, ReplicaOffer>,
     stage: Stage,
 }
 
 /// The replication ID and offset that a replica has reported in its `PSYNC` request.
 #[derive(Clone, Copy, Debug)]
-struct Claim {
+struct ReplicaOffer {
     history: Option<History>,
     /// The replica's node ID. Only replicas that support `CLUSTER FAILOVER FORCE REPLICAID`
     /// announce it.
@@ -56,7 +56,7 @@ struct Claim {
 enum Stage {
     /// The primary has been collecting its replicas' offsets since this time.
     Collecting(Instant),
-    /// A replica was told to start a failover, and must win its election by this time.
+    /// A replica was instructed to start a failover, and must win its election by this time.
     Electing(Instant),
     /// This node has stopped responding on the cluster bus, so that the cluster marks it as failed
     /// and promotes a replica.
@@ -77,14 +77,15 @@ impl LostData {
         if !owner || replicas == 0 || timeout.is_zero() {
             return;
         }
-        self.loss = Some(Loss {
+        self.recovery = Some(Recovery {
             since: outbox.now.instant,
-            claims: BTreeMap::new(),
+            offers: BTreeMap::new(),
             stage: Stage::Collecting(outbox.now.instant),
         });
         outbox.send_to_control(ToControl::DataLost(true));
         let text = format!(
-            "This node owns slots and has no data. Its {replicas} replicas may have it: one of them is to take over."
+            "This node owns slots and has no data. Waiting for one of its {replicas} replicas, \
+             which may still have the data, to take over."
         );
         outbox.log(LogLevel::Warning, text);
     }
@@ -92,12 +93,12 @@ impl LostData {
     /// Returns whether this primary restarted without its data and is waiting for a replica to take
     /// over. Full resyncs must be refused meanwhile, because they would erase the replicas.
     pub(crate) const fn is_lost(&self) -> bool {
-        self.loss.is_some()
+        self.recovery.is_some()
     }
 
     /// Records the offset in a replica's `PSYNC` while this primary has no data. Returns the
     /// replica's node ID if it is the one to promote. The caller then accepts its partial resync
-    /// and tells it to start a failover.
+    /// and instructs it to start a failover.
     pub(crate) fn handle_psync(
         &mut self,
         replica: ReplicaKey,
@@ -106,7 +107,7 @@ impl LostData {
         primary: &mut Primary,
         now: Instant,
     ) -> Option<NodeId> {
-        let loss = self.loss.as_mut()?;
+        let recovery = self.recovery.as_mut()?;
         let (port, id) = primary.introduction(replica);
         let name = format!("{host}:{port}");
         let history = request.replid.zip(request.offset());
@@ -114,21 +115,23 @@ impl LostData {
         // Offset 0 means that the replica has no data either: a freshly started replica reports its
         // own new replication ID with that offset.
         let history = history.filter(|history| history.offset.0 > 0);
-        let claim = Claim {
+        let offer = ReplicaOffer {
             history,
             id,
             at: now,
         };
-        loss.claims.insert(name.clone(), claim);
-        let over =
-            matches!(loss.stage, Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD);
-        let (best, claim) = loss.best()?;
-        if !over || best != name || claim.id.is_none() {
+        recovery.offers.insert(name.clone(), offer);
+        let collected = matches!(
+            recovery.stage,
+            Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD
+        );
+        let (best, offer) = recovery.best()?;
+        if !collected || best != name || offer.id.is_none() {
             return None;
         }
-        loss.stage = Stage::Electing(now + ELECTION_MAX);
-        primary.adopt(claim.history?);
-        claim.id
+        recovery.stage = Stage::Electing(now + ELECTION_MAX);
+        primary.adopt(offer.history?);
+        offer.id
     }
 
     /// Handles the timeouts of the search for a replica that can take over. Gives up, so that this
@@ -140,35 +143,40 @@ impl LostData {
         primary: &mut Primary,
         outbox: &mut Outbox,
     ) {
-        let Some(loss) = &mut self.loss else {
+        let Some(recovery) = &mut self.recovery else {
             return;
         };
         let now = outbox.now.instant;
-        loss.claims
-            .retain(|_, claim| now.since(claim.at) <= CLAIM_AGE_MAX);
-        let best = loss.best().map(|(_, claim)| claim);
-        let none_has_any = || loss.claims.len() >= view.replicas_of(view.myself()).count();
-        let reason = match loss.stage {
-            _ if timeout.is_zero() => "the operator wants it so",
+        recovery
+            .offers
+            .retain(|_, offer| now.since(offer.at) <= OFFER_AGE_MAX);
+        let best = recovery.best().map(|(_, offer)| offer);
+        let all_replicas_reported =
+            || recovery.offers.len() >= view.replicas_of(view.myself()).count();
+        let reason = match recovery.stage {
+            _ if timeout.is_zero() => "cluster-lost-data-patience is 0",
             Stage::Electing(until) if until <= now => {
-                loss.stage = Stage::Collecting(now);
-                loss.claims.clear();
+                recovery.stage = Stage::Collecting(now);
+                recovery.offers.clear();
                 // The chosen replica did not win its election in time. Take a new replication ID,
                 // so that the replica cannot keep replicating from this empty node.
                 return primary.adopt_unnamed();
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
-                Some(Claim { id: None, .. }) => {
+                Some(ReplicaOffer { id: None, .. }) => {
                     // The replica with the data does not support
                     // `CLUSTER FAILOVER FORCE REPLICAID`. Stop responding on the cluster bus to
                     // trigger an automatic failover instead.
-                    loss.stage = Stage::Silent;
+                    recovery.stage = Stage::Silent;
                     outbox.send_to_control(ToControl::Starting);
-                    let text = "This node falls silent, so that a replica takes over. If none does, tell one: CLUSTER FAILOVER TAKEOVER";
+                    let text = "Not responding on the cluster bus, to trigger a failover. If no \
+                        replica is promoted, run CLUSTER FAILOVER TAKEOVER on one.";
                     return outbox.log(LogLevel::Warning, text);
                 }
-                None if none_has_any() => "the replicas have none either",
-                None if now.since(loss.since) >= timeout => "no replica came that has it",
+                None if all_replicas_reported() => "the replicas have no data either",
+                None if now.since(recovery.since) >= timeout => {
+                    "no replica with the data connected before cluster-lost-data-patience expired"
+                }
                 _ => return,
             },
             _ => return,
@@ -180,13 +188,13 @@ impl LostData {
 
     /// Stops waiting for a replica to take over, because one was promoted or none has the data.
     pub(crate) fn end(&mut self, primary: &mut Primary, outbox: &mut Outbox) {
-        let Some(loss) = self.loss.take() else {
+        let Some(recovery) = self.recovery.take() else {
             return;
         };
         // This node may have adopted a replica's replication ID to grant it a partial resync. That
         // ID does not describe this node's empty dataset, so take a new one.
         primary.adopt_unnamed();
-        if loss.stage == Stage::Silent {
+        if recovery.stage == Stage::Silent {
             let slots = Box::default();
             outbox.send_to_control(ToControl::Loaded { slots });
         }
@@ -194,16 +202,16 @@ impl LostData {
     }
 }
 
-impl Loss {
+impl Recovery {
     /// Returns the best replica to promote. Replicas that support
     /// `CLUSTER FAILOVER FORCE REPLICAID` are preferred, and among those the one with the highest
     /// offset.
-    fn best(&self) -> Option<(&str, Claim)> {
-        let with_data = self.claims.iter().filter_map(|(name, claim)| {
-            let offset = claim.history?.offset;
-            Some(((claim.id.is_some(), offset), name.as_str(), *claim))
+    fn best(&self) -> Option<(&str, ReplicaOffer)> {
+        let with_data = self.offers.iter().filter_map(|(name, offer)| {
+            let offset = offer.history?.offset;
+            Some(((offer.id.is_some(), offset), name.as_str(), *offer))
         });
-        let (_, name, claim) = with_data.max_by_key(|(rank, ..)| *rank)?;
-        Some((name, claim))
+        let (_, name, offer) = with_data.max_by_key(|(rank, ..)| *rank)?;
+        Some((name, offer))
     }
 }

@@ -12,7 +12,7 @@ use aof::AofContext;
 
 impl DataPlane {
     /// Writes the AOF buffer and updates the clients that wait for an fsync. Runs at the end of
-    /// every call that the driver makes into the data plane.
+    /// every call that the I/O driver makes into the data plane.
     #[inline]
     pub(crate) fn flush_aof(&mut self) {
         if self.aof.wants_flush() {
@@ -26,7 +26,7 @@ impl DataPlane {
             let synced = self.aof.synced_offset(upstream.offset());
             upstream.link.set_fsynced(synced);
         }
-        if self.aof.has_synced_more() {
+        if self.aof.take_sync_progress() {
             Unblocker::of(self).poll_waits();
         }
     }

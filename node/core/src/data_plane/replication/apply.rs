@@ -5,7 +5,7 @@ use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler
 use shoal_keyspace::{Blocking, Ctx, Effects};
 use shoal_resp::{Args, ReplyWriter};
 
-use super::unapplied::Unapplied;
+use super::unapplied::ApplyError;
 use crate::data_plane::DataPlane;
 use crate::data_plane::Notifier;
 use crate::data_plane::clients::monitor::Actor;
@@ -13,7 +13,7 @@ use crate::data_plane::clients::pubsub::{Publisher, Topic};
 use crate::data_plane::dataset::scripts;
 use crate::data_plane::execution::call::{is_word, printable};
 use crate::data_plane::execution::routing::is_shard_pubsub;
-use crate::data_plane::persistence::shutdown::is_failover_order;
+use crate::data_plane::persistence::shutdown::is_failover_command_for;
 use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::messages::ToControl;
 
@@ -22,16 +22,16 @@ impl DataPlane {
     ///
     /// # Errors
     /// Returns the command's error reply, classified by whether the dataset has diverged.
-    pub(crate) fn apply(&mut self, db: usize, args: Args<'_>) -> Result<(), Unapplied> {
+    pub(crate) fn apply(&mut self, db: usize, args: Args<'_>) -> Result<(), ApplyError> {
         self.reconcile_clients();
         let spec = match self.names.resolve(args) {
             Ok(spec) => spec,
-            Err(_) if is_about_import(args) => return Ok(()),
-            Err(error) => return Err(Unapplied::unknown(error)),
+            Err(_) if is_syncslots(args) => return Ok(()),
+            Err(error) => return Err(ApplyError::unknown(error)),
         };
         self.last_applied = Some(spec);
         if db >= self.settings.databases {
-            return Err(Unapplied::unknown("ERR DB index is out of range"));
+            return Err(ApplyError::unknown("ERR DB index is out of range"));
         }
         for executed in [false, true] {
             // `show_command` reports each command to `MONITOR` clients either before or after its
@@ -51,7 +51,7 @@ impl DataPlane {
             return Ok(());
         }
         if attributes.contains(Attributes::STARTS_FAILOVER) {
-            if is_failover_order(args, self.view.me().id) {
+            if is_failover_command_for(args, self.view.me().id) {
                 self.outbox.send_to_control(ToControl::Inherit);
             }
             return Ok(());
@@ -64,12 +64,12 @@ impl DataPlane {
         if attributes.contains(Attributes::MANAGES_FUNCTIONS) {
             self.dirty += 1;
             if !spec.flags.contains(CommandFlags::WRITE) {
-                return Err(Unapplied::answered("ERR syntax error".into()));
+                return Err(ApplyError::answered("ERR syntax error".into()));
             }
             scripts::replay(self, db, spec, args);
             let error = self.clients.sink.strip_prefix(b"-");
             let error = error.map(|text| printable(text.trim_ascii_end()));
-            return error.map_or(Ok(()), |text| Err(Unapplied::answered(text)));
+            return error.map_or(Ok(()), |text| Err(ApplyError::answered(text)));
         }
         match spec.handler {
             Handler::Keyspace(run) => {
@@ -80,7 +80,7 @@ impl DataPlane {
                 self.clients.sink = reply;
             }
             _ if attributes.contains(Attributes::REPLAYED) => scripts::replay(self, db, spec, args),
-            _ => return Err(Unapplied::for_clients(spec)),
+            _ => return Err(ApplyError::for_clients(spec)),
         }
         let error = self.clients.sink.strip_prefix(b"-");
         self.timing.count_quick(spec, error.is_some());
@@ -88,8 +88,8 @@ impl DataPlane {
             Some(text) => {
                 let text = String::from_utf8_lossy(text).trim_end().to_owned();
                 Err(match spec.handler {
-                    Handler::Keyspace(_) => Unapplied::answered(text),
-                    _ => Unapplied::of_script(text),
+                    Handler::Keyspace(_) => ApplyError::answered(text),
+                    _ => ApplyError::of_script(text),
                 })
             }
             None => Ok(()),
@@ -137,7 +137,7 @@ impl DataPlane {
 /// Returns whether the command is `CLUSTER SYNCSLOTS`, with which a Valkey 9 primary reports the
 /// progress of a slot import. It can be ignored, because imported keys and their cleanup after a
 /// failure are replicated as ordinary commands.
-fn is_about_import(args: Args<'_>) -> bool {
+fn is_syncslots(args: Args<'_>) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(0, "cluster") && is(1, "syncslots")
 }

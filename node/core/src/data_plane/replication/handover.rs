@@ -202,7 +202,11 @@ mod tests {
         assert_eq!(wanted(&mut outbox), ["HoldWrites(true)"]);
         handover.advance(vec![target(2), target(1)], &mut outbox);
         assert!(handover.is_offered());
-        assert_eq!(wanted(&mut outbox).len(), 1, "to follow it");
+        assert_eq!(
+            wanted(&mut outbox).len(),
+            1,
+            "one follow-up, to replicate from the target"
+        );
         handover.note_answer(false, &mut outbox);
         assert!(!handover.is_active());
         assert_eq!(wanted(&mut outbox), ["BecomePrimary", "HoldWrites(false)"]);

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
 use shoal_slots::{ReplId, Slot};
 
-use super::unapplied::Consequence;
+use super::unapplied::ErrorAction;
 use super::{Propagator, StatusReporter};
 use crate::data_plane::persistence::loading::FullResync;
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLinkInput};
 
 /// The reason that is logged when a disconnection aborts a full resync.
-pub(super) const CONNECTION_ENDED: &str = "the connection ended";
+pub(super) const CONNECTION_ENDED: &str = "the connection to the primary was closed";
 
 impl DataPlane {
     /// Closes the connection to the primary, if there is one. The link then reconnects.
@@ -32,7 +32,7 @@ impl DataPlane {
         let Some(was_up) = self.upstream.as_ref().map(|link| link.is_up()) else {
             return;
         };
-        while self.drain_link() | self.apply_stream() {}
+        while self.poll_link_events() | self.apply_stream() {}
         let Some(upstream) = &mut self.upstream else {
             return;
         };
@@ -48,7 +48,7 @@ impl DataPlane {
 
     /// Handles the pending events of the link to the primary and sends its output. Returns whether
     /// there was an event.
-    pub(super) fn drain_link(&mut self) -> bool {
+    pub(super) fn poll_link_events(&mut self) -> bool {
         let mut any = false;
         while let Some(event) = self.upstream.as_mut().and_then(|link| link.poll_event()) {
             any = true;
@@ -118,14 +118,14 @@ impl DataPlane {
                 let has_local_changes = !settings.replica_read_only
                     || (settings.maxmemory > 0 && !settings.replica_ignore_maxmemory);
                 match settings.on_error.on_replica(&error, has_local_changes) {
-                    Consequence::Resume => {}
-                    Consequence::Panic => {
+                    ErrorAction::Resume => {}
+                    ErrorAction::Panic => {
                         let reason = format!(
                             "This replica panicked sending an error to its master after processing the command '{name}'"
                         );
                         self.outbox.push(DataEvent::Crash { reason });
                     }
-                    Consequence::Resync => {
+                    ErrorAction::Resync => {
                         let why = format!("The command '{name}' cannot be applied: {error}");
                         if let Some(upstream) = &mut self.upstream {
                             upstream.refuse(why, self.outbox.now);
@@ -142,7 +142,7 @@ impl DataPlane {
                 let (len, nanos) = (command.raw.len(), self.timing.since(began));
                 self.slot_stats.count_applied(slot, len, nanos);
             }
-            if self.dirty > dirty && self.aof.is_fed() {
+            if self.dirty > dirty && self.aof.is_appending() {
                 Propagator::of(self).raw(command.db, command.raw);
             }
             if let Some(upstream) = &mut self.upstream {
@@ -194,7 +194,7 @@ impl ReplicaEventHandler for DataPlane {
             None => "Full resync from master (SYNC)".to_owned(),
         };
         self.outbox.log(LogLevel::Notice, text);
-        self.primary_has_role();
+        self.complete_failover();
     }
 
     fn snapshot_start(&mut self, len: Option<u64>, history: Option<History>) {
@@ -223,7 +223,7 @@ impl ReplicaEventHandler for DataPlane {
     }
 
     fn partial_sync(&mut self, renamed: Option<ReplId>) {
-        self.primary_has_role();
+        self.complete_failover();
         if let Some(renamed) = renamed {
             let text = format!("Master replication ID changed to {renamed}");
             self.outbox.log(LogLevel::Notice, text);

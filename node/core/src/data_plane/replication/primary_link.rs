@@ -39,20 +39,20 @@ pub(crate) struct PrimaryLink {
     /// The ID of the request that asks the control plane to verify the primary's identity over the
     /// cluster bus. `None` if this connection has not needed that.
     confirmation: Option<Ticket>,
-    /// Whether the driver was asked to stop reading from the primary, because too much input is
+    /// Whether the I/O driver was asked to stop reading from the primary, because too much input is
     /// buffered.
     paused: bool,
     /// When the last connection to the primary was established, and when its snapshot began to
     /// arrive. Used to detect clock skew.
-    asked: Option<(Now, Now)>,
+    sync_times: Option<(Now, Now)>,
     /// The local and remote addresses.
-    ends: PeerInfo,
+    addresses: PeerInfo,
     /// The client ID under which the primary appears in `CLIENT LIST`, and when it was assigned,
     /// which is when the link first came up.
-    as_client: Option<(u64, Now)>,
+    client_id: Option<(u64, Now)>,
     /// Whether the last full resync skipped keys of unsupported types. The dataset is then
     /// incomplete, so this replica must not be promoted by an election.
-    pub(crate) is_partial: bool,
+    pub(crate) has_skipped_keys: bool,
     /// The reason why the link is down, if known.
     pub(crate) failure: Option<String>,
 }
@@ -74,10 +74,10 @@ impl PrimaryLink {
             awaited: None,
             confirmation: None,
             paused: false,
-            asked: None,
-            ends: PeerInfo::default(),
-            as_client: None,
-            is_partial: false,
+            sync_times: None,
+            addresses: PeerInfo::default(),
+            client_id: None,
+            has_skipped_keys: false,
             failure: None,
         }
     }
@@ -87,11 +87,11 @@ impl PrimaryLink {
         let now = outbox.now;
         match input {
             PrimaryLinkInput::Addresses { primary, local } => {
-                self.ends.addr = primary.to_owned();
-                self.ends.local_addr = local.to_owned();
+                self.addresses.addr = primary.to_owned();
+                self.addresses.local_addr = local.to_owned();
             }
             PrimaryLinkInput::Connected => {
-                self.asked = Some((now, now));
+                self.sync_times = Some((now, now));
                 self.link.handle_connected(now);
             }
             PrimaryLinkInput::Closed => {
@@ -99,7 +99,7 @@ impl PrimaryLink {
                     outbox.log(LogLevel::Notice, "Connection with master lost.");
                 }
                 let why = if self.is_syncing() {
-                    "The connection ended before the primary had sent a copy: its log may say why"
+                    "The connection was closed during the full resync. Check the primary's log."
                 } else {
                     "There is no connection to the primary"
                 };
@@ -139,8 +139,8 @@ impl PrimaryLink {
         }
     }
 
-    /// Asks the driver to connect to the primary. In a cluster, `expected` is the node ID that the
-    /// server at that address must have.
+    /// Asks the I/O driver to connect to the primary. In a cluster, `expected` is the node ID that
+    /// the server at that address must have.
     pub(crate) fn connect(&mut self, expected: Option<NodeId>, outbox: &mut Outbox) {
         self.link.expect_primary(expected);
         self.confirmation = None;
@@ -158,8 +158,8 @@ impl PrimaryLink {
 
     /// Records when the snapshot began to arrive.
     pub(crate) const fn snapshot_begins(&mut self, now: Now) {
-        if let Some((_, answered)) = &mut self.asked {
-            *answered = now;
+        if let Some((_, snapshot_began)) = &mut self.sync_times {
+            *snapshot_began = now;
         }
     }
 
@@ -200,11 +200,11 @@ impl PrimaryLink {
 
     /// Returns whether the link is up but the primary has no ID for `CLIENT LIST` yet.
     pub(crate) fn needs_client_id(&self) -> bool {
-        self.is_up() && self.as_client.is_none()
+        self.is_up() && self.client_id.is_none()
     }
 
     pub(crate) const fn set_client_id(&mut self, number: u64, now: Now) {
-        self.as_client = Some((number, now));
+        self.client_id = Some((number, now));
     }
 
     /// Returns the primary's node ID, in cluster mode.
@@ -226,24 +226,28 @@ impl PrimaryLink {
     /// Unix seconds, the only value in the protocol that reveals the primary's clock.
     pub(crate) fn compare_clocks(&self, created: i64) -> Option<String> {
         const TOLERATED_SECS: i64 = 30;
-        const ADVICE: &str = "A replica hides keys whose time to live is over by its own clock: let both follow the same time \
-             server (NTP).";
-        let (asked, answered) = self.asked?;
-        let age = asked.unix().secs().saturating_sub(created);
-        let ahead = created.saturating_sub(answered.unix().secs());
+        const ADVICE: &str = "A replica uses its own clock to hide expired keys, so synchronize \
+            both nodes with the same time server (NTP).";
+        let (connected, snapshot_began) = self.sync_times?;
+        let age = connected.unix().secs().saturating_sub(created);
+        let ahead = created.saturating_sub(snapshot_began.unix().secs());
         if age > TOLERATED_SECS {
             return Some(format!(
-                "The snapshot of our primary was begun {age} s before we asked for it. Unless it was made for another replica, too, \
-                 our clock is ahead of the primary's. {ADVICE}"
+                "Possible clock skew: the primary's snapshot is dated {age} s before this \
+                 replica requested it. Unless the snapshot was started for another replica, this \
+                 node's clock is ahead of the primary's. {ADVICE}"
             ));
         }
         (ahead > TOLERATED_SECS).then(|| {
-            format!("Our clock is at least {ahead} s behind that of our primary. {ADVICE}")
+            format!(
+                "Clock skew: this node's clock is at least {ahead} s behind the primary's. \
+                {ADVICE}"
+            )
         })
     }
 
     /// Returns the last time at which the link was up.
-    pub(crate) fn fresh_until(&self, now: Now) -> Option<Instant> {
+    pub(crate) fn last_up_at(&self, now: Now) -> Option<Instant> {
         let now = self.is_up().then_some(now.instant);
         now.or(self.link.down_since())
     }
@@ -254,13 +258,13 @@ impl PrimaryLink {
 
     /// Builds a temporary session that represents the primary in commands such as `CLIENT LIST`.
     pub(crate) fn session(&self) -> Option<Session> {
-        let (number, since) = self.as_client?;
-        let mut ends = self.ends.clone();
-        if ends.addr.is_empty() {
-            ends.addr = self.address();
+        let (number, since) = self.client_id?;
+        let mut addresses = self.addresses.clone();
+        if addresses.addr.is_empty() {
+            addresses.addr = self.address();
         }
         let user = Arc::new(User::new(SUPERUSER, Policy::default()));
-        let mut session = Session::new(ClientId::REPLAY, number, ends, &user, since);
+        let mut session = Session::new(ClientId::REPLAY, number, addresses, &user, since);
         session.db = self.stream_db() as usize;
         session.last_active = self.link.last_io();
         Some(session)
@@ -300,7 +304,8 @@ impl PrimaryLink {
         self.link.received_offset()
     }
 
-    /// Returns the replication ID and offset for a partial resync.
+    /// Returns the replication ID and offset to send in `PSYNC` for a partial resync, if they are
+    /// known.
     pub(crate) const fn history(&self) -> Option<History> {
         self.link.history()
     }
@@ -353,7 +358,7 @@ impl PrimaryLink {
 
     /// Returns the link status for the control plane. `has_keys` is whether this node has any keys.
     pub(crate) fn status(&self, has_keys: bool) -> PrimaryLinkStatus {
-        if self.is_partial {
+        if self.has_skipped_keys {
             PrimaryLinkStatus::Down {
                 since: None,
                 has_data: false,
@@ -404,8 +409,7 @@ fn describe(reason: &DisconnectReason) -> Option<String> {
             "Failed trying to load the MASTER synchronization DB, starting again.".to_owned()
         }
         DisconnectReason::NotApplicable => {
-            "This replica has not what its master has any more: it will copy everything anew."
-                .to_owned()
+            "Replica has diverged from its master; forcing a full resync.".to_owned()
         }
         DisconnectReason::WrongPrimary { found } => {
             let found = found.map_or("a standalone server".to_owned(), |id| format!("node {id}"));

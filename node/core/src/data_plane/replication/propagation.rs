@@ -83,7 +83,7 @@ impl<'a> Propagator<'a> {
     /// Returns whether writes must be propagated, because the AOF is enabled or this primary has a
     /// replication backlog or a replica.
     pub(crate) fn is_recorded(&self) -> bool {
-        self.aof.is_fed() || (self.upstream.is_none() && self.primary.is_listening())
+        self.aof.is_appending() || (self.upstream.is_none() && self.primary.is_listening())
     }
 
     /// Propagates a command that the server itself generated, such as the `DEL` of an evicted key.

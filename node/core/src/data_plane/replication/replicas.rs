@@ -8,13 +8,13 @@ use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::{ClientId, Clients, DataPlane, LogLevel, Outbox};
 
 impl DataPlane {
-    /// Handles the pending events of the primary's replication state machine, and tells the driver
-    /// which replica connections have new output.
+    /// Handles the pending events of the primary's replication state machine, and notifies the I/O
+    /// driver which replica connections have new output.
     pub(crate) fn serve_replicas(&mut self) {
         while let Some(event) = self.primary.poll_event() {
             event.dispatch(self);
         }
-        if self.stream.take_growth() {
+        if self.stream.take_new_output() {
             let writable: Vec<ReplicaKey> = self.primary.writable().collect();
             for key in writable {
                 self.clients.announce(client_of(key), &mut self.outbox);
@@ -45,10 +45,11 @@ impl PrimaryEventHandler for DataPlane {
                 "Client {name} closed for overcoming of output buffer limits: it was {lag} bytes behind."
             )),
             CloseReason::SnapshotFailed => Some(format!(
-                "Closing replica {name}: the snapshot could not be made."
+                "Closing replica {name}: the snapshot for its full resync failed."
             )),
             CloseReason::NeedsUpgrade => Some(format!(
-                "Closing replica {name}: fields of hashes have got times to live, which its version cannot hold."
+                "Closing replica {name}: the dataset now has hash field TTLs, which its version \
+                 does not support. Upgrade the replica."
             )),
             _ => None,
         };

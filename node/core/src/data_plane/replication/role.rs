@@ -18,7 +18,7 @@ impl DataPlane {
         if old.is_some_and(|old| old.is_at(host, port)) {
             return;
         }
-        let fresh_until = old.and_then(|old| old.fresh_until(self.outbox.now));
+        let last_up_at = old.and_then(|old| old.last_up_at(self.outbox.now));
         self.lost_data.end(&mut self.primary, &mut self.outbox);
         let old = self.leave_primary();
         let history = match &old {
@@ -46,7 +46,7 @@ impl DataPlane {
             // selected database.
             link.link.select_db(old.stream_db());
         }
-        if let Some(until) = fresh_until {
+        if let Some(until) = last_up_at {
             link.link.set_down_since(until);
         }
         if self.handover.is_offered() {
@@ -65,7 +65,7 @@ impl DataPlane {
     }
 
     /// Completes a `FAILOVER`, if one is in progress, because the new primary accepted `PSYNC`.
-    pub(super) fn primary_has_role(&mut self) {
+    pub(super) fn complete_failover(&mut self) {
         if self.handover.is_offered()
             && let Some(upstream) = &self.upstream
         {
@@ -78,12 +78,13 @@ impl DataPlane {
     /// Closes the link to the primary without reconnecting, and returns it.
     fn leave_primary(&mut self) -> Option<Box<PrimaryLink>> {
         self.upstream.as_mut()?.link.stop();
-        self.drain_link();
+        self.poll_link_events();
         FullResync::of(self).abort(CONNECTION_ENDED);
         self.upstream.take()
     }
 
-    /// Promotes this node, with a new replication ID that continues the old history.
+    /// Promotes this replica to primary. It gets a new replication ID, and keeps the old one as its
+    /// secondary ID so that other replicas can do a partial resync.
     pub(crate) fn become_primary(&mut self) {
         if self.leave_primary().is_none() {
             return;

@@ -44,12 +44,12 @@ struct SlotChange {
 
 /// Whether nodes.conf is up to date with the slots that are in the migrating state.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-enum OnDisk {
+enum SaveState {
     #[default]
-    Known,
-    Unknown,
-    /// A save has been requested.
-    Asked,
+    Saved,
+    Unsaved,
+    /// The control plane has been asked to save nodes.conf, and has not confirmed it yet.
+    Requested,
 }
 
 /// Tracks `CLUSTER SETSLOT` commands that wait for acknowledgments from replicas, or for their
@@ -57,7 +57,7 @@ enum OnDisk {
 #[derive(Debug, Default)]
 pub(crate) struct SlotChanges {
     waiting: Vec<SlotChange>,
-    on_disk: OnDisk,
+    save_state: SaveState,
     /// The slot of each `CLUSTER SETSLOT` that has not been answered yet.
     unanswered: BTreeMap<Ticket, Slot>,
 }
@@ -79,21 +79,21 @@ impl SlotChanges {
 
     /// Returns whether the migrating slots are saved in nodes.conf.
     pub(crate) fn are_saved(&self) -> bool {
-        self.on_disk == OnDisk::Known
+        self.save_state == SaveState::Saved
     }
 
     pub(crate) const fn note_saved(&mut self, saved: bool) {
-        self.on_disk = if saved {
-            OnDisk::Known
+        self.save_state = if saved {
+            SaveState::Saved
         } else {
-            OnDisk::Unknown
+            SaveState::Unsaved
         };
     }
 
     /// Asks the control plane to save the migrating slots, unless they are saved or being saved.
     pub(crate) fn save(&mut self, outbox: &mut Outbox) {
-        if self.on_disk == OnDisk::Unknown {
-            self.on_disk = OnDisk::Asked;
+        if self.save_state == SaveState::Unsaved {
+            self.save_state = SaveState::Requested;
             outbox.send_to_control(ToControl::SaveMoves);
         }
     }
@@ -178,16 +178,13 @@ fn accepts_setslot(info: &ReplicaInfo<'_>) -> bool {
 
 /// Splits off a trailing `TIMEOUT ms`, and returns the other arguments and the timeout.
 fn without_timeout(args: &[Bytes]) -> (&[Bytes], Duration) {
-    if let [words @ .., name, value] = args
+    if let [rest @ .., name, value] = args
         && name.eq_ignore_ascii_case(b"timeout")
     {
         let millis =
             crate::data_plane::parse_i64(value).and_then(|millis| u64::try_from(millis).ok());
         let timeout = millis.filter(|millis| *millis > 0);
-        return (
-            words,
-            timeout.map_or(DEFAULT_TIMEOUT, Duration::from_millis),
-        );
+        return (rest, timeout.map_or(DEFAULT_TIMEOUT, Duration::from_millis));
     }
     (args, DEFAULT_TIMEOUT)
 }
@@ -216,7 +213,7 @@ context! {
 
 impl SlotReplicator<'_> {
     /// Returns whether there are replicas and all of them accept `CLUSTER SETSLOT`.
-    pub(crate) fn replicas_want_slots(&self) -> bool {
+    pub(crate) fn can_replicate_setslot(&self) -> bool {
         // During a manual failover the replication offset must stay fixed, so nothing may be added
         // to the stream.
         self.upstream.is_none()
@@ -228,7 +225,7 @@ impl SlotReplicator<'_> {
     pub(crate) fn replicate(&mut self, ticket: Ticket, args: Vec<Bytes>) {
         // Check again: while the control plane was validating the command, the replicas may have
         // disconnected or a failover may have begun.
-        if !self.replicas_want_slots() {
+        if !self.can_replicate_setslot() {
             return self.commit(ticket, args);
         }
         self.stream.feed_replicas(0, &setslot(&args), self.primary);
@@ -239,9 +236,9 @@ impl SlotReplicator<'_> {
 
     /// Sends the migrating and importing states to replicas after a full resync.
     pub(crate) fn replicate_open_slots(&mut self, open: &[Vec<Bytes>]) {
-        if self.replicas_want_slots() {
-            for words in open {
-                self.stream.feed_replicas(0, &setslot(words), self.primary);
+        if self.can_replicate_setslot() {
+            for args in open {
+                self.stream.feed_replicas(0, &setslot(args), self.primary);
             }
         }
     }
@@ -297,9 +294,8 @@ mod tests {
     #[test]
     fn setslot_timeout_option_is_parsed_and_removed_from_the_arguments() {
         let args = |text: &str| -> Vec<Bytes> {
-            let words = text.split(' ');
-            words
-                .map(|word| Bytes::copy_from_slice(word.as_bytes()))
+            let args = text.split(' ');
+            args.map(|word| Bytes::copy_from_slice(word.as_bytes()))
                 .collect()
         };
         let (plain, timed) = (args("5 NODE id"), args("5 NODE id timeout 300"));
@@ -310,9 +306,9 @@ mod tests {
 
     #[test]
     fn migrating_and_importing_slots_in_valkey_rdb_become_setslot_arguments() {
-        let words = |text: &[u8]| open_slot(text).map(|words| words.join(&b' '));
-        assert_eq!(words(b"7<abc").as_deref(), Some(&b"7 IMPORTING abc"[..]));
-        assert_eq!(words(b"7>abc").as_deref(), Some(&b"7 MIGRATING abc"[..]));
-        assert_eq!(words(b""), None);
+        let args = |text: &[u8]| open_slot(text).map(|args| args.join(&b' '));
+        assert_eq!(args(b"7<abc").as_deref(), Some(&b"7 IMPORTING abc"[..]));
+        assert_eq!(args(b"7>abc").as_deref(), Some(&b"7 MIGRATING abc"[..]));
+        assert_eq!(args(b""), None);
     }
 }

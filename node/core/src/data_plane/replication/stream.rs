@@ -161,8 +161,8 @@ impl Stream {
                 },
                 Propagation::Instead(commands) => {
                     for command in commands {
-                        let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-                        self.feed_args(db, &words, to);
+                        let args: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
+                        self.feed_args(db, &args, to);
                     }
                 }
             }
@@ -200,9 +200,9 @@ impl Stream {
 
     /// Encodes a command from its arguments and propagates it. Within a transaction or script,
     /// buffers it until `end_unit`.
-    pub(crate) fn feed_args(&mut self, db: usize, words: &[&[u8]], to: &mut Listeners<'_>) {
+    pub(crate) fn feed_args(&mut self, db: usize, args: &[&[u8]], to: &mut Listeners<'_>) {
         let start = self.bytes.len();
-        write_command(&mut self.bytes, words);
+        write_command(&mut self.bytes, args);
         self.written(db_number(db), start, to);
     }
 
@@ -221,13 +221,13 @@ impl Stream {
 
     /// Sends a command to the replicas immediately, even within a transaction, and does not append
     /// it to the AOF.
-    pub(crate) fn feed_replicas(&mut self, db: usize, words: &[&[u8]], primary: &mut Primary) {
+    pub(crate) fn feed_replicas(&mut self, db: usize, args: &[&[u8]], primary: &mut Primary) {
         if !primary.is_listening() {
             return;
         }
         self.has_grown = true;
         let start = self.bytes.len();
-        write_command(&mut self.bytes, words);
+        write_command(&mut self.bytes, args);
         let command = self.bytes.get(start..).unwrap_or_default();
         primary.feed(db_number(db), command);
         self.bytes.truncate(start);
@@ -239,14 +239,14 @@ impl Stream {
         self.has_grown = true;
     }
 
-    /// Returns whether replicas may have new output. Unlike [`Self::take_growth`], does not clear
-    /// the flag.
+    /// Returns whether replicas may have new output. Unlike [`Self::take_new_output`], does not
+    /// clear the flag.
     pub(crate) const fn has_grown(&self) -> bool {
         self.has_grown
     }
 
     /// Returns whether replicas may have new output since the previous call.
-    pub(crate) const fn take_growth(&mut self) -> bool {
+    pub(crate) const fn take_new_output(&mut self) -> bool {
         core::mem::replace(&mut self.has_grown, false)
     }
 

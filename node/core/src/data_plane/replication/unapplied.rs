@@ -9,7 +9,7 @@ use crate::data_plane::execution::MAY_WRITE;
 
 /// The error of a command that came from the primary or the AOF, with its likely cause.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) struct Unapplied {
+pub(crate) struct ApplyError {
     /// The error reply, including its code.
     text: String,
     cause: Cause,
@@ -29,7 +29,7 @@ enum Cause {
     Unrelated,
 }
 
-impl Unapplied {
+impl ApplyError {
     /// Creates the error for an unknown command or invalid arguments.
     pub(crate) fn unknown(error: impl ToString) -> Self {
         Self {
@@ -96,7 +96,7 @@ impl Unapplied {
     }
 }
 
-impl fmt::Display for Unapplied {
+impl fmt::Display for ApplyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
@@ -117,7 +117,7 @@ pub(crate) enum OnError {
 
 /// The action that a replica takes after a command from its primary fails.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Consequence {
+pub(crate) enum ErrorAction {
     Resume,
     Panic,
     Resync,
@@ -136,12 +136,12 @@ impl OnError {
     /// Returns what a replica does after a command from its primary fails with `error`.
     /// `has_local_changes` is whether the replica is writable or evicts keys, so that its data may
     /// legitimately differ.
-    pub(crate) fn on_replica(self, error: &Unapplied, has_local_changes: bool) -> Consequence {
+    pub(crate) fn on_replica(self, error: &ApplyError, has_local_changes: bool) -> ErrorAction {
         match self {
-            Self::Ignore => Consequence::Resume,
-            _ if !error.implies_replica_divergence(has_local_changes) => Consequence::Resume,
-            Self::Panic | Self::PanicOnReplicas => Consequence::Panic,
-            Self::Resync => Consequence::Resync,
+            Self::Ignore => ErrorAction::Resume,
+            _ if !error.implies_replica_divergence(has_local_changes) => ErrorAction::Resume,
+            Self::Panic | Self::PanicOnReplicas => ErrorAction::Panic,
+            Self::Resync => ErrorAction::Resync,
         }
     }
 }
@@ -154,23 +154,23 @@ mod tests {
     fn failed_replicated_command_causes_resync_or_panic_only_if_data_diverged() {
         let cases = [
             (
-                Unapplied::unknown("ERR unknown command 'hsetex'"),
+                ApplyError::unknown("ERR unknown command 'hsetex'"),
                 true,
                 true,
             ),
-            (Unapplied::answered("ERR syntax error".into()), true, true),
+            (ApplyError::answered("ERR syntax error".into()), true, true),
             (
-                Unapplied::answered("WRONGTYPE Operation".into()),
+                ApplyError::answered("WRONGTYPE Operation".into()),
                 true,
                 false,
             ),
             (
-                Unapplied::of_script("NOSCRIPT No matching".into()),
+                ApplyError::of_script("NOSCRIPT No matching".into()),
                 true,
                 true,
             ),
             (
-                Unapplied::of_script("ERR user_script:1".into()),
+                ApplyError::of_script("ERR user_script:1".into()),
                 false,
                 false,
             ),
@@ -178,10 +178,10 @@ mod tests {
         for (error, copy, changed_copy) in cases {
             for (has_local_changes, diverged) in [(false, copy), (true, changed_copy)] {
                 let consequence = |on: OnError| on.on_replica(&error, has_local_changes);
-                let expected = |so| if diverged { so } else { Consequence::Resume };
-                assert_eq!(consequence(OnError::Resync), expected(Consequence::Resync));
-                assert_eq!(consequence(OnError::Panic), expected(Consequence::Panic));
-                assert_eq!(consequence(OnError::Ignore), Consequence::Resume);
+                let expected = |so| if diverged { so } else { ErrorAction::Resume };
+                assert_eq!(consequence(OnError::Resync), expected(ErrorAction::Resync));
+                assert_eq!(consequence(OnError::Panic), expected(ErrorAction::Panic));
+                assert_eq!(consequence(OnError::Ignore), ErrorAction::Resume);
             }
         }
     }

@@ -158,7 +158,7 @@ fn deadline(call: &Call<'_>, index: usize) -> Result<Option<Instant>, &'static s
         .arg_i64(index)
         .ok_or("ERR timeout is not an integer or out of range")?;
     let millis = u64::try_from(millis).map_err(|_| "ERR timeout is negative")?;
-    // Redis adds the timeout to the Unix time and rejects an overflow.
+    // Like Redis, reject a timeout that overflows when it is added to the current Unix time.
     if millis > i64::MAX as u64 - call.now.unix_micros / 1000 {
         return Err("ERR timeout is out of range");
     }

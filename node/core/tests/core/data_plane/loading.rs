@@ -122,7 +122,7 @@ fn rdb_with_out_of_range_database_is_fatal() {
     rig.run_pending();
     let rig = Rig::boot("databases 5", rig.disk);
     assert!(fatal(&rig));
-    assert!(rig.logged("keys of database 9, and there are only 5"));
+    assert!(rig.logged("uses database 9, but 'databases' is only 5"));
 }
 
 fn primary_with_backlog() -> (Rig, ClientId) {

@@ -99,7 +99,7 @@ fn migrate_of_hash_field_ttls_falls_back_to_format_of_target() {
     for versions in [&[12][..], &[80], &[12, 80]] {
         let (answer, mut pair) = migrate_without(versions, "a plain b c");
         if versions.len() == 2 {
-            assert!(answer.contains("cannot hold fields of hashes"), "{answer}");
+            assert!(answer.contains("not support hash field TTLs"), "{answer}");
             assert_eq!(pair.ask("DBSIZE"), ":3\r\n");
             continue;
         }

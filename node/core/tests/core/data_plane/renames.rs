@@ -47,7 +47,7 @@ fn module_list_is_empty_and_module_load_fails() {
         rig.ask(client, "MODULE LOAD /tmp/x.so"),
         "-ERR Error loading the extension. Please check the server logs.\r\n"
     );
-    assert!(rig.logged("Modules cannot be loaded"));
+    assert!(rig.logged("Cannot load the module"));
     assert_eq!(
         rig.ask(client, "MODULE UNLOAD x"),
         "-ERR Error unloading module: no such module with that name\r\n"

@@ -535,8 +535,8 @@ fn client_list_on_replica_includes_primary() {
 fn replica_logs_clock_skew_relative_to_primary() {
     for (hours, text) in [
         (0, ""),
-        (1, "our clock is ahead"),
-        (-1, "Our clock is at least 3600 s behind"),
+        (1, "this node's clock is ahead"),
+        (-1, "this node's clock is at least 3600 s behind"),
     ] {
         let mut net = Net::start(2, "");
         let clock = &mut net.rigs[1].now.unix_micros;

@@ -155,7 +155,7 @@ fn link_closed_before_rdb_is_reported_in_link_down_reason() {
     rig.primary_link(closed);
     let reason = info(&mut rig, "master_link_down_reason");
     assert!(
-        reason.contains("before the primary had sent a copy"),
+        reason.contains("was closed during the full resync"),
         "{reason}"
     );
 }
@@ -346,7 +346,7 @@ fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
     assert_eq!(info(&mut rig, "master_link_status"), "up");
     assert_eq!(info(&mut rig, "rdb_last_load_keys_loaded"), "1");
     assert_eq!(info(&mut rig, "rdb_last_load_keys_left_out"), "1");
-    assert!(rig.logged(&format!("Left out key 'arr' in DB 0: {what}")));
+    assert!(rig.logged(&format!("Skipped key 'arr' in DB 0: {what}")));
     // Incomplete data must not be used for a partial resync or a failover.
     assert_ne!(info(&mut rig, "master_replid"), ID);
     let links = rig.messages().into_iter().filter_map(|it| match it {
@@ -388,7 +388,7 @@ fn failed_command_in_aof_is_logged_and_skipped() {
     let (mut rig, [client]) = Rig::boot("appendonly yes\nsave \"\"", disk).with_clients();
     assert_eq!(rig.ask(client, "GET after"), "$1\r\n1\r\n");
     assert!(rig.logged("'ERR syntax error' after processing the command 'SET' at offset"));
-    assert!(rig.logged("1 commands of the append only file could not be executed here"));
+    assert!(rig.logged("1 commands in the append only file could not be executed"));
 }
 
 #[test]
@@ -398,7 +398,7 @@ fn aof_with_out_of_range_database_is_fatal() {
     disk.put("appendonly.aof", &log.concat());
     let rig = Rig::boot("appendonly yes\nsave \"\"\ndatabases 5", disk);
     assert!(fatal(&rig));
-    assert!(rig.logged("has keys of database 9"));
+    assert!(rig.logged("selects database 9"));
 }
 
 #[test]
@@ -425,7 +425,7 @@ fn ignored_rdb_or_aof_with_data_logs_warning_at_startup() {
         let mut disk = MemoryDisk::default();
         disk.put(name, file);
         let rig = Rig::boot(text, disk);
-        let warned = rig.logged("and this node is empty. To load it");
+        let warned = rig.logged("and this node is empty. To load the file");
         assert_eq!(warned, !warning.is_empty(), "{text} {name}");
         assert!(
             warning.is_empty() || rig.logged(warning),

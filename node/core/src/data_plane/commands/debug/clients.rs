@@ -8,40 +8,40 @@ use crate::data_plane::settings::Settings;
 const SMALLEST_LOG: u32 = 15;
 /// Log2 of the last bucket's nominal upper bound. That bucket also holds all larger clients.
 const LARGEST_LOG: u32 = 33;
-const CLASSES: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
+const BUCKETS: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
 
 /// Handles `DEBUG CLIENT-EVICTION`: reports the clients' memory usage in power-of-two buckets.
 pub(super) fn client_eviction(clients: &Clients, settings: &Settings) -> Outcome {
     if settings.clients_memory_max.is_none() {
         return Err("ERR maxmemory-clients is disabled.".into());
     }
-    let mut classes = [(0_usize, 0_usize); CLASSES];
+    let mut buckets = [(0_usize, 0_usize); BUCKETS];
     for session in clients.iter() {
         let memory = session.memory();
-        if let Some((bytes, clients)) = classes.get_mut(class_of(memory)) {
+        if let Some((bytes, clients)) = buckets.get_mut(bucket_of(memory)) {
             *bytes += memory;
             *clients += 1;
         }
     }
-    let lines = classes.iter().enumerate();
-    let lines = lines.map(|(class, &(bytes, clients))| line(class, bytes, clients));
+    let lines = buckets.iter().enumerate();
+    let lines = lines.map(|(bucket, &(bytes, clients))| line(bucket, bytes, clients));
     Ok(Reply::Text(lines.collect()))
 }
 
-fn class_of(memory: usize) -> usize {
+fn bucket_of(memory: usize) -> usize {
     let log = memory.checked_ilog2().unwrap_or(0);
-    let class = (log + 1).clamp(SMALLEST_LOG, LARGEST_LOG) - SMALLEST_LOG;
-    class as usize
+    let bucket = (log + 1).clamp(SMALLEST_LOG, LARGEST_LOG) - SMALLEST_LOG;
+    bucket as usize
 }
 
-fn line(class: usize, bytes: usize, clients: usize) -> String {
-    let least = match class {
+fn line(bucket: usize, bytes: usize, clients: usize) -> String {
+    let least = match bucket {
         0 => 0,
-        _ => 1_u64 << (class - 1 + SMALLEST_LOG as usize),
+        _ => 1_u64 << (bucket - 1 + SMALLEST_LOG as usize),
     };
-    let most = (1_u64 << (class + SMALLEST_LOG as usize)) - 1;
-    let range = match class + 1 {
-        CLASSES => format!("{least:>10}+            "),
+    let most = (1_u64 << (bucket + SMALLEST_LOG as usize)) - 1;
+    let range = match bucket + 1 {
+        BUCKETS => format!("{least:>10}+            "),
         _ => format!("{least:>10} - {most:>10}"),
     };
     format!("bucket {range}: tot-mem: {bytes:>10}, clients: {clients}\n")
@@ -53,15 +53,15 @@ mod tests {
 
     #[test]
     fn client_memory_usage_is_grouped_into_power_of_two_buckets() {
-        for (memory, class) in [
+        for (memory, bucket) in [
             (0, 0),
             (32_767, 0),
             (32_768, 1),
             (65_535, 1),
             (65_536, 2),
-            (usize::MAX, CLASSES - 1),
+            (usize::MAX, BUCKETS - 1),
         ] {
-            assert_eq!(class_of(memory), class, "{memory}");
+            assert_eq!(bucket_of(memory), bucket, "{memory}");
         }
         assert_eq!(
             line(1, 7, 2),

@@ -5,104 +5,134 @@ use crate::data_plane::commands::help::Lines;
 pub(super) const LINES: Lines = &[
     (
         "AOF-FLUSH-SLEEP <microseconds>",
-        "Stand still for so long before each write to the log.",
+        "Block the server for <microseconds> before each write to the AOF.",
     ),
-    ("ASSERT", "End the process, as a failed assertion would."),
+    ("ASSERT", "Crash the server, as a failed assertion would."),
     (
         "CHANGE-REPL-ID",
-        "Give the replication history another name and no past.",
+        "Generate a new replication ID and clear the secondary one, which prevents partial \
+         resyncs.",
     ),
     (
         "CLIENT-EVICTION",
-        "Show how many clients hold how much memory.",
+        "Return a histogram of the clients' memory usage.",
     ),
     (
         "CLUSTERLINK KILL <TO|FROM|ALL> <node-id>",
-        "Cut connections of the bus with a node.",
+        "Close the outbound, inbound or all cluster bus links with a node.",
     ),
     (
         "CONFIG-REWRITE-FORCE-ALL",
-        "Write the configuration file anew.",
+        "Rewrite the configuration file, like CONFIG REWRITE.",
     ),
     (
         "CRASH-AND-RECOVER [<milliseconds>]",
-        "Start again at once, without shutting down.",
+        "Restart the server without saving or shutting down, after an optional delay.",
     ),
-    ("DIGEST", "Show a digest of all data."),
+    ("DIGEST", "Return a digest of the whole dataset."),
     (
         "DIGEST-VALUE <key> [<key> ...]",
-        "Show digests of the values of keys.",
+        "Return a digest of the value of each key.",
     ),
     (
         "DROP-CLUSTER-PACKET-FILTER <packet-type>",
-        "Drop packets of this type that arrive. -1: none.",
+        "Drop incoming cluster bus packets of this type. -1 turns the filter off.",
     ),
-    ("ERROR <string>", "Reply with this error, code and all."),
+    (
+        "ERROR <string>",
+        "Reply with <string> as an error, without adding an error code.",
+    ),
     (
         "HTSTATS <dbid> [full]",
-        "Show how full the tables of a database are.",
+        "Return statistics about the hash tables of a database.",
     ),
     (
         "HTSTATS-KEY <key> [full]",
-        "Show how full the table of a value is.",
+        "Return statistics about the hash table that stores a key's value.",
     ),
-    ("LEAK <string>", "Never give the memory of <string> back."),
-    ("LISTPACK <key>", "Log how a small collection is stored."),
-    ("LOADAOF", "Empty the dataset and load the append-only log."),
-    ("LOG <message>", "Write <message> to the log."),
+    ("LEAK <string>", "Leak the memory of a copy of <string>."),
+    (
+        "LISTPACK <key>",
+        "Write a summary of a listpack-encoded value to the server log.",
+    ),
+    (
+        "LOADAOF",
+        "Flush the dataset and load it again from the AOF.",
+    ),
+    ("LOG <message>", "Write <message> to the server log."),
     (
         "MALLCTL <key> [<val>]",
-        "Get or set a number of the allocator.",
+        "Get or set an integer setting of the memory allocator.",
     ),
     (
         "MALLCTL-STR <key> [<val>]",
-        "Get or set a text of the allocator.",
+        "Get or set a string setting of the memory allocator.",
     ),
-    ("OBJECT <key>", "Show how a key and its value are stored."),
-    ("PANIC | SEGFAULT | OOM", "End the process at once."),
-    ("PAUSE-CRON <0|1>", "Stop what happens periodically."),
+    (
+        "OBJECT <key>",
+        "Return the encoding, serialized length and idle time of a key.",
+    ),
+    ("PANIC | SEGFAULT | OOM", "Crash the server immediately."),
+    (
+        "PAUSE-CRON <0|1>",
+        "Pause (1) or resume (0) the periodic background tasks.",
+    ),
     (
         "POPULATE <count> [<prefix>] [<size>]",
-        "Add string keys that replicas are not told of.",
+        "Create <count> string keys. They are not propagated to replicas or the AOF.",
     ),
     (
         "PROTOCOL <type>",
         "Reply with a value of this type: string, integer, double, bignum, null, array, set, map, attrib, push, verbatim, true, false.",
     ),
-    ("QUICKLIST <key> [<0|1>]", "Log how a large list is stored."),
+    (
+        "QUICKLIST <key> [<0|1>]",
+        "Write a summary of a quicklist-encoded list to the server log.",
+    ),
     (
         "QUICKLIST-PACKED-THRESHOLD <size>",
-        "Give longer elements of lists nodes of their own. 0: 1 GB, as usual.",
+        "Set the size at which a list element gets its own quicklist node. 0 restores the \
+         default of 1 GB.",
     ),
     (
-        "RELOAD [MERGE]",
-        "Save all data and load it again, in memory.",
+        "RELOAD [NOSAVE] [NOFLUSH] [MERGE]",
+        "Save the RDB file, flush the dataset and load the file. NOSAVE and NOFLUSH skip those \
+         steps; MERGE lets loaded keys replace existing ones.",
     ),
-    ("REPLICATE <string>", "Send this to the replicas only."),
+    (
+        "REPLICATE <string>",
+        "Send a command to the replicas without executing it.",
+    ),
     (
         "REPLYBUFFER PEAK-RESET-TIME|RESIZING <value>",
-        "Accepted; idle connections have no buffers here.",
+        "Accepted for compatibility. Has no effect, because idle connections have no reply buffer.",
     ),
     (
         "RESTART [<milliseconds>]",
-        "Write the configuration, shut down, and start again.",
+        "Rewrite the configuration file, shut down, and restart after an optional delay.",
     ),
     (
         "SDSLEN <key>",
-        "Show how long a key and its string are, and what they take.",
+        "Return the lengths and the memory usage of a key and its string value.",
     ),
     (
         "SET-ACTIVE-EXPIRE <0|1>",
-        "Stop or restart the expiry of keys that no client looks at.",
+        "Disable (0) or enable (1) the background deletion of expired keys.",
     ),
     (
         "SET-SKIP-CHECKSUM-VALIDATION <0|1>",
-        "Take payloads of RESTORE whatever their checksum is.",
+        "Make RESTORE skip (1) or perform (0) the checksum validation of its payload.",
     ),
     (
         "SLEEP <seconds>",
-        "Stand still for so long. Decimals are allowed.",
+        "Block the server for <seconds>, which may have a fractional part.",
     ),
-    ("STRINGMATCH-TEST", "Match random patterns."),
-    ("STRUCTSIZE", "Show what a key costs beside its bytes."),
+    (
+        "STRINGMATCH-TEST",
+        "Test glob matching with random patterns.",
+    ),
+    (
+        "STRUCTSIZE",
+        "Return the memory overhead of each key, in bytes.",
+    ),
 ];

@@ -15,14 +15,14 @@ use crate::data_plane::clients::Clients;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 
-const CLOSED: &str = "ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you \
-     can run it from a local connection, otherwise you need to set this option in the configuration file, and then \
-     restart the server.";
+const NOT_ALLOWED: &str = "ERR DEBUG command not allowed. If the enable-debug-command \
+     option is set to \"local\", you can run it from a local connection, otherwise you need to \
+     set this option in the configuration file, and then restart the server.";
 
 /// Handles `DEBUG` by dispatching to the subcommand, if `enable-debug-command` allows it.
 pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if !is_allowed(plane.settings.debug_command, &plane.clients, call) {
-        return Err(CLOSED.into());
+        return Err(NOT_ALLOWED.into());
     }
     let name = call.arg(1).unwrap_or_default().to_ascii_uppercase();
     let db = plane.clients.db_of(call.client);

@@ -29,7 +29,7 @@ pub(super) fn log(outbox: &mut Outbox, call: &Call<'_>) -> Outcome {
 
 /// `DEBUG SEGFAULT`, `PANIC`, `ASSERT` and `OOM`, which all crash the process in the same way.
 pub(super) fn crash(outbox: &mut Outbox, subcommand: &[u8]) -> Outcome {
-    let reason = format!("DEBUG {} was asked for", printable(subcommand));
+    let reason = format!("Crash requested by DEBUG {}", printable(subcommand));
     outbox.push(DataEvent::Crash { reason });
     Flow::Stop.into()
 }

@@ -10,7 +10,7 @@ const UNKNOWN: &str = "ERR Wrong protocol type name. Please use one of the follo
      string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false";
 
 /// `DEBUG PROTOCOL type`.
-#[expect(clippy::approx_constant, reason = "this very number is expected")]
+#[expect(clippy::approx_constant, reason = "Redis replies with exactly 3.141")]
 pub(super) fn protocol(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let name = call.arg(2).unwrap_or_default().to_ascii_lowercase();
     let mut reply = clients.reply(call.client);

@@ -26,7 +26,7 @@ context! {
 }
 
 /// Asks the I/O driver to query or control the memory allocator, and blocks the client until the
-/// driver answers.
+/// I/O driver answers.
 pub(crate) fn ask_allocator(
     cx: AllocatorContext<'_>,
     call: &Call<'_>,

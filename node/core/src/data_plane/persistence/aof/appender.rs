@@ -29,7 +29,7 @@ use shoal_slots::{Instant, Now, ReplOffset, UnixMillis};
 
 use super::group_commit::GroupCommit;
 use super::output::{Output, Retry};
-use super::unsynced::{Ages, StreamMarks};
+use super::unsynced::{SyncedOffsetTracker, UnsyncedAges};
 use super::{AofContext, AofPurpose};
 use crate::data_plane::DataEvent;
 use crate::data_plane::clients::replies::barrier::{Position, Progress};
@@ -74,13 +74,13 @@ pub(super) struct Appender {
     output: Output,
     /// When the last sync was requested.
     synced_at: Instant,
-    ages: Ages,
-    stream: StreamMarks,
-    /// The state that the previous `has_synced_more` call saw: whether the AOF was on, and how many
-    /// bytes were synced.
+    ages: UnsyncedAges,
+    stream: SyncedOffsetTracker,
+    /// The state that the previous `take_sync_progress` call saw: whether the AOF was on, and how
+    /// many bytes were synced.
     reported_sync: (bool, u64),
     /// Whether client writes are paused because the disk is too slow.
-    slow: bool,
+    writes_paused: bool,
     delayed_syncs: u64,
     group: GroupCommit,
     /// The number of clients whose replies wait for a sync.
@@ -94,7 +94,7 @@ pub(super) struct Appender {
     /// Whether a fatal I/O error has occurred, so that the process is exiting.
     fatal_error: bool,
     /// Whether a shutdown is waiting for the AOF.
-    ending: bool,
+    shutting_down: bool,
     /// The total size of the AOF in bytes right after the last rewrite (`aof_base_size` in `INFO`).
     base_size: u64,
     current_size: u64,
@@ -119,7 +119,7 @@ impl Appender {
 
     /// Returns whether commands must be appended to the AOF.
     #[inline]
-    pub(super) const fn is_fed(&self) -> bool {
+    pub(super) const fn is_appending(&self) -> bool {
         match self.state {
             State::Off => false,
             State::Waiting => self.output.file().is_some(),
@@ -130,14 +130,14 @@ impl Appender {
     /// Appends a command that was executed in database `db`.
     #[inline]
     pub(super) fn command(&mut self, now: UnixMillis, db: u32, command: &[u8]) {
-        if self.is_fed() {
+        if self.is_appending() {
             self.writer.command(self.output.buffer(), now, db, command);
         }
     }
 
     /// Appends the `MULTI` or `EXEC` that frames a transaction.
     pub(super) fn frame(&mut self, now: UnixMillis, command: &[u8]) {
-        if self.is_fed() {
+        if self.is_appending() {
             self.writer.frame(self.output.buffer(), now, command);
         }
     }
@@ -159,7 +159,7 @@ impl Appender {
 
     /// Returns whether an fsync has made more data durable, or the AOF was turned on or off, since
     /// the previous call. Clients blocked in `WAITAOF` then need to be checked again.
-    pub(super) fn has_synced_more(&mut self) -> bool {
+    pub(super) fn take_sync_progress(&mut self) -> bool {
         let now = (self.state == State::On, self.output.synced());
         core::mem::replace(&mut self.reported_sync, now) != now
     }
@@ -177,8 +177,8 @@ impl Appender {
 
     /// Clears the mapping from AOF positions to replication offsets. The offsets recorded before a
     /// full resync do not apply to the new replication stream.
-    pub(super) fn forget_stream(&mut self) {
-        self.stream = StreamMarks::default();
+    pub(super) fn reset_offset_mapping(&mut self) {
+        self.stream = SyncedOffsetTracker::default();
     }
 
     /// Returns the number of bytes that are not written yet.
@@ -221,7 +221,7 @@ impl Appender {
     /// paused for a slow disk.
     #[inline]
     pub(super) const fn wants_flush(&self) -> bool {
-        (self.output.is_behind() || self.slow) && !self.fatal_error
+        (self.output.has_unsynced_bytes() || self.writes_paused) && !self.fatal_error
     }
 
     /// Starts writing the buffered commands, and starts an fsync if `appendfsync` requires one now.
@@ -238,7 +238,7 @@ impl Appender {
         if self.output.ready() > 0 && !self.is_postponed(suspended, outbox.now.instant) {
             self.write(outbox);
         }
-        self.watch(context, outbox);
+        self.update_write_pause(context, outbox);
     }
 
     fn syncs_are_suspended(&self, snapshot: bool) -> bool {
@@ -266,7 +266,7 @@ impl Appender {
         let target = self.output.begin_sync();
         self.synced_at = outbox.now.instant;
         self.group.sync_began();
-        let lane = if self.fsync == AppendFsync::Always && small && self.group.is_quick() {
+        let lane = if self.fsync == AppendFsync::Always && small && self.group.is_fast() {
             Lane::Now
         } else {
             Lane::Log
@@ -280,10 +280,12 @@ impl Appender {
     fn is_postponed(&mut self, suspended: bool, now: Instant) -> bool {
         self.fsync == AppendFsync::Always
             && (self.output.syncing().is_some()
-                || !self.ending && !suspended && self.group.is_waiting(now, self.waiting_clients))
+                || !self.shutting_down
+                    && !suspended
+                    && self.group.is_waiting(now, self.waiting_clients))
     }
 
-    /// Returns when a write that is delayed for group commit must start.
+    /// Returns the time at which a write that is delayed for group commit must start.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let deadline = self.group.deadline()?;
         let waits = self.output.syncing().is_none() && self.output.ready() > 0;
@@ -310,40 +312,40 @@ impl Appender {
     /// Pauses client writes while the disk is too slow, and resumes them once it has caught up.
     /// This bounds both the buffer size and the age of unsynced changes. Redis blocks its event
     /// loop instead.
-    pub(super) fn watch(&mut self, context: AofContext, outbox: &mut Outbox) {
+    pub(super) fn update_write_pause(&mut self, context: AofContext, outbox: &mut Outbox) {
         let (buffered, late) = (
             self.output.buffered(),
             self.is_sync_late(context, outbox.now),
         );
-        let slow = if self.slow {
+        let writes_paused = if self.writes_paused {
             late || buffered >= BUFFERED_MAX / 2
         } else {
             late || buffered > BUFFERED_MAX
         };
-        if slow && !self.slow && late {
+        if writes_paused && !self.writes_paused && late {
             self.delayed_syncs += 1;
-            let text =
-                "Asynchronous AOF fsync is taking too long (disk is busy?). Writes wait for it.";
+            let text = "Asynchronous AOF fsync is taking too long (disk is busy?). \
+                 Pausing writes until it completes.";
             outbox.log(LogLevel::Notice, text);
         }
-        self.set_slow(slow, outbox);
+        self.set_writes_paused(writes_paused, outbox);
     }
 
-    fn set_slow(&mut self, slow: bool, outbox: &mut Outbox) {
-        if core::mem::replace(&mut self.slow, slow) != slow {
-            outbox.then(Followup::PauseForDisk(slow));
+    fn set_writes_paused(&mut self, writes_paused: bool, outbox: &mut Outbox) {
+        if core::mem::replace(&mut self.writes_paused, writes_paused) != writes_paused {
+            outbox.then(Followup::PauseForDisk(writes_paused));
         }
     }
 
     /// Returns whether an unsynced change is older than `everysec` allows.
     fn is_sync_late(&mut self, context: AofContext, now: Now) -> bool {
-        let promised = self.fsync == AppendFsync::Everysec
+        let monitored = self.fsync == AppendFsync::Everysec
             && !self.syncs_are_suspended(context.snapshot)
             // Pausing writes would not help in these two cases. After a disk error, writes are
             // refused anyway, and a replica cannot pause its primary's writes.
             && self.error().is_none()
             && !context.replica;
-        if !promised || self.output.file().is_none() {
+        if !monitored || self.output.file().is_none() {
             self.ages.forget();
             return false;
         }
@@ -356,7 +358,7 @@ impl Appender {
     /// write that is not yet durable. This applies only with `appendfsync always`.
     #[inline]
     pub(super) fn holds_output(&self) -> bool {
-        self.fsync == AppendFsync::Always && self.is_fed()
+        self.fsync == AppendFsync::Always && self.is_appending()
     }
 
     /// Returns how far the AOF has been appended and synced. The reply barrier uses this to decide
@@ -523,8 +525,8 @@ impl Appender {
 
     /// Returns whether every command that precedes the rewrite's snapshot is durable in the old
     /// incremental file. Starts an fsync if the commands are written but not yet synced.
-    pub(super) fn completes_cut(&mut self, outbox: &mut Outbox) -> bool {
-        if !self.output.is_written_to_cut() {
+    pub(super) fn sync_to_cut_point(&mut self, outbox: &mut Outbox) -> bool {
+        if !self.output.is_written_to_cut_point() {
             return false;
         }
         if self.output.is_synced() {
@@ -545,7 +547,7 @@ impl Appender {
     }
 
     /// Records that a rewrite has installed a base file of `base_len` bytes.
-    pub(super) fn rebased(&mut self, base_len: u64) {
+    pub(super) fn base_file_installed(&mut self, base_len: u64) {
         if self.state == State::Off {
             return;
         }
@@ -638,28 +640,28 @@ impl Appender {
         let close = DiskOperation::Close { file };
         outbox.submit_disk_op(Lane::Append, close, DiskPurpose::Cleanup);
         self.writer.forget_db();
-        self.set_slow(false, outbox);
+        self.set_writes_paused(false, outbox);
     }
 
     /// Sets whether a shutdown is in progress. During a shutdown, an fsync is not delayed to
     /// collect more clients (group commit).
-    pub(super) const fn set_ending(&mut self, ending: bool) {
-        self.ending = ending;
+    pub(super) const fn set_shutting_down(&mut self, shutting_down: bool) {
+        self.shutting_down = shutting_down;
     }
 
-    pub(super) const fn is_ending(&self) -> bool {
-        self.ending
+    pub(super) const fn is_shutting_down(&self) -> bool {
+        self.shutting_down
     }
 
     /// Requests the next write or fsync before a shutdown. Returns `true` once the AOF is fully
     /// synced, or cannot be written.
     pub(super) fn finish(&mut self, context: AofContext, outbox: &mut Outbox) -> bool {
         self.flush(context, outbox);
-        if self.output.file().is_none() || !self.output.is_behind() {
+        if self.output.file().is_none() || !self.output.has_unsynced_bytes() {
             return true;
         }
         if self.output.has_failed() {
-            let text = "The end of the AOF file cannot be written. Exit anyway.";
+            let text = "Cannot write the last commands to the AOF file. Exit anyway.";
             outbox.log(LogLevel::Warning, text);
             return true;
         }

@@ -45,7 +45,8 @@ pub(super) enum Continuation {
     Rewrite(Phase),
     /// No further action. The operations removed obsolete AOF files from the manifest.
     HistoryRemoved,
-    /// Continues startup after moving a pre-7.0 AOF into the AOF directory.
+    /// Continues startup after moving a single-file AOF from before Redis 7.0 into the AOF
+    /// directory.
     Moved,
     /// Continues startup with this file open for appending.
     Opened(FileKey),
@@ -65,7 +66,7 @@ pub(super) struct Chain {
 }
 
 impl Chain {
-    /// Returns the length in bytes of the file that was last opened or measured.
+    /// Returns the file length in bytes that the last open or length operation reported.
     pub(super) const fn file_len(&self) -> u64 {
         self.len
     }

@@ -18,7 +18,7 @@ const DELAY_DIVISOR: u32 = 4;
 const AVERAGE_WINDOW: u32 = 8;
 /// An fsync that takes less than this is fast enough to run without group commit, and on the data
 /// plane's own thread. A single slow command can block clients for just as long.
-const QUICK: Duration = Duration::from_millis(1);
+const FAST_FSYNC: Duration = Duration::from_millis(1);
 /// The longest time that an fsync is delayed to wait for more clients.
 const WAIT_MAX: Duration = Duration::from_millis(1);
 /// The largest backoff exponent. After `n` consecutive delays in which the expected clients did not
@@ -51,16 +51,16 @@ impl GroupCommit {
         self.average = Some((average * (AVERAGE_WINDOW - 1) + took) / AVERAGE_WINDOW);
     }
 
-    /// Returns whether the average fsync takes less than [`QUICK`].
-    pub(super) fn is_quick(&self) -> bool {
-        self.average.is_some_and(|average| average < QUICK)
+    /// Returns whether the average fsync takes less than [`FAST_FSYNC`].
+    pub(super) fn is_fast(&self) -> bool {
+        self.average.is_some_and(|average| average < FAST_FSYNC)
     }
 
     /// Called when an fsync completes. Delays the next fsync briefly, so that the clients that now
     /// get their replies can write again and share it. `clients` is the number of clients waiting
     /// for either fsync, and the delay ends early once that many are waiting again.
     pub(super) fn sync_ended(&mut self, now: Instant, clients: usize) {
-        if self.is_quick() {
+        if self.is_fast() {
             return;
         }
         if self.skips > 0 {
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn fsync_is_delayed_until_answered_clients_write_again() {
+    fn group_commit_delays_fsync_until_the_previous_clients_write_again() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         complete_sync(&mut group, &mut now, 50);
         assert!(group.is_waiting(now, 30));
@@ -121,24 +121,24 @@ mod tests {
     }
 
     #[test]
-    fn fast_fsync_is_not_delayed() {
+    fn group_commit_does_not_delay_fsync_while_fsyncs_are_fast() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
-        assert!(!group.is_quick(), "it is not known yet");
+        assert!(!group.is_fast(), "no fsync has been measured yet");
         for _ in 0..40 {
-            group.sync_took(QUICK / 5);
+            group.sync_took(FAST_FSYNC / 5);
         }
-        assert!(group.is_quick());
+        assert!(group.is_fast());
         group.sync_ended(now, 25);
         assert!(!group.is_waiting(now, 5));
         // One very slow fsync is enough to enable group commit.
-        group.sync_took(QUICK * 20);
-        assert!(!group.is_quick());
+        group.sync_took(FAST_FSYNC * 20);
+        assert!(!group.is_fast());
         complete_sync(&mut group, &mut now, 25);
         assert!(group.is_waiting(now, 5));
     }
 
     #[test]
-    fn delay_without_new_clients_times_out_and_backs_off() {
+    fn group_commit_delay_times_out_and_becomes_rare_if_no_more_clients_write() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         let mut waits = 0;
         for _ in 0..1000 {

@@ -12,18 +12,18 @@ use crate::data_plane::persistence::loading::{Accepted, Duplicates, LoadError, R
 
 /// The result of loading an AOF file.
 #[derive(Debug)]
-pub(crate) enum AofEnd {
+pub(crate) enum AofOutcome {
     /// The file ends after a complete command.
     Whole,
     /// The file ends within a command or transaction, and can be repaired by truncation.
     Torn(Torn),
     /// The file cannot be repaired.
-    Damaged(AofDamage),
+    Damaged(AofLoadError),
 }
 
 /// The reason why an AOF file cannot be loaded.
 #[derive(Debug)]
-pub(crate) enum AofDamage {
+pub(crate) enum AofLoadError {
     /// The file is not a valid sequence of commands.
     Corrupt(LogError),
     /// The RDB base file or RDB preamble cannot be loaded.
@@ -45,19 +45,19 @@ pub(crate) enum AofDamage {
     },
 }
 
-impl From<AofDamage> for AofEnd {
-    fn from(damage: AofDamage) -> Self {
+impl From<AofLoadError> for AofOutcome {
+    fn from(damage: AofLoadError) -> Self {
         Self::Damaged(damage)
     }
 }
 
-impl AofDamage {
+impl AofLoadError {
     /// Returns a detailed log line and the fatal error message. `old` is whether the file is a
     /// single-file AOF from before Redis 7.0.
     pub(super) fn describe(self, file: &str, old: bool) -> (String, String) {
         match self {
             Self::Corrupt(error) => (
-                format!("The append only file {file} is no sequence of commands: {error}"),
+                format!("The append only file {file} is corrupt: {error}"),
                 format!(
                     "Bad file format reading the append only file {file}: make a backup of your AOF file, then use \
                      ./redis-check-aof --fix <filename.manifest>"
@@ -80,8 +80,8 @@ impl AofDamage {
                 offset,
             } => (
                 format!(
-                    "The append only file {file} has keys of database {db} from offset {offset} on, and there are only \
-                     {databases}"
+                    "The append only file {file} selects database {db} at offset {offset}, but \
+                     'databases' is only {databases}"
                 ),
                 format!(
                     "FATAL: Data file was created with a Redis server configured to handle more than {databases} \
@@ -150,7 +150,8 @@ pub(crate) struct AofLoader {
     stage: Stage,
     rdb: Accepted,
     databases: usize,
-    /// Whether this is a pre-7.0 single-file AOF, in which commands follow an RDB preamble.
+    /// Whether this is a single-file AOF from before Redis 7.0, in which commands follow an RDB
+    /// preamble.
     old: bool,
     /// The number of input bytes so far.
     fed: u64,
@@ -236,7 +237,7 @@ impl AofLoader {
         }
     }
 
-    /// Switches from the RDB part to the commands that follow it.
+    /// Switches from the RDB preamble to the commands that follow it.
     pub(crate) fn end_snapshot(&mut self, outbox: &mut Outbox) {
         self.done = self.done();
         let limits = self.limits();
@@ -254,7 +255,7 @@ impl AofLoader {
     }
 
     /// Parses the next item from the buffered input.
-    pub(crate) fn next(&mut self) -> Result<AofItem<'_>, AofDamage> {
+    pub(crate) fn next(&mut self) -> Result<AofItem<'_>, AofLoadError> {
         let Stage::Commands(reader) = &mut self.stage else {
             return Ok(AofItem::End);
         };
@@ -270,7 +271,7 @@ impl AofLoader {
             let rest = transaction.commands.get(begin..).unwrap_or_default();
             (transaction.parser.args(rest), offset)
         } else {
-            let (args, raw, offset, place) = match reader.next().map_err(AofDamage::Corrupt)? {
+            let (args, raw, offset, place) = match reader.next().map_err(AofLoadError::Corrupt)? {
                 None => return Ok(AofItem::End),
                 Some(LogItem::Annotation { .. }) => return Ok(AofItem::Nothing),
                 Some(LogItem::Command {
@@ -302,29 +303,28 @@ impl AofLoader {
         let chosen = chosen.and_then(|db| db.parse().ok());
         // An invalid database number fails the load. Skipping the `SELECT` would make the following
         // commands overwrite keys in the wrong database.
-        self.db =
-            chosen
-                .filter(|db| *db < self.databases)
-                .ok_or_else(|| AofDamage::NoSuchDatabase {
-                    db: wanted.escape_ascii().to_string(),
-                    databases: self.databases,
-                    offset,
-                })?;
+        self.db = chosen.filter(|db| *db < self.databases).ok_or_else(|| {
+            AofLoadError::NoSuchDatabase {
+                db: wanted.escape_ascii().to_string(),
+                databases: self.databases,
+                offset,
+            }
+        })?;
         Ok(AofItem::Nothing)
     }
 
     /// Returns whether the file was complete, truncated or corrupt. Called after all input has been
     /// processed.
-    pub(crate) fn finish(&mut self) -> AofEnd {
+    pub(crate) fn finish(&mut self) -> AofOutcome {
         match &mut self.stage {
-            Stage::Start(_) => AofEnd::Whole,
+            Stage::Start(_) => AofOutcome::Whole,
             Stage::Snapshot(rdb) => match rdb.finish() {
-                Ok(()) => AofEnd::Whole,
-                Err(error) => AofDamage::Snapshot(error).into(),
+                Ok(()) => AofOutcome::Whole,
+                Err(error) => AofLoadError::Snapshot(error).into(),
             },
             Stage::Commands(reader) => match reader.finish() {
-                Ok(()) => AofEnd::Whole,
-                Err(torn) => AofEnd::Torn(torn),
+                Ok(()) => AofOutcome::Whole,
+                Err(torn) => AofOutcome::Torn(torn),
             },
         }
     }

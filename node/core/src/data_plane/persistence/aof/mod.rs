@@ -29,13 +29,13 @@ use shoal_slots::{Instant, ReplOffset, UnixMillis};
 use appender::{Appender, State};
 use chain::{Continuation, Step};
 use files::Files;
-pub(crate) use loader::{AofDamage, AofEnd, AofItem, AofLoader};
+pub(crate) use loader::{AofItem, AofLoadError, AofLoader, AofOutcome};
 use rewrite::Rewrite;
 use start::{AofLoad, Outcome, Progress, Reason, StartStep};
-pub(crate) use unread::Unread;
+pub(crate) use unread::IgnoredFile;
 
 use super::files::DiskResult;
-use super::loading::LoadEnd;
+use super::loading::LoadOutcome;
 use super::snapshots::Snapshots;
 use crate::data_plane::clients::replies::barrier;
 use crate::data_plane::commands::info::{Lines, lines};
@@ -135,10 +135,9 @@ impl Aof {
         self.appender.frame(now, command);
     }
 
-
     /// Returns whether commands must be appended to the AOF.
-    pub(crate) const fn is_fed(&self) -> bool {
-        self.appender.is_fed()
+    pub(crate) const fn is_appending(&self) -> bool {
+        self.appender.is_appending()
     }
 
     /// Returns whether the AOF is being loaded, or is about to be reloaded.
@@ -174,8 +173,8 @@ impl Aof {
 
     /// Returns whether an fsync has made more data durable, or the AOF was turned on or off, since
     /// the previous call. Clients blocked in `WAITAOF` then need to be checked again.
-    pub(crate) fn has_synced_more(&mut self) -> bool {
-        self.appender.has_synced_more()
+    pub(crate) fn take_sync_progress(&mut self) -> bool {
+        self.appender.take_sync_progress()
     }
 
     /// Returns the replication offset up to which the primary's stream is durable in the AOF, or
@@ -194,7 +193,7 @@ impl Aof {
         self.appender.memory() as u64
     }
 
-    /// Returns when a write that is delayed for group commit must start.
+    /// Returns the time at which a write that is delayed for group commit must start.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.appender.deadline()
     }
@@ -243,7 +242,6 @@ impl Aof {
         lines
     }
 
-
     /// Returns whether replies must be withheld until the next fsync, because they may reveal a
     /// write that is not yet durable. This applies only with `appendfsync always`.
     #[inline]
@@ -262,7 +260,6 @@ impl Aof {
     pub(crate) const fn set_waiting_clients(&mut self, clients: usize) {
         self.appender.set_waiting_clients(clients);
     }
-
 
     /// Starts writing the buffered commands, and starts an fsync if `appendfsync` requires one now.
     /// Called after every event-loop iteration.
@@ -346,15 +343,15 @@ impl Aof {
                 appender.synced(file, target, result, took, outbox)
             }
         };
-        appender.watch(context, outbox);
+        appender.update_write_pause(context, outbox);
         if succeeded {
-            rewrite.poll_cut(appender, files, outbox)
+            rewrite.poll_cut_point(appender, files, outbox)
         } else {
-            rewrite.cut_failed(appender, files, outbox)
+            rewrite.fail_if_old_file_incomplete(appender, files, outbox)
         }
         self.poll_reload(outbox);
-        if self.appender.is_ending() && self.appender.finish(context, outbox) {
-            self.appender.set_ending(false);
+        if self.appender.is_shutting_down() && self.appender.finish(context, outbox) {
+            self.appender.set_shutting_down(false);
             outbox.then(Followup::ContinueShutdown);
         }
     }
@@ -379,7 +376,6 @@ impl Aof {
         }
         self.files.chain().start_next_step(outbox);
     }
-
 
     /// Applies changed options, and enables or disables the AOF if needed.
     pub(crate) fn set_options(
@@ -453,7 +449,7 @@ impl Aof {
     pub(crate) fn restart(&mut self, context: AofContext, outbox: &mut Outbox) {
         if self.appender.state() != State::Off {
             self.switch_off(outbox);
-            self.appender.forget_stream();
+            self.appender.reset_offset_mapping();
             self.switch_on(context, outbox);
         }
     }
@@ -498,9 +494,9 @@ impl Aof {
         }
         let text = "Calling fsync() on the AOF file.";
         outbox.log(LogLevel::Notice, text);
-        self.appender.set_ending(true);
+        self.appender.set_shutting_down(true);
         if self.appender.finish(context, outbox) {
-            self.appender.set_ending(false);
+            self.appender.set_shutting_down(false);
             return AofShutdown::Safe;
         }
         AofShutdown::Waits
@@ -508,9 +504,8 @@ impl Aof {
 
     /// Resumes normal operation after a canceled shutdown.
     pub(crate) const fn resume(&mut self) {
-        self.appender.set_ending(false);
+        self.appender.set_shutting_down(false);
     }
-
 
     /// Schedules a rewrite, bypassing the backoff after earlier failures.
     pub(crate) const fn schedule_rewrite(&mut self) {
@@ -547,7 +542,6 @@ impl Aof {
         self.files
             .remove_history(Continuation::HistoryRemoved, outbox);
     }
-
 
     /// Reads the manifest at startup, and loads the AOF if it is enabled.
     pub(crate) fn find(&mut self, outbox: &mut Outbox) {
@@ -596,7 +590,7 @@ impl Aof {
     }
 
     /// Handles the result of loading one file.
-    pub(crate) fn file_ended(&mut self, end: LoadEnd, took: Duration, outbox: &mut Outbox) {
+    pub(crate) fn file_ended(&mut self, end: LoadOutcome, took: Duration, outbox: &mut Outbox) {
         self.advance_start(outbox, |start, files, outbox| {
             start.file_ended(end, took, files, outbox)
         });
@@ -604,15 +598,15 @@ impl Aof {
 
     /// Looks for data files that startup ignored because of the `appendonly` setting, in order to
     /// warn about them. `snapshot` is the path of `dbfilename`.
-    pub(crate) fn check_unread(&self, snapshot: String, outbox: &mut Outbox) {
-        Unread::ask(&self.files, snapshot, outbox);
+    pub(crate) fn check_ignored_files(&self, snapshot: String, outbox: &mut Outbox) {
+        IgnoredFile::probe(&self.files, snapshot, outbox);
     }
 
-    /// Logs a message if [`Self::check_unread`] has found a data file that startup ignored. `empty`
-    /// is whether this node is a primary without keys.
-    pub(crate) fn report_unread(
+    /// Logs a message if [`Self::check_ignored_files`] has found a data file that startup ignored.
+    /// `empty` is whether this node is a primary without keys.
+    pub(crate) fn report_ignored_file(
         &self,
-        what: Unread,
+        what: IgnoredFile,
         result: &DiskResult,
         snapshot: &str,
         empty: bool,
@@ -637,7 +631,7 @@ impl Aof {
         };
         match step(start, &mut self.files, outbox) {
             Ok(Progress::Waits) => {}
-            Ok(Progress::NoLog) => {
+            Ok(Progress::AofDisabled) => {
                 self.start = None;
                 outbox.then(Followup::LoadSavedSnapshot);
             }

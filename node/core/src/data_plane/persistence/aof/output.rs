@@ -135,7 +135,7 @@ impl Output {
     }
 
     /// Returns whether any appended byte is not synced yet.
-    pub(super) const fn is_behind(&self) -> bool {
+    pub(super) const fn has_unsynced_bytes(&self) -> bool {
         self.synced < self.appended()
     }
 
@@ -244,7 +244,7 @@ impl Output {
 
     /// Returns whether all bytes that were appended before the rewrite's snapshot started are
     /// written to the old incremental file.
-    pub(super) fn is_written_to_cut(&self) -> bool {
+    pub(super) fn is_written_to_cut_point(&self) -> bool {
         self.cut == Some(0) && self.written == self.submitted && self.failed.is_none()
     }
 

@@ -21,14 +21,14 @@ use crate::data_plane::persistence::files::DiskPurpose;
 use crate::disk::{DiskOperation, FileKey, Lane};
 
 /// The number of consecutive failures after which rewrites back off.
-const FAILURES: u32 = 3;
-const MINUTES_MAX: u64 = 60;
+const FAILURES_BEFORE_BACKOFF: u32 = 3;
+const BACKOFF_MINUTES_MAX: u64 = 60;
 /// The minimum delay between rewrite attempts after a replica has discarded its AOF buffer because
 /// of write errors.
-const RESTORE_DELAY_MIN: Duration = Duration::from_secs(5);
+const RECOVERY_DELAY_MIN: Duration = Duration::from_secs(5);
 /// After a replica has discarded its AOF buffer, the delay before the next rewrite attempt is at
 /// least the duration of the previous attempt times this factor.
-const RESTORE_DELAY_FACTOR: u32 = 4;
+const RECOVERY_DELAY_FACTOR: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) enum Phase {
@@ -63,17 +63,17 @@ pub(super) struct Rewrite {
     last_failed: bool,
     total: u64,
     failures: u32,
-    limiter: Limiter,
+    backoff: Backoff,
     /// The earliest time for the next rewrite attempt, if commands were discarded after a write
     /// error.
-    restore_at: Instant,
+    recovery_retry_at: Instant,
     /// The newly created incremental file, until commands start being appended to it.
     next: Option<FileKey>,
     /// The manifest that is being written.
     manifest: Manifest,
     /// Whether the snapshot is complete but cannot become the base file yet, because the manifest
     /// must first list the new incremental file.
-    snapshot_waits: bool,
+    snapshot_complete: bool,
 }
 
 impl Rewrite {
@@ -107,12 +107,12 @@ impl Rewrite {
         if appender.has_discarded() {
             // The AOF is out of date until a rewrite succeeds. Use a short retry delay, because the
             // normal backoff after failures can last up to an hour.
-            if self.restore_at <= outbox.now.instant {
+            if self.recovery_retry_at <= outbox.now.instant {
                 self.begin(appender, files, outbox);
             }
             return;
         }
-        if !(self.scheduled || growth.is_some()) || self.is_limited(outbox) {
+        if !(self.scheduled || growth.is_some()) || self.is_backing_off(outbox) {
             return;
         }
         if let Some(growth) = growth.filter(|_| !self.scheduled) {
@@ -122,8 +122,8 @@ impl Rewrite {
         self.begin(appender, files, outbox);
     }
 
-    fn is_limited(&mut self, outbox: &mut Outbox) -> bool {
-        match self.limiter.check(self.failures, outbox.now.instant) {
+    fn is_backing_off(&mut self, outbox: &mut Outbox) -> bool {
+        match self.backoff.check(self.failures, outbox.now.instant) {
             Ok(limited) => limited,
             Err(minutes) => {
                 let text = format!(
@@ -146,7 +146,8 @@ impl Rewrite {
             return false;
         }
         if appender.cannot_write() {
-            let text = "Can't rewrite append only file in background: what is not yet in it cannot be written";
+            let text = "Can't rewrite append only file in background: writes to the current AOF \
+                file are failing. Check the disk.";
             outbox.log(LogLevel::Warning, text);
             self.last_failed = true;
             return false;
@@ -154,7 +155,7 @@ impl Rewrite {
         self.total += 1;
         self.scheduled = false;
         self.started = Some(outbox.now);
-        self.snapshot_waits = false;
+        self.snapshot_complete = false;
         self.manifest = files.manifest().clone();
         let mut steps = vec![files.directory_step()];
         if appender.state() != State::Off {
@@ -202,7 +203,7 @@ impl Rewrite {
             (Phase::Listing, true) => self.switch_increment(appender, files, outbox),
             (Phase::Finishing, true) => {
                 files.set_manifest(core::mem::take(&mut self.manifest));
-                appender.rebased(files.chain().file_len());
+                appender.base_file_installed(files.chain().file_len());
                 self.phase = Phase::RemovingHistory;
                 if !files.remove_history(Continuation::Rewrite(Phase::RemovingHistory), outbox) {
                     self.succeed(outbox);
@@ -228,14 +229,14 @@ impl Rewrite {
                 // flush at the end of this event-loop iteration.
                 self.phase = Phase::Cutting;
                 appender.cut();
-                self.poll_cut(appender, files, outbox);
+                self.poll_cut_point(appender, files, outbox);
             }
         }
     }
 
     /// Adds the new incremental file to the manifest, once all commands that precede the snapshot
     /// are durable in the old incremental file.
-    pub(super) fn poll_cut(
+    pub(super) fn poll_cut_point(
         &mut self,
         appender: &mut Appender,
         files: &mut Files,
@@ -243,14 +244,14 @@ impl Rewrite {
     ) {
         // Sync the old file first. Otherwise a crash could leave a manifest that lists the new file
         // after an incomplete old one, and the AOF would have a gap.
-        if self.phase == Phase::Cutting && appender.completes_cut(outbox) {
+        if self.phase == Phase::Cutting && appender.sync_to_cut_point(outbox) {
             let steps = files.manifest_steps(&self.manifest, outbox);
             self.enter(Phase::Listing, steps, files, outbox);
         }
     }
 
     /// Fails the rewrite if an I/O error prevents completing the old incremental file.
-    pub(super) fn cut_failed(
+    pub(super) fn fail_if_old_file_incomplete(
         &mut self,
         appender: &mut Appender,
         files: &mut Files,
@@ -276,7 +277,7 @@ impl Rewrite {
             files.set_manifest(self.manifest.clone());
         }
         appender.switch_to(next, outbox);
-        if core::mem::take(&mut self.snapshot_waits) {
+        if core::mem::take(&mut self.snapshot_complete) {
             self.install_base(appender, files, outbox);
         }
     }
@@ -290,7 +291,7 @@ impl Rewrite {
         outbox: &mut Outbox,
     ) {
         match self.phase {
-            Phase::Cutting | Phase::Listing if succeeded => self.snapshot_waits = true,
+            Phase::Cutting | Phase::Listing if succeeded => self.snapshot_complete = true,
             Phase::Writing if succeeded => self.install_base(appender, files, outbox),
             Phase::Cutting | Phase::Listing | Phase::Writing => self.fail(appender, files, outbox),
             _ => {}
@@ -405,8 +406,8 @@ impl Rewrite {
         let now = outbox.now.instant;
         let took = started.map(|started| now.since(started.instant));
         self.last_took = took.map(|took| took.as_secs());
-        let delay = took.unwrap_or_default() * RESTORE_DELAY_FACTOR;
-        self.restore_at = now + delay.max(RESTORE_DELAY_MIN);
+        let delay = took.unwrap_or_default() * RECOVERY_DELAY_FACTOR;
+        self.recovery_retry_at = now + delay.max(RECOVERY_DELAY_MIN);
         self.phase = Phase::Idle;
     }
 
@@ -437,15 +438,15 @@ impl Rewrite {
 
 /// Exponential backoff for repeatedly failing rewrites: 1, 2, 4, … 60 minutes.
 #[derive(Debug, Default)]
-struct Limiter {
+struct Backoff {
     minutes: u64,
     until: Option<Instant>,
 }
 
-impl Limiter {
+impl Backoff {
     /// Returns whether a rewrite must wait, or `Err(minutes)` when a new delay starts.
     fn check(&mut self, failures: u32, now: Instant) -> Result<bool, u64> {
-        if failures < FAILURES {
+        if failures < FAILURES_BEFORE_BACKOFF {
             *self = Self::default();
             return Ok(false);
         }
@@ -456,7 +457,7 @@ impl Limiter {
             self.until = None;
             return Ok(false);
         }
-        self.minutes = (self.minutes * 2).clamp(1, MINUTES_MAX);
+        self.minutes = (self.minutes * 2).clamp(1, BACKOFF_MINUTES_MAX);
         self.until = Some(now + Duration::from_secs(self.minutes * 60));
         Err(self.minutes)
     }
@@ -467,17 +468,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn consecutive_failures_back_off_exponentially() {
-        let mut limiter = Limiter::default();
+    fn aof_rewrite_retry_delay_doubles_up_to_an_hour_after_three_failures() {
+        let mut backoff = Backoff::default();
         let mut now = Instant::from_micros(0);
-        assert_eq!(limiter.check(2, now), Ok(false));
+        assert_eq!(backoff.check(2, now), Ok(false));
         for minutes in [1, 2, 4, 8, 16, 32, 60, 60] {
-            assert_eq!(limiter.check(3, now), Err(minutes));
-            assert_eq!(limiter.check(3, now), Ok(true));
+            assert_eq!(backoff.check(3, now), Err(minutes));
+            assert_eq!(backoff.check(3, now), Ok(true));
             now += Duration::from_secs(minutes * 60);
-            assert_eq!(limiter.check(3, now), Ok(false), "one attempt");
+            assert_eq!(backoff.check(3, now), Ok(false), "one attempt");
         }
-        assert_eq!(limiter.check(0, now), Ok(false));
-        assert_eq!(limiter.check(3, now), Err(1));
+        assert_eq!(backoff.check(0, now), Ok(false));
+        assert_eq!(backoff.check(3, now), Err(1));
     }
 }

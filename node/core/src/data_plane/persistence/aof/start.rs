@@ -15,11 +15,11 @@ use shoal_slots::Now;
 use super::AofPurpose;
 use super::chain::{Continuation, Step};
 use super::files::Files;
-use super::loader::AofEnd;
+use super::loader::AofOutcome;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
-use crate::data_plane::persistence::loading::{LoadEnd, LoadedPart};
+use crate::data_plane::persistence::loading::{LoadOutcome, LoadedPart};
 use crate::disk::{DiskDone, DiskErrorKind, DiskOperation, Lane};
 use crate::messages::Ticket;
 
@@ -56,7 +56,7 @@ pub(super) enum Progress {
     /// A disk operation or the load of a file is in progress.
     Waits,
     /// The AOF is disabled.
-    NoLog,
+    AofDisabled,
     /// All files are loaded.
     Loaded,
 }
@@ -87,7 +87,7 @@ impl AofLoad {
             offset: 0,
             len: MANIFEST_MAX,
         };
-        ask(read, StartStep::Manifest, outbox);
+        submit(read, StartStep::Manifest, outbox);
         Self {
             reason,
             began: outbox.now,
@@ -132,12 +132,12 @@ impl AofLoad {
             (StartStep::Manifest, result) => self.take_manifest(result, files, outbox),
             (StartStep::Length(at), result) => self.measured(at, result, files, outbox),
             (StartStep::Truncate, result) => self.truncated(result, files, outbox),
-            (StartStep::OldFile, Ok(_)) => self.handle_old_file(files, outbox),
+            (StartStep::OldFile, Ok(_)) => self.upgrade_legacy_aof(files, outbox),
             (StartStep::MovedFile, Ok(_)) => self.measure(0, files, outbox),
             (StartStep::OldFile, Err(_)) if missing => self.measure(0, files, outbox),
-            (StartStep::MovedFile, Err(_)) if missing => Ok(move_old_file(files, outbox)),
+            (StartStep::MovedFile, Err(_)) if missing => Ok(move_legacy_aof(files, outbox)),
             (StartStep::OldFile | StartStep::MovedFile, Err(error)) => Err(format!(
-                "Fatal error: can't tell whether there is an old-style AOF file {}: {error}",
+                "Fatal error: can't check for an old-style AOF file {}: {error}",
                 files.names().file()
             )),
         }
@@ -171,35 +171,36 @@ impl AofLoad {
             return self.measure(0, files, outbox);
         }
         if !files.options().enabled {
-            return Ok(Progress::NoLog);
+            return Ok(Progress::AofDisabled);
         }
         let path = files.working_path(files.names().file());
-        ask(DiskOperation::Length { path }, StartStep::OldFile, outbox);
+        submit(DiskOperation::Length { path }, StartStep::OldFile, outbox);
         Ok(Progress::Waits)
     }
 
     /// Moves a single-file AOF from before Redis 7.0 into the AOF directory, unless the manifest
     /// shows that a multi-part AOF is already in use.
-    fn handle_old_file(&mut self, files: &mut Files, outbox: &mut Outbox) -> Outcome {
+    fn upgrade_legacy_aof(&mut self, files: &mut Files, outbox: &mut Outbox) -> Outcome {
         let (manifest, old) = (files.manifest(), files.names().file());
         let adopted = manifest.base().is_some_and(|base| base.name == old);
         if manifest.is_empty() {
-            Ok(move_old_file(files, outbox))
+            Ok(move_legacy_aof(files, outbox))
         } else if adopted && manifest.increments().is_empty() {
             let path = files.path(old);
-            ask(DiskOperation::Length { path }, StartStep::MovedFile, outbox);
+            submit(DiskOperation::Length { path }, StartStep::MovedFile, outbox);
             Ok(Progress::Waits)
         } else {
             self.measure(0, files, outbox)
         }
     }
 
-    /// Continues after the attempt to move a pre-7.0 AOF into the AOF directory.
+    /// Continues after the attempt to move a single-file AOF from before Redis 7.0 into the AOF
+    /// directory.
     pub(super) fn moved(&mut self, succeeded: bool, files: &Files, outbox: &mut Outbox) -> Outcome {
         if succeeded {
             self.measure(0, files, outbox)
         } else {
-            Err("Fatal error: the append only file of an older version cannot be used".to_owned())
+            Err("Fatal error: can't move the old-style AOF file into the AOF directory".to_owned())
         }
     }
 
@@ -210,7 +211,7 @@ impl AofLoad {
             return Ok(self.load(0, files, outbox));
         };
         let path = files.path(&file.name);
-        ask(
+        submit(
             DiskOperation::Length { path },
             StartStep::Length(at),
             outbox,
@@ -231,7 +232,10 @@ impl AofLoad {
             // An incremental file may be empty, but a valid RDB file never is. An empty base file
             // therefore means that data was lost.
             Ok(DiskDone::Length { len: 0 }) if at == 0 && name.ends_with(".base.rdb") => {
-                outbox.log(LogLevel::Warning, format!("{name}: nothing at offset 0"));
+                outbox.log(
+                    LogLevel::Warning,
+                    format!("{name}: the RDB base file is empty"),
+                );
                 Err(format!(
                     "Error reading the RDB base file {name}, AOF loading aborted"
                 ))
@@ -270,24 +274,24 @@ impl AofLoad {
     /// Handles the result of loading one file.
     pub(super) fn file_ended(
         &mut self,
-        end: LoadEnd,
+        end: LoadOutcome,
         took: Duration,
         files: &Files,
         outbox: &mut Outbox,
     ) -> Outcome {
         let name = self.current();
         match end {
-            LoadEnd::Aof(AofEnd::Whole) => {
+            LoadOutcome::Aof(AofOutcome::Whole) => {
                 self.log_loaded(took, files, outbox);
                 Ok(self.load(self.at + 1, files, outbox))
             }
-            LoadEnd::Aof(AofEnd::Torn(torn)) => self.repair(torn, took, files, outbox),
-            LoadEnd::Aof(AofEnd::Damaged(damage)) => {
+            LoadOutcome::Aof(AofOutcome::Torn(torn)) => self.repair(torn, took, files, outbox),
+            LoadOutcome::Aof(AofOutcome::Damaged(damage)) => {
                 let (line, reason) = damage.describe(name, name == files.names().file());
                 outbox.log(LogLevel::Warning, line);
                 Err(reason)
             }
-            LoadEnd::Disk(error) => Err(format!(
+            LoadOutcome::Disk(error) => Err(format!(
                 "Fatal error: can't open the append log file {name} for reading: {error}"
             )),
             _ => Err(format!("The append log file {name} doesn't exist")),
@@ -337,7 +341,7 @@ impl AofLoad {
         let text = format!("!!! Truncating the AOF {name} at offset {len} !!!");
         outbox.log(LogLevel::Warning, text);
         let truncate = DiskOperation::Truncate { path, len };
-        ask(truncate, StartStep::Truncate, outbox);
+        submit(truncate, StartStep::Truncate, outbox);
         self.torn = Some((torn, took));
         Ok(Progress::Waits)
     }
@@ -369,8 +373,9 @@ impl AofLoad {
         let unapplied = self.unapplied;
         if unapplied > 0 {
             let text = format!(
-                "{unapplied} commands of the append only file could not be executed here: the data is not all that was \
-                 logged. If another server wrote the file, let it write a snapshot (BGREWRITEAOF), and copy that."
+                "{unapplied} commands in the append only file could not be executed, so the \
+                 loaded dataset is incomplete. If another server wrote the file, run \
+                 BGREWRITEAOF on that server and copy the new files."
             );
             outbox.log(LogLevel::Warning, text);
         }
@@ -383,13 +388,13 @@ impl AofLoad {
 }
 
 /// Submits a disk operation to the queue that runs AOF fsyncs and file changes in order.
-fn ask(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
+fn submit(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Aof(AofPurpose::Start(step));
     outbox.submit_disk_op(Lane::Log, operation, purpose);
 }
 
-/// Moves a pre-7.0 AOF into the AOF directory as the base file.
-fn move_old_file(files: &mut Files, outbox: &mut Outbox) -> Progress {
+/// Moves a single-file AOF from before Redis 7.0 into the AOF directory as the base file.
+fn move_legacy_aof(files: &mut Files, outbox: &mut Outbox) -> Progress {
     let mut manifest = files.manifest().clone();
     manifest.adopt(files.names());
     let (file, directory) = (files.names().file(), files.names().directory());
@@ -410,7 +415,10 @@ fn move_old_file(files: &mut Files, outbox: &mut Outbox) -> Progress {
 fn log_manifest_error(path: &str, error: &ManifestError, outbox: &mut Outbox) {
     let heading = "\n*** FATAL AOF MANIFEST FILE ERROR ***\n";
     outbox.log(LogLevel::Warning, heading);
-    outbox.log(LogLevel::Warning, format!("The manifest is {path}"));
+    outbox.log(
+        LogLevel::Warning,
+        format!("Invalid AOF manifest file: {path}"),
+    );
     if let Some(text) = &error.text {
         let line = format!("Reading the manifest file, at line {}\n", error.line);
         outbox.log(LogLevel::Warning, line);

@@ -16,30 +16,30 @@ const START_LEN: usize = 64 * 1024;
 
 /// A kind of data file that startup does not load because of the `appendonly` setting.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Unread {
+pub(crate) enum IgnoredFile {
     /// The RDB file (`dbfilename`), which is ignored while the AOF is enabled.
     Snapshot,
     /// A multi-part AOF, which is ignored while the AOF is disabled.
-    Log,
+    Aof,
     /// A single-file AOF from before Redis 7.0, which is ignored while the AOF is disabled.
-    OldLog,
+    LegacyAof,
 }
 
-impl Unread {
+impl IgnoredFile {
     /// Submits the disk operations that look for data files that startup ignored. `snapshot` is the
     /// path of `dbfilename`.
-    pub(super) fn ask(files: &Files, snapshot: String, outbox: &mut Outbox) {
-        let mut ask = |operation, what| {
-            outbox.submit_disk_op(Lane::Log, operation, DiskPurpose::Unread(what));
+    pub(super) fn probe(files: &Files, snapshot: String, outbox: &mut Outbox) {
+        let mut submit = |operation, what| {
+            outbox.submit_disk_op(Lane::Log, operation, DiskPurpose::IgnoredFile(what));
         };
         if files.options().enabled {
             let (path, offset, len) = (snapshot, 0, START_LEN);
-            return ask(DiskOperation::Read { path, offset, len }, Self::Snapshot);
+            return submit(DiskOperation::Read { path, offset, len }, Self::Snapshot);
         }
         let path = files.path(&files.names().manifest());
-        ask(DiskOperation::Length { path }, Self::Log);
+        submit(DiskOperation::Length { path }, Self::Aof);
         let path = files.working_path(files.names().file());
-        ask(DiskOperation::Length { path }, Self::OldLog);
+        submit(DiskOperation::Length { path }, Self::LegacyAof);
     }
 
     /// Logs that this file was not loaded, if it exists and has data. If the node is a primary
@@ -64,11 +64,11 @@ impl Unread {
             Self::Snapshot => format!(
                 "{snapshot} was not loaded: with 'appendonly yes' the data comes from the append only file"
             ),
-            Self::Log => format!(
+            Self::Aof => format!(
                 "The append only file in {} was not loaded, because of 'appendonly no'",
                 files.working_path(files.names().directory())
             ),
-            Self::OldLog => format!(
+            Self::LegacyAof => format!(
                 "{} was not loaded, because of 'appendonly no'",
                 files.working_path(files.names().file())
             ),
@@ -78,12 +78,14 @@ impl Unread {
         }
         let advice = match self {
             Self::Snapshot => {
-                "start with 'appendonly no', and then switch the log on: CONFIG SET appendonly yes"
+                "restart it with 'appendonly no', and then enable the AOF: CONFIG SET appendonly \
+                 yes"
             }
-            Self::Log | Self::OldLog => "start with 'appendonly yes'",
+            Self::Aof | Self::LegacyAof => "then restart it with 'appendonly yes'",
         };
         let text = format!(
-            "{text}, and this node is empty. To load it, end the node before it saves (SHUTDOWN NOSAVE), {advice}"
+            "{text}, and this node is empty. To load the file, stop the node before it saves \
+             (SHUTDOWN NOSAVE), {advice}"
         );
         outbox.log(LogLevel::Warning, text);
     }

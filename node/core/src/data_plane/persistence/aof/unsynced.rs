@@ -19,9 +19,9 @@ struct Batch {
 
 /// The ages of unsynced changes, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Ages(VecDeque<Batch>);
+pub(super) struct UnsyncedAges(VecDeque<Batch>);
 
-impl Ages {
+impl UnsyncedAges {
     /// Records that the AOF has grown to position `end` at time `now`, and forgets the changes up
     /// to position `synced`, which are durable.
     pub(super) fn note(&mut self, now: Instant, end: u64, synced: u64) {
@@ -61,14 +61,14 @@ struct Mark {
 /// recorded whenever the whole AOF buffer has been handed to the disk. When an fsync reaches a
 /// mark's position, the mark's offset is durable.
 #[derive(Debug, Default)]
-pub(super) struct StreamMarks {
+pub(super) struct SyncedOffsetTracker {
     synced: ReplOffset,
     /// The (AOF position, replication offset) pairs that are not durable yet. Only two are kept:
     /// the last one that the running fsync covers, and the latest one.
     marks: VecDeque<Mark>,
 }
 
-impl StreamMarks {
+impl SyncedOffsetTracker {
     /// Records that AOF `position` corresponds to replication `offset`. `in_flight` is the position
     /// that the running fsync will make durable.
     pub(super) fn note(&mut self, position: u64, offset: ReplOffset, in_flight: Option<u64>) {
@@ -100,8 +100,8 @@ mod tests {
     }
 
     #[test]
-    fn oldest_age_ignores_synced_changes() {
-        let mut ages = Ages::default();
+    fn age_of_oldest_unsynced_change_shrinks_as_fsyncs_complete() {
+        let mut ages = UnsyncedAges::default();
         ages.note(at(0), 10, 10);
         assert_eq!(ages.oldest(at(500)), Duration::ZERO);
         for millis in (100..1000).step_by(10) {
@@ -117,8 +117,8 @@ mod tests {
     }
 
     #[test]
-    fn fsync_covers_only_offsets_submitted_before_it() {
-        let mut marks = StreamMarks::default();
+    fn fsync_makes_durable_only_the_replication_offsets_written_before_it_began() {
+        let mut marks = SyncedOffsetTracker::default();
         marks.note(10, ReplOffset(100), None);
         marks.note(20, ReplOffset(200), None);
         // An fsync up to position 20 starts.
@@ -131,8 +131,8 @@ mod tests {
     }
 
     #[test]
-    fn synced_offset_advances_over_commands_not_in_aof() {
-        let mut marks = StreamMarks::default();
+    fn fsynced_replication_offset_advances_over_commands_that_are_not_in_the_aof() {
+        let mut marks = SyncedOffsetTracker::default();
         marks.note(10, ReplOffset(100), None);
         marks.advance(10);
         // A `PING` from the primary advances the offset but not the AOF.

@@ -9,7 +9,7 @@ use super::chunks::Chunks;
 use super::rdb::{LoadError, RdbLoader};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::persistence::aof::{AofEnd, AofLoader};
+use crate::data_plane::persistence::aof::{AofLoader, AofOutcome};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::data_plane::persistence::snapshots::Pace;
 use crate::data_plane::settings::Saving;
@@ -18,8 +18,8 @@ use crate::messages::Ticket;
 
 /// The size of one disk read, in bytes.
 const READ_LEN: usize = 1024 * 1024;
-/// The maximum number of bytes that are parsed in one step, between which clients are served.
-const PIECE: usize = 128 * 1024;
+/// The maximum number of bytes that are parsed in one step. Clients are served between steps.
+const STEP_LEN_MAX: usize = 128 * 1024;
 
 /// The kind of disk operation that has completed while a file is being loaded.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -41,7 +41,7 @@ pub(crate) enum LoadFor {
     Primary,
 }
 
-/// The parser for the file's format.
+/// The RDB or AOF parser for a file that is being loaded.
 #[derive(Debug)]
 pub(crate) enum Content {
     Rdb(Box<RdbLoader>),
@@ -60,7 +60,7 @@ impl Content {
 
 /// The result of loading a file.
 #[derive(Debug)]
-pub(crate) enum LoadEnd {
+pub(crate) enum LoadOutcome {
     /// The file does not exist.
     Missing,
     /// The RDB file was loaded completely.
@@ -70,15 +70,15 @@ pub(crate) enum LoadEnd {
     /// The RDB file is corrupt or unsupported.
     Damaged(LoadError),
     /// The result for an AOF file.
-    Aof(AofEnd),
+    Aof(AofOutcome),
 }
 
-impl LoadEnd {
+impl LoadOutcome {
     /// Logs the error if an RDB file could not be loaded.
     pub(crate) fn log_failure(&self, path: &str, outbox: &mut Outbox) {
         let mut log = |text: String| outbox.log(LogLevel::Warning, text);
         match self {
-            Self::Missing => log(format!("Fatal error: there is no RDB file {path}")),
+            Self::Missing => log(format!("Fatal error: the RDB file {path} does not exist")),
             Self::Disk(error) => log(format!(
                 "Fatal error: can't open the RDB file {path} for reading: {error}"
             )),
@@ -92,7 +92,7 @@ impl LoadEnd {
                     log(error.report());
                 }
                 log(match error {
-                    LoadError::NoSuchDatabase { .. } | LoadError::Foreign { .. } => {
+                    LoadError::NoSuchDatabase { .. } | LoadError::Unsupported { .. } => {
                         format!("{path}: {error}")
                     }
                     _ => format!("Internal error in RDB file {path}: {error}"),
@@ -135,7 +135,7 @@ pub(crate) struct LoadProgress {
 
 /// The work for one step of loading a file: the next bytes, and the parser to feed them to.
 #[derive(Debug)]
-pub(crate) struct Piece {
+pub(crate) struct LoadChunk {
     pub(crate) content: Content,
     /// The next bytes of the file. Empty if the parser has not finished its previous input yet.
     pub(crate) bytes: Bytes,
@@ -150,7 +150,7 @@ pub(crate) struct LoadedFile {
     pub(crate) purpose: LoadFor,
     pub(crate) took: Duration,
     /// The parser, if the whole file was read and parsed. Otherwise, the error that ended the load.
-    pub(crate) content: Result<Content, LoadEnd>,
+    pub(crate) content: Result<Content, LoadOutcome>,
 }
 
 /// The state of a file that is being loaded.
@@ -159,7 +159,7 @@ pub(super) struct FileLoad {
     key: FileKey,
     path: String,
     purpose: LoadFor,
-    /// The parser. `None` during a load step, when it has been moved into a [`Piece`].
+    /// The parser. `None` during a load step, when it has been moved into a [`LoadChunk`].
     content: Option<Content>,
     /// The number of keys processed before the current load step, for `key-load-delay`.
     keys: u64,
@@ -191,7 +191,7 @@ impl FileLoad {
             file: key,
             path: path.clone(),
         };
-        ask(key, open, LoadStep::Opened, outbox);
+        submit(key, open, LoadStep::Opened, outbox);
         Self {
             key,
             path,
@@ -224,7 +224,7 @@ impl FileLoad {
             total: self.part.total,
             loaded: self.part.before + self.taken,
             used_mem: match &self.content {
-                Some(Content::Rdb(loader)) => loader.about.used_mem,
+                Some(Content::Rdb(loader)) => loader.metadata.used_mem,
                 _ => 0,
             },
         }
@@ -241,7 +241,7 @@ impl FileLoad {
         step: LoadStep,
         result: DiskResult,
         outbox: &mut Outbox,
-    ) -> Result<(), LoadEnd> {
+    ) -> Result<(), LoadOutcome> {
         match (step, result) {
             (LoadStep::Opened, Ok(DiskDone::Opened { len })) => {
                 self.part.total = self.part.total.max(len);
@@ -253,9 +253,9 @@ impl FileLoad {
                 self.chunks.push(bytes);
             }
             (LoadStep::Opened, Err(error)) if error.kind == DiskErrorKind::NotFound => {
-                return Err(LoadEnd::Missing);
+                return Err(LoadOutcome::Missing);
             }
-            (_, Err(error)) => return Err(LoadEnd::Disk(error)),
+            (_, Err(error)) => return Err(LoadOutcome::Disk(error)),
             (_, Ok(_)) => {}
         }
         Ok(())
@@ -269,14 +269,14 @@ impl FileLoad {
                 offset: self.next_read,
                 len: READ_LEN,
             };
-            ask(self.key, read, LoadStep::Read, outbox);
+            submit(self.key, read, LoadStep::Read, outbox);
             self.next_read += READ_LEN as u64;
             self.reading += 1;
         }
     }
 
     /// Returns whether the whole file has been read and consumed.
-    fn is_taken(&self) -> bool {
+    fn is_consumed(&self) -> bool {
         self.ended && self.reading == 0 && !self.has_more()
     }
 
@@ -284,25 +284,25 @@ impl FileLoad {
         self.unfinished || self.chunks.count() > 0
     }
 
-    /// Returns when the load can continue, or `None` while it waits for the disk.
+    /// Returns the time at which the load can continue, or `None` while it waits for the disk.
     pub(super) fn due(&self, saving: &Saving) -> Option<Instant> {
-        let has_work = self.has_more() || self.is_taken();
+        let has_work = self.has_more() || self.is_consumed();
         has_work.then(|| self.pace.next(saving.load_delay))
     }
 
     /// Returns the next bytes to parse, together with the parser. The caller must give the parser
     /// back through [`Self::loaded`].
-    pub(super) fn next_piece(&mut self, saving: &Saving) -> Option<Piece> {
+    pub(super) fn next_chunk(&mut self, saving: &Saving) -> Option<LoadChunk> {
         let content = self.content.take()?;
         self.keys = content.keys();
         let mut bytes = Bytes::new();
         if !self.unfinished {
-            let wanted = usize::try_from(saving.load_interval_bytes).unwrap_or(PIECE);
-            bytes = self.chunks.take(PIECE.min(wanted));
+            let wanted = usize::try_from(saving.load_interval_bytes).unwrap_or(STEP_LEN_MAX);
+            bytes = self.chunks.take(STEP_LEN_MAX.min(wanted));
             self.taken += bytes.len() as u64;
         }
         let budget = if saving.load_delay > 0 { 1 } else { usize::MAX };
-        Some(Piece {
+        Some(LoadChunk {
             content,
             bytes,
             budget,
@@ -321,7 +321,7 @@ impl FileLoad {
         self.unfinished = more;
         self.pace
             .spend(content.keys() - self.keys, saving.load_delay);
-        if self.is_taken() {
+        if self.is_consumed() {
             return Some(content);
         }
         self.content = Some(content);
@@ -335,7 +335,11 @@ impl FileLoad {
     }
 
     /// Closes the file and returns the result of its load.
-    pub(super) fn end(self, content: Result<Content, LoadEnd>, outbox: &mut Outbox) -> LoadedFile {
+    pub(super) fn end(
+        self,
+        content: Result<Content, LoadOutcome>,
+        outbox: &mut Outbox,
+    ) -> LoadedFile {
         self.close(outbox);
         LoadedFile {
             path: self.path,
@@ -346,7 +350,7 @@ impl FileLoad {
     }
 }
 
-fn ask(file: FileKey, operation: DiskOperation, step: LoadStep, outbox: &mut Outbox) {
+fn submit(file: FileKey, operation: DiskOperation, step: LoadStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Load { file, step };
     outbox.submit_disk_op(Lane::Load, operation, purpose);
 }

@@ -14,7 +14,7 @@ use shoal_slots::{Instant, Now};
 
 use super::LoadProgress;
 use super::chunks::Chunks;
-use super::probe::Probe;
+use super::probe::Validator;
 use super::rdb::{Accepted, Duplicates, LoadError, RdbLoader};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
@@ -24,11 +24,11 @@ use crate::data_plane::settings::Saving;
 use crate::disk::FileKey;
 
 /// A snapshot of up to this many bytes is buffered and then loaded all at once.
-const SHORT: usize = 1024 * 1024;
+const SMALL_SNAPSHOT_MAX: usize = 1024 * 1024;
 /// The number of buffered bytes at which reading from the primary is paused.
 const WAITING_MAX: usize = 1024 * 1024;
 /// The number of bytes parsed at a time when `key-load-delay` is set.
-const PIECE: usize = 16 * 1024;
+const DELAYED_STEP_LEN: usize = 16 * 1024;
 
 /// The parameters for receiving the snapshot of a full resync, fixed when the transfer starts.
 #[derive(Debug)]
@@ -59,8 +59,8 @@ impl ResyncPlan {
 
     /// Returns whether a snapshot of `len` bytes is small enough to be loaded all at once. Always
     /// `false` if `key-load-delay` is set.
-    const fn is_short(len: usize, saving: &Saving) -> bool {
-        len <= SHORT && saving.load_delay == 0
+    const fn is_small(len: usize, saving: &Saving) -> bool {
+        len <= SMALL_SNAPSHOT_MAX && saving.load_delay == 0
     }
 
     /// Loads a small snapshot into a new keyspace, leaving the live one unchanged.
@@ -106,11 +106,11 @@ pub(crate) enum ResyncStep {
     /// Wait for more input, a disk result or a timer.
     Wait,
     /// Discard the old dataset and its replication history.
-    MakeRoom,
+    DiscardDataset,
     /// Check that these function libraries load, and then call
     /// [`IncomingSnapshot::functions_accepted`]. The number is the byte offset in the snapshot to
     /// report if one fails.
-    TryFunctions(Vec<Bytes>, u64),
+    ValidateFunctions(Vec<Bytes>, u64),
     /// Discard the old dataset and load this file.
     LoadFile(String),
     /// Replace the dataset with the loaded snapshot.
@@ -128,22 +128,22 @@ pub(crate) struct IncomingSnapshot {
     complete: bool,
     /// Received bytes that are not processed yet.
     chunks: Chunks,
-    form: Form,
+    destination: Destination,
 }
 
 /// How the bytes of the incoming snapshot are processed: buffered, parsed, or stored in a file.
 #[derive(Debug)]
-enum Form {
+enum Destination {
     /// The bytes are only buffered, until the RDB header has arrived and it is known whether the
     /// snapshot is small enough to load all at once.
-    Held,
+    Buffered,
     /// The bytes are parsed as they arrive (diskless load).
     Parsed(Box<Parsed>),
     /// The bytes are written to a temporary file, which is loaded afterward.
     Stored(Box<Stored>),
-    /// The snapshot is completely stored in a file. `asked` is whether the caller has been told to
-    /// load that file.
-    InFile { asked: bool },
+    /// The snapshot is completely stored in a file. `load_requested` is whether the caller has been
+    /// asked to load that file.
+    InFile { load_requested: bool },
     /// The snapshot was small, and has been loaded into a new keyspace.
     Loaded(Box<LoadedSnapshot>),
 }
@@ -174,9 +174,9 @@ struct Stored {
 #[derive(Debug)]
 enum Validation {
     /// The snapshot is still small, so its bytes are kept in order to load them all at once.
-    Short(Chunks),
+    Small(Chunks),
     /// A large snapshot is parsed without keeping its keys.
-    Probe(Box<Probe>),
+    Validator(Box<Validator>),
     /// The snapshot was small and has been loaded into a new keyspace, which replaces the dataset
     /// once the temporary file has been renamed.
     Loaded(Box<LoadedSnapshot>),
@@ -189,7 +189,7 @@ impl IncomingSnapshot {
             received: 0,
             complete: false,
             chunks: Chunks::default(),
-            form: Form::Held,
+            destination: Destination::Buffered,
         }
     }
 
@@ -200,39 +200,41 @@ impl IncomingSnapshot {
 
     /// Returns the progress for `INFO persistence` during a diskless load.
     pub(crate) fn load_progress(&self) -> Option<LoadProgress> {
-        let Form::Parsed(parsed) = &self.form else {
+        let Destination::Parsed(parsed) = &self.destination else {
             return None;
         };
         Some(LoadProgress {
             started: self.plan.started,
             total: self.plan.len.unwrap_or(0),
             loaded: self.received,
-            used_mem: parsed.loader.about.used_mem,
+            used_mem: parsed.loader.metadata.used_mem,
         })
     }
 
     /// During a diskless load, returns whether clients may still read the old dataset. Returns
     /// `None` at any other time.
     pub(crate) fn serves_old_data(&self) -> Option<bool> {
-        match &self.form {
-            Form::Parsed(parsed) => Some(parsed.keyspace.is_some() && self.plan.same_history),
+        match &self.destination {
+            Destination::Parsed(parsed) => {
+                Some(parsed.keyspace.is_some() && self.plan.same_history)
+            }
             _ => None,
         }
     }
 
     /// Returns whether more input can be accepted.
     pub(crate) fn has_room(&self) -> bool {
-        match &self.form {
-            Form::Parsed(_) => self.chunks.len() < WAITING_MAX,
-            Form::Stored(stored) => stored.file.has_room(),
-            Form::Held | Form::InFile { .. } | Form::Loaded(_) => true,
+        match &self.destination {
+            Destination::Parsed(_) => self.chunks.len() < WAITING_MAX,
+            Destination::Stored(stored) => stored.file.has_room(),
+            Destination::Buffered | Destination::InFile { .. } | Destination::Loaded(_) => true,
         }
     }
 
-    /// Returns when buffered input can be parsed, if there is any.
+    /// Returns the time at which the buffered input can be parsed, or `None` if there is none.
     pub(crate) fn due(&self, saving: &Saving) -> Option<Instant> {
-        match &self.form {
-            Form::Parsed(parsed) if parsed.unfinished || self.chunks.len() > 0 => {
+        match &self.destination {
+            Destination::Parsed(parsed) if parsed.unfinished || self.chunks.len() > 0 => {
                 Some(parsed.pace.next(saving.load_delay))
             }
             _ => None,
@@ -257,30 +259,32 @@ impl IncomingSnapshot {
         saving: &Saving,
         outbox: &mut Outbox,
     ) -> ResyncStep {
-        if matches!(self.form, Form::Held) {
-            match self.decide(saving, outbox) {
+        if matches!(self.destination, Destination::Buffered) {
+            match self.choose_destination(saving, outbox) {
                 Ok(None) => {}
                 Ok(Some(step)) => return step,
                 Err(error) => return ResyncStep::Fail(error.report()),
             }
         }
-        let step = match &mut self.form {
-            Form::Held => Ok(ResyncStep::Wait),
-            Form::Parsed(_) => self.parse(live, saving, outbox),
-            Form::Stored(_) => self.store(saving, outbox),
-            Form::InFile { asked } => Ok(if core::mem::replace(asked, true) {
-                ResyncStep::Wait
-            } else {
-                ResyncStep::LoadFile(self.plan.target.clone())
-            }),
-            Form::Loaded(_) => Ok(ResyncStep::Complete),
+        let step = match &mut self.destination {
+            Destination::Buffered => Ok(ResyncStep::Wait),
+            Destination::Parsed(_) => self.parse(live, saving, outbox),
+            Destination::Stored(_) => self.store(saving, outbox),
+            Destination::InFile { load_requested } => {
+                Ok(if core::mem::replace(load_requested, true) {
+                    ResyncStep::Wait
+                } else {
+                    ResyncStep::LoadFile(self.plan.target.clone())
+                })
+            }
+            Destination::Loaded(_) => Ok(ResyncStep::Complete),
         };
         step.unwrap_or_else(|error| ResyncStep::Fail(error.report()))
     }
 
     /// Decides whether to store the snapshot in a file, parse it as it arrives, or load it all at
     /// once. Waits for a valid RDB header first, so that garbage cannot destroy the existing data.
-    fn decide(
+    fn choose_destination(
         &mut self,
         saving: &Saving,
         outbox: &mut Outbox,
@@ -293,27 +297,27 @@ impl IncomingSnapshot {
         let mode = self.plan.mode;
         if mode == DisklessLoad::Disabled {
             let (temp_path, target) = (self.plan.temp_path.clone(), self.plan.target.clone());
-            self.form = Form::Stored(Box::new(Stored {
+            self.destination = Destination::Stored(Box::new(Stored {
                 file: SnapshotFile::create(temp_path, Some(target), saving, outbox),
-                validation: Validation::Short(Chunks::default()),
+                validation: Validation::Small(Chunks::default()),
                 validated: false,
                 failure: None,
             }));
-        } else if !ResyncPlan::is_short(self.chunks.len(), saving) {
+        } else if !ResyncPlan::is_small(self.chunks.len(), saving) {
             let swap = mode == DisklessLoad::SwapDb;
-            self.form = Form::Parsed(Box::new(Parsed {
+            self.destination = Destination::Parsed(Box::new(Parsed {
                 keyspace: swap.then(|| self.plan.new_keyspace()),
                 loader: RdbLoader::new(self.plan.accepted, Duplicates::Refused),
                 unfinished: false,
                 pace: Pace::from(outbox.now.instant),
             }));
             if !swap {
-                return Ok(Some(ResyncStep::MakeRoom));
+                return Ok(Some(ResyncStep::DiscardDataset));
             }
             log_loading(outbox);
         } else if self.complete {
             let loaded = self.plan.load_detached(&self.chunks, outbox)?;
-            self.form = Form::Loaded(Box::new(loaded));
+            self.destination = Destination::Loaded(Box::new(loaded));
         }
         Ok(None)
     }
@@ -327,11 +331,11 @@ impl IncomingSnapshot {
     ) -> Result<ResyncStep, LoadError> {
         let delay = saving.load_delay;
         let (piece, budget) = match delay {
-            1.. => (PIECE, 1),
+            1.. => (DELAYED_STEP_LEN, 1),
             _ => (usize::MAX, usize::MAX),
         };
         while let Some(due) = self.due(saving) {
-            let Form::Parsed(parsed) = &mut self.form else {
+            let Destination::Parsed(parsed) = &mut self.destination else {
                 break;
             };
             if due > outbox.now.instant {
@@ -350,7 +354,7 @@ impl IncomingSnapshot {
         if !self.complete {
             return Ok(ResyncStep::Wait);
         }
-        if let Form::Parsed(parsed) = &mut self.form {
+        if let Destination::Parsed(parsed) = &mut self.destination {
             parsed.loader.finish()?;
             parsed.loader.log_lines(outbox);
         }
@@ -359,7 +363,7 @@ impl IncomingSnapshot {
 
     /// Validates the buffered bytes and writes them to the file.
     fn store(&mut self, saving: &Saving, outbox: &mut Outbox) -> Result<ResyncStep, LoadError> {
-        let Form::Stored(stored) = &mut self.form else {
+        let Destination::Stored(stored) = &mut self.destination else {
             return Ok(ResyncStep::Wait);
         };
         if let Some(why) = stored.failure.take() {
@@ -368,15 +372,15 @@ impl IncomingSnapshot {
         while self.chunks.len() > 0 {
             let bytes = self.chunks.take(usize::MAX);
             match &mut stored.validation {
-                Validation::Short(chunks) => {
+                Validation::Small(chunks) => {
                     chunks.push(bytes.clone());
-                    if !ResyncPlan::is_short(chunks.len(), saving) {
-                        let mut probe = Probe::new(self.plan.accepted, self.plan.databases);
+                    if !ResyncPlan::is_small(chunks.len(), saving) {
+                        let mut probe = Validator::new(self.plan.accepted, self.plan.databases);
                         chunks.iter().try_for_each(|bytes| probe.feed(bytes))?;
-                        stored.validation = Validation::Probe(Box::new(probe));
+                        stored.validation = Validation::Validator(Box::new(probe));
                     }
                 }
-                Validation::Probe(probe) => probe.feed(&bytes)?,
+                Validation::Validator(probe) => probe.feed(&bytes)?,
                 Validation::Loaded(_) => {}
             }
             stored.file.write(bytes, outbox);
@@ -386,26 +390,26 @@ impl IncomingSnapshot {
         }
         stored.validated = true;
         let (functions, offset) = match &mut stored.validation {
-            Validation::Short(chunks) => {
+            Validation::Small(chunks) => {
                 let loaded = self.plan.load_detached(chunks, outbox)?;
-                let functions = loaded.loader.about.functions.clone();
+                let functions = loaded.loader.metadata.functions.clone();
                 let offset = loaded.loader.offset();
                 stored.validation = Validation::Loaded(Box::new(loaded));
                 (functions, offset)
             }
-            Validation::Probe(probe) => {
+            Validation::Validator(probe) => {
                 probe.finish()?;
                 (core::mem::take(&mut probe.functions), probe.offset())
             }
             Validation::Loaded(_) => return Ok(ResyncStep::Wait),
         };
-        Ok(ResyncStep::TryFunctions(functions, offset))
+        Ok(ResyncStep::ValidateFunctions(functions, offset))
     }
 
     /// Starts the final fsync and rename of the snapshot file. Called after the caller has checked
     /// that the snapshot's function libraries load.
     pub(crate) fn functions_accepted(&self, outbox: &mut Outbox) {
-        if let Form::Stored(stored) = &self.form {
+        if let Destination::Stored(stored) = &self.destination {
             stored.file.finish(outbox);
         }
     }
@@ -418,7 +422,7 @@ impl IncomingSnapshot {
         result: &DiskResult,
         outbox: &mut Outbox,
     ) -> bool {
-        let Form::Stored(stored) = &mut self.form else {
+        let Destination::Stored(stored) = &mut self.destination else {
             return false;
         };
         if !stored.file.is(file) {
@@ -433,13 +437,15 @@ impl IncomingSnapshot {
             stored.failure = Some(format!("the DB dump file cannot be written: {error}"));
         } else if stored.file.step_done(step, outbox) {
             let validation =
-                core::mem::replace(&mut stored.validation, Validation::Short(Chunks::default()));
-            self.form = match validation {
+                core::mem::replace(&mut stored.validation, Validation::Small(Chunks::default()));
+            self.destination = match validation {
                 Validation::Loaded(mut loaded) => {
                     loaded.file = Some(self.plan.target.clone());
-                    Form::Loaded(loaded)
+                    Destination::Loaded(loaded)
                 }
-                Validation::Short(_) | Validation::Probe(_) => Form::InFile { asked: false },
+                Validation::Small(_) | Validation::Validator(_) => Destination::InFile {
+                    load_requested: false,
+                },
             };
         }
         true
@@ -447,23 +453,23 @@ impl IncomingSnapshot {
 
     /// Returns the RDB loader, unless the snapshot is loaded from a file.
     pub(crate) fn loader(&mut self) -> Option<&mut RdbLoader> {
-        match &mut self.form {
-            Form::Parsed(parsed) => Some(&mut parsed.loader),
-            Form::Loaded(loaded) => Some(&mut loaded.loader),
+        match &mut self.destination {
+            Destination::Parsed(parsed) => Some(&mut parsed.loader),
+            Destination::Loaded(loaded) => Some(&mut loaded.loader),
             _ => None,
         }
     }
 
     /// Returns the loaded data. The snapshot must be complete.
     pub(crate) fn into_loaded(self) -> Option<LoadedSnapshot> {
-        match self.form {
-            Form::Parsed(parsed) => Some(LoadedSnapshot {
+        match self.destination {
+            Destination::Parsed(parsed) => Some(LoadedSnapshot {
                 keyspace: parsed.keyspace,
                 loader: parsed.loader,
                 streamed: true,
                 file: None,
             }),
-            Form::Loaded(loaded) => Some(*loaded),
+            Destination::Loaded(loaded) => Some(*loaded),
             _ => None,
         }
     }
@@ -471,8 +477,8 @@ impl IncomingSnapshot {
     /// Logs `why` and discards the incoming snapshot. Returns `true` if the `live` keyspace may
     /// contain part of the snapshot instead of the old data, so that the caller must flush it.
     pub(crate) fn discard(self, why: &str, live: &mut Keyspace, outbox: &mut Outbox) -> bool {
-        let why = match &self.form {
-            Form::Parsed(parsed) => {
+        let why = match &self.destination {
+            Destination::Parsed(parsed) => {
                 let offset = parsed.loader.offset();
                 format!("Internal error in RDB reading offset {offset}: {why}")
             }
@@ -481,14 +487,14 @@ impl IncomingSnapshot {
         outbox.log(LogLevel::Warning, why);
         let text = "Failed trying to load the MASTER synchronization DB, check server logs.";
         outbox.log(LogLevel::Warning, text);
-        match self.form {
-            Form::Held | Form::Loaded(_) => false,
-            Form::InFile { .. } => true,
-            Form::Stored(stored) => {
+        match self.destination {
+            Destination::Buffered | Destination::Loaded(_) => false,
+            Destination::InFile { .. } => true,
+            Destination::Stored(stored) => {
                 stored.file.discard(outbox);
                 false
             }
-            Form::Parsed(parsed) => {
+            Destination::Parsed(parsed) => {
                 let Some(keyspace) = parsed.keyspace else {
                     return true;
                 };

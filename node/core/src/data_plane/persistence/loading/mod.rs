@@ -26,7 +26,7 @@ use crate::data_plane::{DataEvent, DataPlane, PrimaryLink};
 use crate::disk::FileKey;
 use file::FileLoad;
 pub(crate) use file::{
-    Content, LoadEnd, LoadFor, LoadProgress, LoadStep, LoadedFile, LoadedPart, Piece,
+    Content, LoadChunk, LoadFor, LoadOutcome, LoadProgress, LoadStep, LoadedFile, LoadedPart,
 };
 pub(crate) use incoming::IncomingSnapshot;
 pub(crate) use rdb::{Accepted, Duplicates, LoadCounts, LoadError, RdbLoader};
@@ -34,7 +34,7 @@ pub(crate) use resync::FullResync;
 pub(crate) use startup::slots_with_keys;
 
 /// Files up to this size, in bytes, are loaded before the node accepts clients.
-const SHORT: u64 = 1024 * 1024;
+const SMALL_FILE_MAX: u64 = 1024 * 1024;
 
 /// The startup state, the file being loaded, and the key counts of the last load.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ pub(crate) struct Loading {
     file: Option<Box<FileLoad>>,
     /// Whether startup is in progress. The link to a primary is not connected until it ends.
     starting: bool,
-    /// Whether the driver has been told to accept client connections.
+    /// Whether the I/O driver has been asked to accept client connections.
     serving: bool,
     /// Whether startup is waiting to learn if this cluster node is a primary or a replica. The
     /// control plane reports that with its first cluster view.
@@ -75,7 +75,7 @@ impl Loading {
         self.starting || self.file.is_some()
     }
 
-    /// Asks the driver to start accepting clients, unless it already does.
+    /// Asks the I/O driver to start accepting clients, unless it already does.
     pub(crate) fn accept_clients(&mut self, outbox: &mut Outbox) {
         if !core::mem::replace(&mut self.serving, true) {
             outbox.push(DataEvent::Serve);
@@ -122,25 +122,25 @@ impl Loading {
         self.open(path, purpose, content, LoadedPart::default(), outbox);
     }
 
-    /// Returns when the load can continue, or `None` while it waits for the disk.
+    /// Returns the time at which the load can continue, or `None` while it waits for the disk.
     pub(crate) fn due(&self, saving: &Saving) -> Option<Instant> {
         self.file.as_ref()?.due(saving)
     }
 
     /// Returns the next bytes of the file together with its parser, if a load step is due. The
-    /// caller parses them and then calls [`Self::piece_loaded`].
-    pub(crate) fn next_piece(&mut self, now: Instant, saving: &Saving) -> Option<Piece> {
+    /// caller parses them and then calls [`Self::chunk_loaded`].
+    pub(crate) fn next_chunk(&mut self, now: Instant, saving: &Saving) -> Option<LoadChunk> {
         self.due(saving).filter(|due| *due <= now)?;
-        self.file.as_mut()?.next_piece(saving)
+        self.file.as_mut()?.next_chunk(saving)
     }
 
     /// Takes the parser back after a load step. `more` is the result of the step, where `Ok(true)`
     /// means that the parser still has buffered input. Returns the file if its load has finished or
     /// failed.
-    pub(crate) fn piece_loaded(
+    pub(crate) fn chunk_loaded(
         &mut self,
         content: Content,
-        more: Result<bool, LoadEnd>,
+        more: Result<bool, LoadOutcome>,
         saving: &Saving,
         outbox: &mut Outbox,
     ) -> Option<LoadedFile> {
@@ -168,7 +168,7 @@ impl Loading {
         if let Err(end) = file.step_done(step, result, outbox) {
             return Some(self.file.take()?.end(Err(end), outbox));
         }
-        if step == LoadStep::Opened && (file.total() > SHORT || saving.load_delay != 0) {
+        if step == LoadStep::Opened && (file.total() > SMALL_FILE_MAX || saving.load_delay != 0) {
             self.accept_clients(outbox);
         }
         None

@@ -7,7 +7,7 @@ use super::rdb::{Accepted, LoadError, writer_of};
 
 /// A streaming RDB validator.
 #[derive(Debug)]
-pub(super) struct Probe {
+pub(super) struct Validator {
     reader: Reader,
     databases: usize,
     /// The name and version of the server that wrote the payload.
@@ -16,7 +16,7 @@ pub(super) struct Probe {
     pub(super) functions: Vec<Bytes>,
 }
 
-impl Probe {
+impl Validator {
     pub(super) fn new(accepted: Accepted, databases: usize) -> Self {
         Self {
             reader: accepted.reader(),

@@ -26,7 +26,7 @@ pub(crate) enum Duplicates {
 pub(crate) struct Accepted {
     pub(crate) limits: Limits,
     /// `rdb-skip-unknown`: skips unsupported values instead of failing the load.
-    pub(crate) without_unknown: bool,
+    pub(crate) skip_unknown: bool,
 }
 
 impl Accepted {
@@ -37,13 +37,13 @@ impl Accepted {
         limits.verify_checksum = settings.saving.checksum;
         Self {
             limits,
-            without_unknown: config.rdb_skip_unknown(),
+            skip_unknown: config.rdb_skip_unknown(),
         }
     }
 
     pub(crate) fn reader(self) -> Reader {
         let mut reader = Reader::new(self.limits);
-        if self.without_unknown {
+        if self.skip_unknown {
             reader.leave_out_unknown();
         }
         reader
@@ -58,14 +58,14 @@ pub(crate) enum LoadError {
     Damaged(#[from] RdbError),
     /// A value has an unsupported type, for example from a newer server.
     #[error("at offset {}: the value of key '{}' cannot be loaded: {}{writer}", .error.offset, .key.escape_ascii(), .error.kind)]
-    Foreign {
+    Unsupported {
         error: RdbError,
         key: Bytes,
         /// The server that wrote the data, in parentheses, or empty if unknown.
         writer: String,
     },
     /// A database number is out of range.
-    #[error("at offset {offset}: keys of database {db}, and there are only {databases}")]
+    #[error("at offset {offset}: the data uses database {db}, but 'databases' is only {databases}")]
     NoSuchDatabase {
         offset: u64,
         db: usize,
@@ -79,7 +79,7 @@ pub(crate) enum LoadError {
     #[error("before offset {offset}: Failed loading library, {reason}")]
     Function { offset: u64, reason: String },
     /// The keyspace rejects a value as invalid.
-    #[error("at offset {offset}: the value of key '{}' in DB {db} is damaged", .key.escape_ascii())]
+    #[error("at offset {offset}: the value of key '{}' in DB {db} is corrupt", .key.escape_ascii())]
     Value { offset: u64, db: usize, key: Bytes },
 }
 
@@ -87,7 +87,7 @@ impl LoadError {
     /// Converts a parser error. `writer` is the server name and version from the AUX fields.
     pub(crate) fn of(error: RdbError, reader: &Reader, writer: &str) -> Self {
         match reader.refused_key() {
-            Some(key) if error.kind.is_lack() => Self::Foreign {
+            Some(key) if error.kind.is_lack() => Self::Unsupported {
                 error,
                 key: key.clone(),
                 writer: written_by(writer),
@@ -99,7 +99,7 @@ impl LoadError {
     /// Returns the module's name if the error is caused by module data.
     const fn module(&self) -> Option<ModuleName> {
         match self {
-            Self::Damaged(error) | Self::Foreign { error, .. } => match error.kind {
+            Self::Damaged(error) | Self::Unsupported { error, .. } => match error.kind {
                 RdbErrorKind::Module(name) => Some(name),
                 _ => None,
             },
@@ -112,7 +112,7 @@ impl LoadError {
     pub(crate) fn report(&self) -> String {
         let module = self.module();
         match (self, module) {
-            (Self::Foreign { key, writer, .. }, Some(name)) => format!(
+            (Self::Unsupported { key, writer, .. }, Some(name)) => format!(
                 "It contains module data I can't load: no matching module '{name}' for key '{}'{writer}",
                 key.escape_ascii()
             ),
@@ -172,7 +172,7 @@ pub(crate) struct Metadata {
     pub(crate) used_mem: u64,
     /// The source code of the function libraries that are parsed but not yet loaded.
     pub(crate) functions: Vec<Bytes>,
-    /// The primary's migrating and importing slots, in Valkey's format.
+    /// The primary's migrating and importing slots, from Valkey's `cluster-slot-states` AUX field.
     pub(crate) open_slots: Vec<u8>,
     /// Pending messages for the server log.
     lines: Vec<(LogLevel, String)>,
@@ -206,7 +206,7 @@ pub(crate) struct RdbLoader {
     /// The selected database.
     db: usize,
     duplicates: Duplicates,
-    pub(crate) about: Metadata,
+    pub(crate) metadata: Metadata,
     pub(crate) counts: LoadCounts,
     /// The keys that were skipped because they had expired, with their databases. A replica that
     /// does a partial resync from the file's offset still has them, so their deletion must be
@@ -236,7 +236,7 @@ impl RdbLoader {
             prefetched: Prefetched::default(),
             db: 0,
             duplicates,
-            about: Metadata::default(),
+            metadata: Metadata::default(),
             counts: LoadCounts::default(),
             expired: Vec::new(),
             ended: false,
@@ -265,7 +265,8 @@ impl RdbLoader {
             drop(items);
             self.prefetched = prefetched;
             taken?;
-            let more = read.map_err(|error| LoadError::of(error, &self.reader, &self.about.writer));
+            let more =
+                read.map_err(|error| LoadError::of(error, &self.reader, &self.metadata.writer));
             if !more? {
                 return Ok(false);
             }
@@ -299,7 +300,7 @@ impl RdbLoader {
         };
         let left_out = match self.counts.left_out {
             0 => String::new(),
-            n => format!(", keys left out: {n}"),
+            n => format!(", unsupported keys skipped: {n}"),
         };
         let text = format!(
             "Done loading RDB, keys loaded: {loaded}, keys expired: {expired}{empty}{left_out}."
@@ -316,7 +317,7 @@ impl RdbLoader {
         } = read;
         match item {
             Item::Aux { name, value } => self.handle_aux(&name, &value, now),
-            Item::Function(source) => self.about.functions.push(source),
+            Item::Function(source) => self.metadata.functions.push(source),
             Item::SelectDb(db) => {
                 self.db = db as usize;
                 let databases = keyspace.database_count();
@@ -352,7 +353,8 @@ impl RdbLoader {
             }
             Item::Recounted { key, said } => {
                 let text = format!(
-                    "The stream '{}' says that it has {said} entries, which is wrong: they were counted anew",
+                    "The stream '{}' has a wrong stored length of {said} entries. Using the \
+                     actual number of entries instead.",
                     key.escape_ascii()
                 );
                 self.log(LogLevel::Notice, text);
@@ -363,10 +365,10 @@ impl RdbLoader {
                         self.counts.left_out += 1;
                         format!("key '{}' in DB {}", key.escape_ascii(), self.db)
                     }
-                    None => "what a module said".to_owned(),
+                    None => "module auxiliary data".to_owned(),
                 };
-                let writer = written_by(&self.about.writer);
-                self.log(LogLevel::Warning, format!("Left out {what}: {why}{writer}"));
+                let writer = written_by(&self.metadata.writer);
+                self.log(LogLevel::Warning, format!("Skipped {what}: {why}{writer}"));
             }
             Item::Eof(checksum) => {
                 self.ended = true;
@@ -384,7 +386,7 @@ impl RdbLoader {
         match loaded {
             Loaded::Expired => {
                 self.counts.expired += 1;
-                if self.about.history().is_some() {
+                if self.metadata.history().is_some() {
                     self.expired.push((self.db, Bytes::copy_from_slice(&key)));
                 }
             }
@@ -412,25 +414,25 @@ impl RdbLoader {
         let number = || text.parse::<u64>().ok();
         match name.to_ascii_lowercase().as_slice() {
             b"repl-stream-db" => {
-                self.about.stream_db = number().and_then(|db| u32::try_from(db).ok());
+                self.metadata.stream_db = number().and_then(|db| u32::try_from(db).ok());
             }
-            b"repl-id" => self.about.replid = ReplId::parse(value).ok(),
-            b"repl-offset" => self.about.offset = number(),
-            b"cluster-slot-states" => self.about.open_slots = value.to_vec(),
+            b"repl-id" => self.metadata.replid = ReplId::parse(value).ok(),
+            b"repl-offset" => self.metadata.offset = number(),
+            b"cluster-slot-states" => self.metadata.open_slots = value.to_vec(),
             b"redis-ver" | b"valkey-ver" => {
-                self.about.writer = writer_of(name, value);
+                self.metadata.writer = writer_of(name, value);
                 let text = format!("Loading RDB produced by version {text}");
                 self.log(LogLevel::Notice, text);
             }
             b"ctime" => {
                 let now = now.unix_micros / 1_000_000;
-                self.about.created = text.parse().ok();
+                self.metadata.created = text.parse().ok();
                 let age = now.saturating_sub(number().unwrap_or(0));
                 self.log(LogLevel::Notice, format!("RDB age {age} seconds"));
             }
             b"used-mem" => {
-                self.about.used_mem = number().unwrap_or(0);
-                let megabytes = self.about.used_mem as f64 / f64::from(1 << 20);
+                self.metadata.used_mem = number().unwrap_or(0);
+                let megabytes = self.metadata.used_mem as f64 / f64::from(1 << 20);
                 let text = format!("RDB memory usage when created {megabytes:.2} Mb");
                 self.log(LogLevel::Notice, text);
             }
@@ -448,8 +450,8 @@ impl RdbLoader {
     fn log(&mut self, level: LogLevel, text: String) {
         // Limit the log messages, because a file could cause one for every key.
         const LINES_MAX: usize = 100;
-        if self.about.lines.len() < LINES_MAX {
-            self.about.lines.push((level, text));
+        if self.metadata.lines.len() < LINES_MAX {
+            self.metadata.lines.push((level, text));
         }
     }
 
@@ -460,7 +462,7 @@ impl RdbLoader {
         outbox: &mut Outbox,
     ) -> Result<(), LoadError> {
         let (replace, offset) = (self.duplicates == Duplicates::Replace, self.offset());
-        for source in core::mem::take(&mut self.about.functions) {
+        for source in core::mem::take(&mut self.metadata.functions) {
             functions
                 .load(&source, replace, outbox)
                 .map_err(|reason| LoadError::Function { offset, reason })?;
@@ -470,7 +472,7 @@ impl RdbLoader {
 
     /// Writes the pending messages to the server log.
     pub(crate) fn log_lines(&mut self, outbox: &mut Outbox) {
-        for (level, text) in self.about.lines.drain(..) {
+        for (level, text) in self.metadata.lines.drain(..) {
             outbox.log(level, text);
         }
     }

@@ -4,8 +4,8 @@ use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
 use shoal_resp::Args;
 
 use crate::data_plane::execution::MAY_WRITE;
-use crate::data_plane::persistence::aof::{Aof, AofDamage, AofEnd, AofItem, AofLoader};
-use crate::data_plane::replication::unapplied::{OnError, Unapplied};
+use crate::data_plane::persistence::aof::{Aof, AofItem, AofLoadError, AofLoader, AofOutcome};
+use crate::data_plane::replication::unapplied::{ApplyError, OnError};
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, Outbox};
 
 /// Only this many failed commands are logged individually when the AOF is replayed.
@@ -22,16 +22,16 @@ impl DataPlane {
         loader: &mut AofLoader,
         bytes: &[u8],
         budget: usize,
-    ) -> Result<bool, AofEnd> {
+    ) -> Result<bool, AofOutcome> {
         loader.feed(bytes, &mut self.outbox);
         if let Some(rdb) = loader.snapshot() {
             let (keyspace, functions) = (&mut self.keyspace, &mut self.scripts.functions);
             let loaded = rdb.load(keyspace, functions, budget, &mut self.outbox);
-            let more = loaded.map_err(AofDamage::Snapshot)?;
+            let more = loaded.map_err(AofLoadError::Snapshot)?;
             if !rdb.has_ended() {
                 return Ok(more);
             }
-            rdb.finish().map_err(AofDamage::Snapshot)?;
+            rdb.finish().map_err(AofLoadError::Snapshot)?;
             rdb.log_lines(&mut self.outbox);
             loader.end_snapshot(&mut self.outbox);
         }
@@ -43,7 +43,7 @@ impl DataPlane {
         &mut self,
         loader: &mut AofLoader,
         budget: usize,
-    ) -> Result<bool, AofDamage> {
+    ) -> Result<bool, AofLoadError> {
         for _ in 0..budget {
             if self.scripts.is_suspended() {
                 return Ok(true);
@@ -60,7 +60,7 @@ impl DataPlane {
     /// Executes one command from the AOF. Returns an error, which aborts the load, if the command
     /// is unknown or is a write command that cannot be executed from the AOF. Other failures are
     /// only logged.
-    fn replay(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), AofDamage> {
+    fn replay(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), AofLoadError> {
         let commands = self.stats.commands;
         let essential = match self.names.resolve(args) {
             Ok(spec) => {
@@ -79,7 +79,7 @@ impl DataPlane {
         };
         let name = args.first().unwrap_or_default().escape_ascii().to_string();
         if essential {
-            return Err(AofDamage::Unknown { name, offset });
+            return Err(AofLoadError::Unknown { name, offset });
         }
         let (aof, outbox) = (&mut self.aof, &mut self.outbox);
         report_unapplied(&name, &error, offset, self.settings.on_error, aof, outbox);
@@ -90,14 +90,17 @@ impl DataPlane {
 /// Logs that a command from the AOF failed, and applies `propagation-error-behavior`.
 fn report_unapplied(
     name: &str,
-    error: &Unapplied,
+    error: &ApplyError,
     offset: u64,
     on_error: OnError,
     aof: &mut Aof,
     outbox: &mut Outbox,
 ) {
     if !error.implies_divergence() {
-        let text = format!("The command '{name}' of the append only file failed again: {error}");
+        let text = format!(
+            "The command '{name}' in the append only file failed, which does not \
+            imply missing data: {error}"
+        );
         return outbox.log(LogLevel::Debug, text);
     }
     let (file, count) = aof.count_unapplied();

@@ -102,8 +102,8 @@ impl FullResync<'_> {
             let (saving, outbox) = (&self.settings.saving, &mut *self.outbox);
             match incoming.advance(self.keyspace, saving, outbox) {
                 ResyncStep::Wait => return,
-                ResyncStep::MakeRoom => self.discard_dataset(),
-                ResyncStep::TryFunctions(sources, offset) => {
+                ResyncStep::DiscardDataset => self.discard_dataset(),
+                ResyncStep::ValidateFunctions(sources, offset) => {
                     match self.scripts.functions.try_all(&sources, outbox) {
                         Ok(()) => incoming.functions_accepted(outbox),
                         Err(reason) => {
@@ -217,8 +217,8 @@ impl FullResync<'_> {
     pub(super) fn finish(&mut self, loader: &mut RdbLoader) {
         if let Some(link) = &mut self.upstream {
             link.incoming = None;
-            link.is_partial = loader.counts.left_out > 0;
-            let created = loader.about.created;
+            link.has_skipped_keys = loader.counts.left_out > 0;
+            let created = loader.metadata.created;
             if let Some(text) = created.and_then(|created| link.compare_clocks(created)) {
                 self.outbox.log(LogLevel::Warning, text);
             }
@@ -229,13 +229,13 @@ impl FullResync<'_> {
             return;
         };
         link.link
-            .snapshot_loaded(self.outbox.now, loader.about.stream_db);
+            .snapshot_loaded(self.outbox.now, loader.metadata.stream_db);
         // The primary's replication ID cannot be adopted in two cases: the legacy `SYNC` does not
         // report it, and a dataset with skipped keys differs from the primary's. Use a random ID
         // then, so that neither a sub-replica nor this node after a restart can do a partial resync
         // from it.
         let history = match link.link.history() {
-            Some(history) if !link.is_partial => history,
+            Some(history) if !link.has_skipped_keys => history,
             known => History {
                 replid: ReplId::random(self.rng),
                 offset: known.map_or_else(|| self.primary.offset(), |known| known.offset),
@@ -246,7 +246,7 @@ impl FullResync<'_> {
             // A Valkey primary lists its migrating and importing slots in the RDB file, so pass
             // them on to the control plane. Other primaries send them in the replication stream.
             self.outbox.send_to_control(ToControl::Copied);
-            for args in open_slots(&core::mem::take(&mut loader.about.open_slots)) {
+            for args in open_slots(&core::mem::take(&mut loader.metadata.open_slots)) {
                 self.outbox.send_to_control(ToControl::SlotChange { args });
             }
         }
@@ -266,7 +266,9 @@ impl FullResync<'_> {
     pub(super) fn fail(&mut self, why: &str) {
         self.abort(why);
         if let Some(link) = &mut self.upstream {
-            link.failure = Some(format!("The copy of the primary cannot be loaded: {why}"));
+            link.failure = Some(format!(
+                "Cannot load the full resync snapshot from the primary: {why}"
+            ));
             link.link.snapshot_failed(self.outbox.now);
         }
     }

@@ -5,8 +5,8 @@ use shoal_keyspace::Keyspace;
 use shoal_slots::{Slot, SlotSet};
 
 use super::{
-    Accepted, Content, Duplicates, FullResync, LoadEnd, LoadFor, LoadState, LoadedFile, Piece,
-    RdbLoader,
+    Accepted, Content, Duplicates, FullResync, LoadChunk, LoadFor, LoadOutcome, LoadState,
+    LoadedFile, RdbLoader,
 };
 use crate::data_plane::persistence::files::rdb_path;
 use crate::data_plane::persistence::snapshots::ReloadOptions;
@@ -47,10 +47,10 @@ impl DataPlane {
             return;
         }
         let now = self.outbox.now;
-        let Some(piece) = self.loading.next_piece(now.instant, &self.settings.saving) else {
+        let Some(piece) = self.loading.next_chunk(now.instant, &self.settings.saving) else {
             return;
         };
-        let Piece {
+        let LoadChunk {
             mut content,
             bytes,
             budget,
@@ -61,14 +61,14 @@ impl DataPlane {
                 let (keyspace, functions) = (&mut self.keyspace, &mut self.scripts.functions);
                 loader
                     .load(keyspace, functions, budget, &mut self.outbox)
-                    .map_err(LoadEnd::Damaged)
+                    .map_err(LoadOutcome::Damaged)
             }
             Content::Aof(loader) => self
                 .replay_chunk(loader, &bytes, budget)
-                .map_err(LoadEnd::Aof),
+                .map_err(LoadOutcome::Aof),
         };
         let (saving, outbox) = (&self.settings.saving, &mut self.outbox);
-        if let Some(file) = self.loading.piece_loaded(content, more, saving, outbox) {
+        if let Some(file) = self.loading.chunk_loaded(content, more, saving, outbox) {
             self.file_loaded(file);
         }
     }
@@ -80,27 +80,27 @@ impl DataPlane {
                 let finished = loader.finish();
                 loader.log_lines(&mut self.outbox);
                 match finished {
-                    Ok(()) => LoadEnd::Done(loader),
-                    Err(error) => LoadEnd::Damaged(error),
+                    Ok(()) => LoadOutcome::Done(loader),
+                    Err(error) => LoadOutcome::Damaged(error),
                 }
             }
             Ok(Content::Aof(mut loader)) => {
                 loader.begin_commands();
                 let replayed = self.replay_commands(&mut loader, usize::MAX);
-                LoadEnd::Aof(replayed.map_or_else(Into::into, |_| loader.finish()))
+                LoadOutcome::Aof(replayed.map_or_else(Into::into, |_| loader.finish()))
             }
             Err(end) => end,
         };
         self.watch_memory();
         match (file.purpose, end) {
             (LoadFor::Aof, end) => self.aof.file_ended(end, file.took, &mut self.outbox),
-            (LoadFor::Start, LoadEnd::Missing) => {
+            (LoadFor::Start, LoadOutcome::Missing) => {
                 let timeout = self.settings.lost_data_timeout;
                 self.lost_data
                     .note_empty_start(&self.view, timeout, &mut self.outbox);
                 self.begin_service(None);
             }
-            (LoadFor::Start, LoadEnd::Done(loader)) => {
+            (LoadFor::Start, LoadOutcome::Done(loader)) => {
                 let seconds = file.took.as_secs_f64();
                 let text = format!("DB loaded from disk: {seconds:.3} seconds");
                 self.outbox.log(LogLevel::Notice, text);
@@ -110,7 +110,7 @@ impl DataPlane {
                 end.log_failure(&file.path, &mut self.outbox);
                 self.outbox.fatal(end.fatal_message());
             }
-            (LoadFor::Reload(ticket), LoadEnd::Done(_)) => {
+            (LoadFor::Reload(ticket), LoadOutcome::Done(_)) => {
                 let text = "DB reloaded by DEBUG RELOAD";
                 self.outbox.log(LogLevel::Notice, text);
                 self.outbox.answer(ticket, "+OK\r\n");
@@ -123,7 +123,7 @@ impl DataPlane {
             (LoadFor::Primary, end) => {
                 let mut resync = FullResync::of(self);
                 resync.remove_file(file.path.clone());
-                if let LoadEnd::Done(mut loader) = end {
+                if let LoadOutcome::Done(mut loader) = end {
                     resync.finish(&mut loader);
                 } else {
                     end.log_failure(&file.path, resync.outbox);
@@ -141,7 +141,7 @@ impl DataPlane {
         self.watch_memory();
         let history = loader
             .as_ref()
-            .and_then(|loader| Some((loader.about.history()?, loader.about.stream_db?)));
+            .and_then(|loader| Some((loader.metadata.history()?, loader.metadata.stream_db?)));
         if let Some((history, stream_db)) = history {
             // Restore the replication ID and offset from the RDB file. They allow a partial resync
             // both for this node's replicas and from its primary.
@@ -176,7 +176,7 @@ impl DataPlane {
         self.outbox.send_to_control(ToControl::Heartbeat);
         self.loading.accept_clients(&mut self.outbox);
         self.aof
-            .check_unread(rdb_path(&self.config), &mut self.outbox);
+            .check_ignored_files(rdb_path(&self.config), &mut self.outbox);
     }
 }
 

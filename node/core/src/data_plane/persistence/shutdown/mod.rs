@@ -3,7 +3,7 @@
 //! Writes are paused from the request on, so that every acknowledged write reaches the final file
 //! and the replicas. If saving fails, the shutdown is canceled.
 //!
-//! `SHUTDOWN FAILOVER` tells the first caught-up replica to start an election, with Valkey 9's
+//! `SHUTDOWN FAILOVER` instructs the first caught-up replica to start an election, with Valkey 9's
 //! `CLUSTER FAILOVER FORCE REPLICAID id`. That command is the last one in the replication stream,
 //! so no acknowledged write can be lost. Once this node has been demoted, paused clients are
 //! redirected and the process exits.
@@ -31,17 +31,17 @@ const NO_CANDIDATE: &str = "Unable to find a replica to perform an auto failover
 pub(crate) struct Shutdown {
     /// A shutdown request, for example from a signal, that is acted on at the next cron tick.
     wanted: Option<ShutdownRequest>,
-    ending: Option<Ending>,
+    active: Option<ActiveShutdown>,
 }
 
 #[derive(Debug)]
-struct Ending {
+struct ActiveShutdown {
     request: ShutdownRequest,
     /// The replication offset at which writes were paused, which replicas must reach.
     end: ReplOffset,
     stage: Stage,
-    /// Whether `SHUTDOWN ABORT` arrived after a replica was told to fail over. Writes stay paused
-    /// until that replica is promoted or its election times out.
+    /// Whether `SHUTDOWN ABORT` arrived after a replica was instructed to fail over. Writes stay
+    /// paused until that replica is promoted or its election times out.
     aborted: bool,
 }
 
@@ -50,7 +50,7 @@ enum Stage {
     /// Waiting for replicas to catch up, until this deadline.
     Waiting(Instant),
     /// Waiting for the chosen replica's election, until this deadline.
-    HandingOver(Instant),
+    FailingOver(Instant),
     Saving,
 }
 
@@ -59,7 +59,7 @@ enum Stage {
 pub(crate) enum ShutdownStep {
     /// Wait for an event or a timeout.
     Wait,
-    /// Order this replica to start an election.
+    /// Instruct this replica to start an election.
     OrderFailover(NodeId, ReplicaKey),
     /// A replica was promoted: redirect the paused clients, then save.
     TakenOver,
@@ -92,15 +92,15 @@ impl Shutdown {
     }
 
     pub(crate) const fn has_begun(&self) -> bool {
-        self.ending.is_some()
+        self.active.is_some()
     }
 
-    /// Returns whether a replica has been ordered to start an election.
+    /// Returns whether a replica has been instructed to start an election.
     pub(crate) const fn is_handing_over(&self) -> bool {
         matches!(
-            self.ending,
-            Some(Ending {
-                stage: Stage::HandingOver(_),
+            self.active,
+            Some(ActiveShutdown {
+                stage: Stage::FailingOver(_),
                 ..
             })
         )
@@ -123,7 +123,7 @@ impl Shutdown {
             request.failover = false;
         }
         let timeout = if request.now { Duration::ZERO } else { timeout };
-        self.ending = Some(Ending {
+        self.active = Some(ActiveShutdown {
             request,
             end: primary.offset(),
             stage: Stage::Waiting(outbox.now.instant + timeout),
@@ -133,15 +133,15 @@ impl Shutdown {
 
     /// Returns the deadline of the current wait for replicas.
     pub(crate) fn due(&self) -> Option<Instant> {
-        match self.ending.as_ref()?.stage {
-            Stage::Waiting(until) | Stage::HandingOver(until) => Some(until),
+        match self.active.as_ref()?.stage {
+            Stage::Waiting(until) | Stage::FailingOver(until) => Some(until),
             Stage::Saving => None,
         }
     }
 
     /// Returns the next shutdown step, which is `Wait` until the replicas have caught up, one has
-    /// been promoted, or the deadline has passed. `may_fail_over` is whether a replica can be told
-    /// to fail over now. It is ignored after the deadline.
+    /// been promoted, or the deadline has passed. `may_fail_over` is whether a replica can be
+    /// instructed to fail over now. It is ignored after the deadline.
     pub(crate) fn poll(
         &mut self,
         primary: &Primary,
@@ -150,11 +150,11 @@ impl Shutdown {
         outbox: &mut Outbox,
     ) -> ShutdownStep {
         let now = outbox.now.instant;
-        let (Some(until), Some(ending)) = (self.due(), &mut self.ending) else {
+        let (Some(until), Some(active)) = (self.due(), &mut self.active) else {
             return ShutdownStep::Wait;
         };
-        let (over, end) = (until <= now, ending.end);
-        if !ending.request.failover {
+        let (over, end) = (until <= now, active.end);
+        if !active.request.failover {
             let caught_up = is_replica || primary.replicas().all(|info| info.acked >= end);
             return if over || caught_up {
                 ShutdownStep::Save
@@ -166,7 +166,7 @@ impl Shutdown {
             outbox.log(LogLevel::Notice, "A replica has taken over.");
             return ShutdownStep::TakenOver;
         }
-        if matches!(ending.stage, Stage::HandingOver(_)) {
+        if matches!(active.stage, Stage::FailingOver(_)) {
             if !over {
                 return ShutdownStep::Wait;
             }
@@ -179,7 +179,7 @@ impl Shutdown {
         }
         match failover_candidates(primary).max_by_key(|(_, info)| info.acked) {
             Some((id, info)) if over || info.acked >= end => {
-                ending.stage = Stage::HandingOver(now + ELECTION_MAX);
+                active.stage = Stage::FailingOver(now + ELECTION_MAX);
                 ShutdownStep::OrderFailover(id, info.key)
             }
             Some(_) => ShutdownStep::Wait,
@@ -200,16 +200,16 @@ impl Shutdown {
         addresses: &[String],
         outbox: &mut Outbox,
     ) -> ShutdownStep {
-        let Some(ending) = &mut self.ending else {
+        let Some(active) = &mut self.active else {
             return ShutdownStep::Wait;
         };
-        if ending.aborted {
+        if active.aborted {
             return self.resume();
         }
-        ending.stage = Stage::Saving;
+        active.stage = Stage::Saving;
         let mut good = 0;
         for (info, address) in primary.replicas().zip(addresses) {
-            if info.acked >= ending.end {
+            if info.acked >= active.end {
                 good += 1;
                 continue;
             }
@@ -220,7 +220,7 @@ impl Shutdown {
             let text = format!(
                 "Lagging replica {address}:{} reported offset {} behind master, lag={lag}, state={}.",
                 info.port,
-                ending.end.0.saturating_sub(info.acked.0),
+                active.end.0.saturating_sub(info.acked.0),
                 info.state,
             );
             outbox.log(LogLevel::Notice, text);
@@ -231,22 +231,22 @@ impl Shutdown {
             outbox.log(LogLevel::Notice, text);
         }
         ShutdownStep::FinishAof {
-            force: ending.request.force,
+            force: active.request.force,
         }
     }
 
     /// Returns whether to save a final snapshot. The default is to save if there are save points.
     pub(crate) fn wants_snapshot(&self, has_points: bool) -> bool {
-        let save = self.ending.as_ref().and_then(|ending| ending.request.save);
+        let save = self.active.as_ref().and_then(|active| active.request.save);
         save.unwrap_or(has_points)
     }
 
     /// Handles the result of the final save. Has no effect if the shutdown was aborted meanwhile.
     pub(crate) fn saved(&mut self, done: bool, outbox: &mut Outbox) -> ShutdownStep {
-        let Some(ending) = &self.ending else {
+        let Some(active) = &self.active else {
             return ShutdownStep::Wait;
         };
-        let request = ending.request;
+        let request = active.request;
         if !done {
             let what = if request.force {
                 "Error trying to save the DB. Exit anyway."
@@ -276,13 +276,13 @@ impl Shutdown {
         }
         self.wanted = None;
         outbox.log(LogLevel::Notice, "Shutdown manually aborted.");
-        let Some(ending) = &mut self.ending else {
+        let Some(active) = &mut self.active else {
             return Some(ShutdownStep::Wait);
         };
         // The chosen replica may still be promoted, which would lose any write accepted here. Keep
         // writes paused until it is promoted or its election times out.
-        if let Stage::HandingOver(until) = &mut ending.stage {
-            if !core::mem::replace(&mut ending.aborted, true) {
+        if let Stage::FailingOver(until) = &mut active.stage {
+            if !core::mem::replace(&mut active.aborted, true) {
                 // Extend the deadline. The replica started its election timeout later than this
                 // node did, so it could still win after the original deadline.
                 *until += ELECTION_MAX;
@@ -293,7 +293,7 @@ impl Shutdown {
     }
 
     fn resume(&mut self) -> ShutdownStep {
-        self.ending = None;
+        self.active = None;
         ShutdownStep::Resume
     }
 }
@@ -318,13 +318,14 @@ fn expects_candidate(primary: &Primary) -> bool {
 
 /// Returns whether `args` is `CLUSTER FAILOVER FORCE REPLICAID <id>` for this node `id`. The
 /// command reaches all replicas through the replication stream, and only the named one acts on it.
-pub(crate) fn is_failover_order(args: Args<'_>, id: NodeId) -> bool {
+pub(crate) fn is_failover_command_for(args: Args<'_>, id: NodeId) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(2, "force") && is(3, "replicaid") && args.get(4) == Some(id.as_bytes().as_slice())
 }
 
-/// Orders a replica to start an election, as the last command in the replication stream.
-pub(crate) fn order_failover(
+/// Sends `CLUSTER FAILOVER FORCE REPLICAID id`, which makes that replica start an election. It is
+/// the last command in the replication stream, so the replica has every write by then.
+pub(crate) fn send_failover_command(
     id: NodeId,
     name: &str,
     stream: &mut Stream,

@@ -1,6 +1,6 @@
 //! Performs the steps that [`Shutdown`](super::Shutdown) decides on.
 
-use super::{ShutdownStep, order_failover};
+use super::{ShutdownStep, send_failover_command};
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::persistence::aof::{AofContext, AofShutdown};
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
@@ -56,7 +56,7 @@ impl DataPlane {
             ShutdownStep::Wait => {}
             ShutdownStep::OrderFailover(id, replica) => {
                 let name = replica_name(&self.primary, &self.clients, client_of(replica));
-                order_failover(
+                send_failover_command(
                     id,
                     &name,
                     &mut self.stream,

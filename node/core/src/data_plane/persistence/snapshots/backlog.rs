@@ -18,7 +18,7 @@ use shoal_replication::Primary;
 use shoal_resp::Args;
 use shoal_slots::Instant;
 
-use super::{Ended, Job, PIECE, Purpose, Scheduler, Snapshots};
+use super::{Job, OUTPUT_LEN_MIN, Purpose, Scheduler, SnapshotResult, Snapshots};
 use crate::data_plane::execution::MAY_WRITE;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::{client_of, replica_name};
@@ -65,7 +65,7 @@ impl Backlog {
 
     /// Records that the snapshot's scan of the keyspace has queued more bytes. The scan runs only
     /// while the output queue is short, so the old values queued before it no longer count.
-    pub(super) const fn walk_advanced(&mut self) {
+    pub(super) const fn scan_advanced(&mut self) {
         self.from_writes = 0;
     }
 
@@ -156,8 +156,8 @@ context! {
 }
 
 impl<'a> BacklogGauge<'a> {
-    /// Returns when [`DataPlane::check_snapshot_backlog`] must run next, or `None` if writes are
-    /// not paused for a snapshot.
+    /// Returns the time at which [`DataPlane::check_snapshot_backlog`] must run next, or `None` if
+    /// writes are not paused for a snapshot.
     #[inline]
     pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
         let wait = self.snapshots.throttle.wait?;
@@ -245,11 +245,11 @@ impl BacklogLimiter<'_> {
         };
         // Pass the bytes on in small buffers, so that each can be freed as soon as it has been
         // written.
-        if self.keyspace.snapshot_buffered() >= PIECE {
+        if self.keyspace.snapshot_buffered() >= OUTPUT_LEN_MIN {
             let mut bytes = self.keyspace.take_snapshot_bytes();
             bytes.shrink_to_fit();
             job.backlog.from_writes += bytes.len();
-            job.hand_over(bytes, self.primary, self.outbox);
+            job.queue_output(bytes, self.primary, self.outbox);
         }
         job.queued_memory = job.queued(self.primary);
         let (len, memory) = (
@@ -304,7 +304,7 @@ impl BacklogLimiter<'_> {
         };
         (job.writing, job.aborted) = (false, true);
         self.keyspace.abort_snapshot();
-        self.snapshots.release_held(self.outbox);
+        self.snapshots.retry_delayed_writes(self.outbox);
         let text = format!("Aborting the snapshot: {reason}");
         self.outbox.log(LogLevel::Warning, text);
     }
@@ -318,25 +318,25 @@ impl BacklogLimiter<'_> {
         spec: &CommandSpec,
         args: Args<'_>,
     ) -> bool {
-        if !self.snapshots.is_holding() {
+        if !self.snapshots.may_delay_writes() {
             return false;
         }
         let (keyspace, now) = (&*self.keyspace, self.outbox.now);
-        let owed = |db: usize, spec: &CommandSpec, args: Args<'_>| {
+        let unsaved_large_key = |db: usize, spec: &CommandSpec, args: Args<'_>| {
             let mut keys = spec.keys(args).map(|position| position.key);
-            let owed = spec.flags.intersects(MAY_WRITE).then(|| {
+            let unsaved_large_key = spec.flags.intersects(MAY_WRITE).then(|| {
                 keys.find(|key| keyspace.is_owed_to_snapshot(db, key, now.unix()))
                     .map(|key| (db, key.to_vec()))
             });
-            owed.flatten()
+            unsaved_large_key.flatten()
         };
         let key = match self.clients.transaction_to_execute(client, spec) {
             Some(transaction) => transaction
                 .commands_with_db()
-                .find_map(|(db, kept)| owed(db, kept.spec, kept.args())),
+                .find_map(|(db, kept)| unsaved_large_key(db, kept.spec, kept.args())),
             // Inside `MULTI` the command is only queued, so it modifies nothing yet.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => None,
-            None => owed(self.clients.db_of(client), spec, args),
+            None => unsaved_large_key(self.clients.db_of(client), spec, args),
         };
         if let Some((db, key)) = &key {
             self.snapshots.hold(*db, key, self.keyspace, now);
@@ -356,11 +356,11 @@ impl Scheduler<'_> {
         {
             return;
         }
-        match self.kill_job() {
+        match self.cancel_job() {
             None => {}
             // Report the failure. A full resync and an AOF rewrite are retried by their own logic.
             Some(purpose @ (Purpose::Sync(_) | Purpose::SyncByFile(_) | Purpose::Rewrite)) => {
-                self.snapshot_ended(Ended {
+                self.snapshot_ended(SnapshotResult {
                     purpose,
                     done: false,
                     saved: 0,

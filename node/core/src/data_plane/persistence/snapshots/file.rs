@@ -22,7 +22,7 @@ pub(crate) enum SnapshotStep {
     /// A write of this many bytes.
     Written(usize),
     /// An incremental fsync.
-    SyncedSome,
+    IncrementalSync,
     /// The final fsync.
     Synced,
     Closed,
@@ -74,7 +74,7 @@ impl SnapshotFile {
             unsynced: 0,
             incremental,
         };
-        file.ask(create, SnapshotStep::Created, outbox);
+        file.submit(create, SnapshotStep::Created, outbox);
         file
     }
 
@@ -105,12 +105,12 @@ impl SnapshotFile {
         self.outstanding += len;
         self.unsynced += len;
         let write = DiskOperation::Write { file, bytes };
-        self.ask(write, SnapshotStep::Written(len), outbox);
+        self.submit(write, SnapshotStep::Written(len), outbox);
         if self.incremental && self.unsynced >= SYNC_EVERY {
             self.unsynced = 0;
-            self.ask(
+            self.submit(
                 DiskOperation::Sync { file },
-                SnapshotStep::SyncedSome,
+                SnapshotStep::IncrementalSync,
                 outbox,
             );
         }
@@ -119,17 +119,17 @@ impl SnapshotFile {
     /// Requests the final fsync, after the last write.
     pub(crate) fn finish(&self, outbox: &mut Outbox) {
         let sync = DiskOperation::Sync { file: self.key };
-        self.ask(sync, SnapshotStep::Synced, outbox);
+        self.submit(sync, SnapshotStep::Synced, outbox);
     }
 
     /// Requests the operation that follows a successful `step`. Returns `true` after the last one.
     pub(crate) fn step_done(&mut self, step: SnapshotStep, outbox: &mut Outbox) -> bool {
         match step {
-            SnapshotStep::Created | SnapshotStep::SyncedSome => {}
+            SnapshotStep::Created | SnapshotStep::IncrementalSync => {}
             SnapshotStep::Written(len) => self.outstanding = self.outstanding.saturating_sub(len),
             SnapshotStep::Synced => {
                 let close = DiskOperation::Close { file: self.key };
-                self.ask(close, SnapshotStep::Closed, outbox);
+                self.submit(close, SnapshotStep::Closed, outbox);
             }
             SnapshotStep::Closed => {
                 let Some(to) = self.target.clone() else {
@@ -137,7 +137,7 @@ impl SnapshotFile {
                 };
                 let from = self.temp_path.clone();
                 let rename = DiskOperation::Rename { from, to };
-                self.ask(rename, SnapshotStep::Renamed, outbox);
+                self.submit(rename, SnapshotStep::Renamed, outbox);
             }
             SnapshotStep::Renamed => return true,
         }
@@ -170,7 +170,7 @@ impl SnapshotFile {
             ),
             step => {
                 let what = match step {
-                    SnapshotStep::Synced | SnapshotStep::SyncedSome => "fsync",
+                    SnapshotStep::Synced | SnapshotStep::IncrementalSync => "fsync",
                     SnapshotStep::Closed => "close",
                     _ => "write",
                 };
@@ -179,7 +179,7 @@ impl SnapshotFile {
         }
     }
 
-    fn ask(&self, operation: DiskOperation, step: SnapshotStep, outbox: &mut Outbox) {
+    fn submit(&self, operation: DiskOperation, step: SnapshotStep, outbox: &mut Outbox) {
         let purpose = DiskPurpose::Snapshot {
             file: self.key,
             step,

@@ -40,14 +40,14 @@ use pace::StepSize;
 use transfer::Transfer;
 
 /// Serialized data is passed to the disk or the replicas once this many bytes have accumulated.
-const PIECE: usize = 64 * 1024;
+const OUTPUT_LEN_MIN: usize = 64 * 1024;
 /// The largest single write to a snapshot file, in bytes. A large value is split into several
 /// writes, so that a slow disk still shows progress and is not mistaken for a stalled one.
 const WRITE_MAX: usize = 1024 * 1024;
 /// The delay before an automatic save is retried after a failure.
 const RETRY_DELAY_SECS: u64 = 5;
 /// The maximum time that a command waits for the snapshot to save a large value.
-const HELD_MAX: Duration = Duration::from_secs(1);
+const WRITE_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The reason for a snapshot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -124,7 +124,7 @@ pub(crate) struct NewSnapshot {
 
 /// The result of a snapshot.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ended {
+pub(crate) struct SnapshotResult {
     pub(crate) purpose: Purpose,
     /// Whether the snapshot succeeded.
     pub(crate) done: bool,
@@ -160,7 +160,8 @@ struct Job {
     started: Now,
     /// The number of unsaved changes when the snapshot started.
     unsaved: u64,
-    /// Whether serialization is still in progress.
+    /// Whether keys are still being serialized. Once this is `false`, only disk operations can
+    /// remain.
     writing: bool,
     /// The complete RDB data of a snapshot for a replica that asked for no keys
     /// (`REPLCONF RDB-FILTER-ONLY`). Empty for other snapshots.
@@ -172,8 +173,9 @@ struct Job {
     memory_peak: u64,
     file: Option<SnapshotFile>,
     /// The total number of bytes queued for the disk or the replicas.
-    handed_over: u64,
-    /// The number of bytes that were waiting for the disk or the slowest replica at the last check.
+    total_queued: u64,
+    /// The number of bytes that were waiting for the disk or the slowest replica when it was last
+    /// measured.
     queued_memory: usize,
     backlog: Backlog,
     /// Whether the snapshot was aborted, because writes buffered too many old values or the disk
@@ -183,8 +185,8 @@ struct Job {
 
 impl Job {
     /// Queues bytes for the disk or the replicas.
-    fn hand_over(&mut self, bytes: Vec<u8>, primary: &mut Primary, outbox: &mut Outbox) {
-        self.handed_over += bytes.len() as u64;
+    fn queue_output(&mut self, bytes: Vec<u8>, primary: &mut Primary, outbox: &mut Outbox) {
+        self.total_queued += bytes.len() as u64;
         let mut bytes = Bytes::from(bytes);
         match &mut self.file {
             Some(file) => {
@@ -207,7 +209,8 @@ impl Job {
 
     /// Returns the number of bytes that the disk or the slowest replica has accepted.
     fn consumed(&self, primary: &Primary) -> u64 {
-        self.handed_over.saturating_sub(self.queued(primary) as u64)
+        self.total_queued
+            .saturating_sub(self.queued(primary) as u64)
     }
 
     /// Returns whether the disk or the replicas can accept more data, so that more keys may be
@@ -225,17 +228,17 @@ impl Job {
 ///
 /// Such a command would first have to serialize the whole old value. Instead it waits while the
 /// snapshot writes the value in parts and other clients are served. The value is serialized in one
-/// step if the wait exceeds [`HELD_MAX`], or if the write cannot wait (undeclared keys in a script,
-/// expiry, or the primary's stream).
+/// step if the wait exceeds [`WRITE_DELAY_MAX`], or if the write cannot wait (undeclared keys in a
+/// script, expiry, or the primary's stream).
 #[derive(Debug, Default)]
-struct Holding {
+struct DelayedWrites {
     /// When the first of the waiting commands was delayed.
     since: Option<Instant>,
     /// The number of large values that the snapshot had saved when a command was last delayed. Once
     /// that number changes, the delayed commands are retried.
     written: u64,
-    /// Whether a command has waited longer than [`HELD_MAX`] for a large value to be saved. After
-    /// that, this snapshot delays no more commands.
+    /// Whether a command has waited longer than [`WRITE_DELAY_MAX`] for a large value to be saved.
+    /// After that, this snapshot delays no more commands.
     over: bool,
 }
 
@@ -247,7 +250,7 @@ pub(crate) struct Snapshots {
     queue: VecDeque<Purpose>,
     /// Whether `BGSAVE SCHEDULE` is pending.
     scheduled: bool,
-    holding: Holding,
+    delayed: DelayedWrites,
     throttle: Throttle,
     step_size: StepSize,
     status: SaveStatus,
@@ -261,7 +264,7 @@ impl Snapshots {
             job: None,
             queue: VecDeque::new(),
             scheduled: false,
-            holding: Holding::default(),
+            delayed: DelayedWrites::default(),
             throttle: Throttle::default(),
             step_size: StepSize::default(),
             transfer: Transfer::default(),
@@ -407,10 +410,13 @@ impl Snapshots {
                 let mut options = SnapshotOptions::new(now.unix());
                 options.with_usage = keyspace.options().policy.needs_clocks();
                 let begun = keyspace.begin_snapshot(writer, options);
-                debug_assert!(begun.is_ok(), "nothing else makes snapshots of these keys");
+                debug_assert!(
+                    begun.is_ok(),
+                    "only one snapshot of the keyspace runs at a time"
+                );
             }
         }
-        self.holding = Holding::default();
+        self.delayed = DelayedWrites::default();
         self.job = Some(Box::new(Job {
             purpose,
             started: now,
@@ -421,7 +427,7 @@ impl Snapshots {
             pace: Pace::from(now.instant),
             memory_peak: 0,
             file: new.file,
-            handed_over: 0,
+            total_queued: 0,
             queued_memory: 0,
             backlog: Backlog::new(keyspace.memory_used()),
             aborted: false,
@@ -439,7 +445,8 @@ impl Snapshots {
         outbox.log(LogLevel::Notice, text);
     }
 
-    /// Returns when the snapshot can continue, or `None` while it waits for the disk or a replica.
+    /// Returns the time at which the snapshot can continue, or `None` while it waits for the disk
+    /// or a replica.
     pub(crate) fn due(&self, primary: &Primary, saving: &Saving) -> Option<Instant> {
         let job = self.job.as_ref().filter(|job| job.writing)?;
         // Ignore `rdb-key-save-delay` while writes are paused for this snapshot, so that it does
@@ -460,7 +467,7 @@ impl Snapshots {
         primary: &mut Primary,
         saving: &Saving,
         outbox: &mut Outbox,
-    ) -> Option<Ended> {
+    ) -> Option<SnapshotResult> {
         let now = outbox.now;
         self.due(primary, saving)
             .filter(|due| *due <= now.instant)?;
@@ -477,9 +484,9 @@ impl Snapshots {
         job.pace
             .spend(done.saturating_sub(job.paced), saving.key_delay);
         job.paced = done;
-        if keyspace.snapshot_buffered() >= PIECE || !more {
-            job.hand_over(keyspace.take_snapshot_bytes(), primary, outbox);
-            job.backlog.walk_advanced();
+        if keyspace.snapshot_buffered() >= OUTPUT_LEN_MIN || !more {
+            job.queue_output(keyspace.take_snapshot_bytes(), primary, outbox);
+            job.backlog.scan_advanced();
         }
         if more {
             self.poll_held(keyspace, outbox);
@@ -487,24 +494,25 @@ impl Snapshots {
         }
         let rest = keyspace.finish_snapshot();
         let rest = rest.unwrap_or_else(|| core::mem::take(&mut job.without_keys));
-        job.hand_over(rest, primary, outbox);
+        job.queue_output(rest, primary, outbox);
         job.writing = false;
         self.throttle.snapshot_completed();
         if let Some(file) = &job.file {
             file.finish(outbox);
-            self.release_held(outbox);
+            self.retry_delayed_writes(outbox);
             return None;
         }
         self.end(true, outbox)
     }
 
-    /// Records how long the last `DataPlane::handle_timeout` call took, as measured by the driver.
-    /// This adjusts how much of a snapshot is serialized per call.
+    /// Records how long the last `DataPlane::handle_timeout` call took, as measured by the I/O
+    /// driver. This adjusts how much of a snapshot is serialized per call.
     pub(crate) fn call_took(&mut self, time: Duration) {
         self.step_size.took(time);
     }
 
-    /// Handles the result of a disk operation. Returns the result if the snapshot ended.
+    /// Handles the result of a disk operation on the snapshot file. Returns the snapshot's result
+    /// if it has now completed or failed.
     pub(crate) fn step_done(
         &mut self,
         file: FileKey,
@@ -512,7 +520,7 @@ impl Snapshots {
         result: DiskResult,
         config: &Config,
         outbox: &mut Outbox,
-    ) -> Option<Ended> {
+    ) -> Option<SnapshotResult> {
         let all = &mut self.job.as_mut()?.file;
         let known = all.as_mut().filter(|known| known.is(file))?;
         if let Err(error) = result {
@@ -530,9 +538,9 @@ impl Snapshots {
         }
     }
 
-    fn end(&mut self, done: bool, outbox: &mut Outbox) -> Option<Ended> {
+    fn end(&mut self, done: bool, outbox: &mut Outbox) -> Option<SnapshotResult> {
         let job = self.job.take()?;
-        self.release_held(outbox);
+        self.retry_delayed_writes(outbox);
         let (purpose, status) = (job.purpose, &mut self.status);
         let saved = done && purpose.is_saved();
         if saved {
@@ -559,7 +567,7 @@ impl Snapshots {
             };
             outbox.log(level, format!("Background {what} {end}"));
         }
-        Some(Ended {
+        Some(SnapshotResult {
             purpose,
             done,
             saved: if saved { job.unsaved } else { 0 },
@@ -570,7 +578,7 @@ impl Snapshots {
     pub(crate) fn stop(&mut self, keyspace: &mut Keyspace, outbox: &mut Outbox) -> Option<Purpose> {
         let job = self.job.take()?;
         keyspace.abort_snapshot();
-        self.release_held(outbox);
+        self.retry_delayed_writes(outbox);
         if let Some(file) = job.file {
             file.discard(outbox);
         }
@@ -589,39 +597,40 @@ impl Snapshots {
         }
     }
 
-    /// Returns whether writes have to save old values for a snapshot.
+    /// Returns whether a snapshot is still serializing keys, so that writes must first save the old
+    /// values for it.
     pub(crate) fn is_writing(&self) -> bool {
         self.job.as_ref().is_some_and(|job| job.writing)
     }
 
     /// Returns whether a write to a large value may have to wait until the running snapshot has
     /// saved that value.
-    pub(crate) fn is_holding(&self) -> bool {
-        !self.holding.over && self.is_writing()
+    pub(crate) fn may_delay_writes(&self) -> bool {
+        !self.delayed.over && self.is_writing()
     }
 
     /// Records that a command waits for `key`, and makes the snapshot serialize that key next.
     pub(crate) fn hold(&mut self, db: usize, key: &[u8], keyspace: &mut Keyspace, now: Now) {
         keyspace.hurry_snapshot(db, key, now.unix());
-        self.holding.since.get_or_insert(now.instant);
-        self.holding.written = keyspace.snapshot_large_done();
+        self.delayed.since.get_or_insert(now.instant);
+        self.delayed.written = keyspace.snapshot_large_done();
     }
 
     /// Retries the commands that are waiting for the snapshot to save a large value, if it has
-    /// saved one since or they have waited for [`HELD_MAX`].
+    /// saved one since or they have waited for [`WRITE_DELAY_MAX`].
     pub(crate) fn poll_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
-        let Some(since) = self.holding.since else {
+        let Some(since) = self.delayed.since else {
             return;
         };
-        let late = outbox.now.instant.since(since) > HELD_MAX;
-        if late || keyspace.snapshot_large_done() != self.holding.written {
-            self.holding.over |= late;
-            self.release_held(outbox);
+        let late = outbox.now.instant.since(since) > WRITE_DELAY_MAX;
+        if late || keyspace.snapshot_large_done() != self.delayed.written {
+            self.delayed.over |= late;
+            self.retry_delayed_writes(outbox);
         }
     }
 
-    fn release_held(&mut self, outbox: &mut Outbox) {
-        if self.holding.since.take().is_some() {
+    fn retry_delayed_writes(&mut self, outbox: &mut Outbox) {
+        if self.delayed.since.take().is_some() {
             outbox.then(Followup::ReleaseHeld);
         }
     }

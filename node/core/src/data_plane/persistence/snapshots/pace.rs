@@ -5,17 +5,17 @@ use core::time::Duration;
 use shoal_slots::Instant;
 
 /// If one snapshot step takes longer than this, the next one serializes half as many bytes.
-const LONG: Duration = Duration::from_micros(150);
+const SLOW_STEP: Duration = Duration::from_micros(150);
 /// If one snapshot step takes less than this, the next one serializes twice as many bytes, to
 /// amortize the fixed cost of a step.
-const SHORT: Duration = Duration::from_micros(60);
+const FAST_STEP: Duration = Duration::from_micros(60);
 const STEP_MIN: usize = 1024;
 const STEP_MAX: usize = 64 * 1024;
 
 /// Implements the testing options `rdb-key-save-delay` and `key-load-delay`.
 ///
 /// Delays accumulate in a deadline instead of sleeping, so the average rate is correct even for
-/// delays shorter than the driver's timer resolution.
+/// delays shorter than the event loop's timer resolution.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pace {
     next: Instant,
@@ -26,7 +26,8 @@ impl Pace {
         Self { next: now }
     }
 
-    /// Returns when work may continue. If the configured `delay` is now 0, that is immediately.
+    /// Returns the time at which work may continue. If the configured `delay` is now 0, that is
+    /// immediately.
     pub(crate) const fn next(self, delay: i64) -> Instant {
         match delay {
             0 => Instant::ORIGIN,
@@ -50,11 +51,11 @@ impl Pace {
 /// The adaptive number of snapshot bytes serialized per call, which bounds client latency.
 ///
 /// The cost per byte depends on the machine and the data (small, compressible values cost most), so
-/// the size is adjusted from the call durations that the driver reports.
+/// the size is adjusted from the call durations that the I/O driver reports.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StepSize {
     bytes: usize,
-    /// Whether a snapshot step has run since the driver last reported a duration.
+    /// Whether a snapshot step has run since the I/O driver last reported a duration.
     taken: bool,
 }
 
@@ -82,9 +83,9 @@ impl StepSize {
         if !core::mem::take(&mut self.taken) {
             return;
         }
-        if time > LONG {
+        if time > SLOW_STEP {
             self.bytes = (self.bytes / 2).max(STEP_MIN);
-        } else if time < SHORT {
+        } else if time < FAST_STEP {
             self.bytes = (self.bytes * 2).min(STEP_MAX);
         }
     }

@@ -6,7 +6,7 @@ use shoal_keyspace::{Effects, Keyspace, SnapshotWriter};
 use shoal_rdb::Writer;
 use shoal_replication::{Primary, SnapshotForm};
 
-use super::{Ended, Header, NewSnapshot, Purpose, SnapshotFile, Snapshots};
+use super::{Header, NewSnapshot, Purpose, SnapshotFile, SnapshotResult, Snapshots};
 use crate::data_plane::dataset::scripts::Scripting;
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::aof::Aof;
@@ -115,8 +115,8 @@ impl Scheduler<'_> {
 
     /// Reports the result of a snapshot to the client, replicas or AOF rewrite that requested it,
     /// and starts the next snapshot.
-    pub(crate) fn snapshot_ended(&mut self, ended: Ended) {
-        let Ended {
+    pub(crate) fn snapshot_ended(&mut self, ended: SnapshotResult) {
+        let SnapshotResult {
             purpose,
             done,
             saved,
@@ -242,13 +242,13 @@ impl Scheduler<'_> {
         if self.snapshots.is_only_for_replicas(&self.settings.saving) {
             let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
             self.outbox.log(LogLevel::Notice, text);
-            self.kill_job();
+            self.cancel_job();
             self.begin_next_job();
         }
     }
 
     /// Cancels the running snapshot and returns its purpose.
-    pub(super) fn kill_job(&mut self) -> Option<Purpose> {
+    pub(super) fn cancel_job(&mut self) -> Option<Purpose> {
         self.snapshots.stop(self.keyspace, self.outbox)
     }
 
@@ -257,7 +257,7 @@ impl Scheduler<'_> {
         if self.snapshots.background_since().is_none() {
             return;
         }
-        let purpose = self.kill_job();
+        let purpose = self.cancel_job();
         let text = "Background saving terminated by signal 10";
         self.outbox.log(LogLevel::Warning, text);
         if matches!(purpose, Some(Purpose::Sync(_) | Purpose::SyncByFile(_))) {
@@ -281,14 +281,14 @@ impl Scheduler<'_> {
             self.aof.cut(self.outbox);
             // If this rewrite enables the AOF, commands must be recorded for propagation from the
             // very next write on.
-            self.effects.enabled |= self.aof.is_fed();
+            self.effects.enabled |= self.aof.is_appending();
         }
     }
 
     /// Cancels the snapshot of an abandoned AOF rewrite, and removes its file.
     pub(crate) fn drop_rewrite_snapshot(&mut self) {
         if self.snapshots.is_rewriting() {
-            self.kill_job();
+            self.cancel_job();
             self.begin_next_job();
         }
         let path = path_of(self.config, &self.aof.rewrite_file());

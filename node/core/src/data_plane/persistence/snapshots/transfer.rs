@@ -45,10 +45,11 @@ impl Transfer {
             reading: true,
         });
         let open = DiskOperation::OpenRead { file: key, path };
-        ask(key, open, TransferStep::Opened, outbox);
+        submit(key, open, TransferStep::Opened, outbox);
     }
 
-    /// Returns when the transfer can continue, or `None` while it waits for the disk or a replica.
+    /// Returns the time at which the transfer can continue, or `None` while it waits for the disk
+    /// or a replica.
     pub(crate) fn due(&self, primary: &Primary, now: Instant) -> Option<Instant> {
         let file = self.file.as_ref()?;
         (!file.reading && primary.snapshot_room() > 0).then_some(now)
@@ -71,7 +72,7 @@ impl Transfer {
                 offset: file.sent,
                 len: left.min(CHUNK),
             };
-            ask(file.key, read, TransferStep::Read, outbox);
+            submit(file.key, read, TransferStep::Read, outbox);
         }
     }
 
@@ -116,7 +117,7 @@ impl Transfer {
     }
 }
 
-fn ask(file: FileKey, operation: DiskOperation, step: TransferStep, outbox: &mut Outbox) {
+fn submit(file: FileKey, operation: DiskOperation, step: TransferStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Transfer { file, step };
     outbox.submit_disk_op(Lane::Snapshot, operation, purpose);
 }

@@ -11,14 +11,14 @@ use crate::data_plane::execution::call::parse_i64;
 
 /// The largest single write to the socket, in bytes. The timeout of `MIGRATE` applies to each
 /// write.
-pub(super) const PIECE: usize = 64 * 1024;
-/// The maximum number of bytes that are handed to the driver but not yet written to the socket.
+pub(super) const WRITE_LEN_MAX: usize = 64 * 1024;
+/// The maximum number of bytes that are handed to the I/O driver but not yet written to the socket.
 /// Such bytes use memory and cannot be taken back.
-const WINDOW: usize = 4 * PIECE;
+const UNWRITTEN_MAX: usize = 4 * WRITE_LEN_MAX;
 /// The maximum length of a reply line in bytes. Redis' error replies are far shorter.
 const LINE_MAX: usize = 16 * 1024;
 
-/// The kind of a command that awaits its reply.
+/// The kind of a command that was sent to the migration target and awaits its reply.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Pending {
     /// A handshake command: `AUTH`, `SELECT` or `CLUSTER SLOTIMPORT BEGIN`.
@@ -66,12 +66,12 @@ pub(super) struct Client {
     pending: VecDeque<Pending>,
     /// An incomplete reply line.
     line: Vec<u8>,
-    /// Output not yet passed to the driver.
+    /// Output not yet passed to the I/O driver.
     queue: VecDeque<Bytes>,
     /// The newest output, which is sent after everything in `queue`. Small commands are collected
     /// here so that they share one write.
     tail: Vec<u8>,
-    /// The number of bytes passed to the driver but not yet written.
+    /// The number of bytes passed to the I/O driver but not yet written.
     unwritten: usize,
 }
 
@@ -96,7 +96,7 @@ impl Client {
         payload: Vec<u8>,
         rest: &[&[u8]],
     ) {
-        if payload.len() < PIECE {
+        if payload.len() < WRITE_LEN_MAX {
             return self.enqueue(pending, &[head, &[&payload], rest].concat());
         }
         let count = head.len() + 1 + rest.len();
@@ -123,23 +123,23 @@ impl Client {
         self.tail.extend_from_slice(b"\r\n");
     }
 
-    /// Returns whether more commands should be queued: less than [`PIECE`] bytes are waiting here,
-    /// and less than [`WINDOW`] bytes are waiting in the driver.
+    /// Returns whether more commands should be queued: less than [`WRITE_LEN_MAX`] bytes are
+    /// waiting here, and less than [`UNWRITTEN_MAX`] bytes are waiting in the I/O driver.
     pub(super) fn has_room(&self) -> bool {
-        self.unwritten < WINDOW && self.queue.is_empty() && self.tail.len() < PIECE
+        self.unwritten < UNWRITTEN_MAX && self.queue.is_empty() && self.tail.len() < WRITE_LEN_MAX
     }
 
-    /// Takes the next bytes to write to the socket, unless the driver already has [`WINDOW`]
-    /// unwritten bytes.
+    /// Takes the next bytes to write to the socket, unless the I/O driver already has
+    /// [`UNWRITTEN_MAX`] unwritten bytes.
     pub(super) fn next_piece(&mut self) -> Option<Bytes> {
-        if self.unwritten >= WINDOW {
+        if self.unwritten >= UNWRITTEN_MAX {
             return None;
         }
         if self.queue.is_empty() && !self.tail.is_empty() {
             self.queue.push_back(core::mem::take(&mut self.tail).into());
         }
         let front = self.queue.front_mut()?;
-        let piece = front.split_to(front.len().min(PIECE));
+        let piece = front.split_to(front.len().min(WRITE_LEN_MAX));
         if front.is_empty() {
             self.queue.pop_front();
         }
@@ -147,7 +147,7 @@ impl Client {
         Some(piece)
     }
 
-    /// Records that the driver has written `count` bytes to the socket.
+    /// Records that the I/O driver has written `count` bytes to the socket.
     pub(super) fn written(&mut self, count: usize) {
         self.unwritten = self.unwritten.saturating_sub(count);
     }
@@ -226,7 +226,13 @@ mod tests {
 
     #[test]
     fn large_restore_payload_is_split_into_writes_that_form_the_same_command() {
-        for len in [0, 10, PIECE - 1, PIECE, 3 * PIECE + 7] {
+        for len in [
+            0,
+            10,
+            WRITE_LEN_MAX - 1,
+            WRITE_LEN_MAX,
+            3 * WRITE_LEN_MAX + 7,
+        ] {
             let mut client = Client::default();
             let mut restore = |key: &[u8], byte: u8, options: &[&[u8]]| {
                 let head: [&[u8]; 3] = [b"RESTORE", key, b"0"];
@@ -241,7 +247,7 @@ mod tests {
             write_command(&mut expected, &[b"RESTORE", b"l", b"0", &value]);
             let mut seen = Vec::new();
             while let Some(piece) = client.next_piece() {
-                assert!(piece.len() <= PIECE || len < PIECE);
+                assert!(piece.len() <= WRITE_LEN_MAX || len < WRITE_LEN_MAX);
                 seen.extend_from_slice(&piece);
                 client.written(piece.len());
             }
@@ -252,11 +258,16 @@ mod tests {
     #[test]
     fn output_stops_at_the_unwritten_bytes_limit_and_resumes_once_written() {
         let mut client = Client::default();
-        client.enqueue_with_payload(Pending::Piece, &[b"RESTORE"], vec![0; 20 * PIECE], &[]);
+        client.enqueue_with_payload(
+            Pending::Piece,
+            &[b"RESTORE"],
+            vec![0; 20 * WRITE_LEN_MAX],
+            &[],
+        );
         let handed: usize = core::iter::from_fn(|| client.next_piece())
             .map(|piece| piece.len())
             .sum();
-        assert!((WINDOW..WINDOW + PIECE).contains(&handed));
+        assert!((UNWRITTEN_MAX..UNWRITTEN_MAX + WRITE_LEN_MAX).contains(&handed));
         client.written(handed);
         assert!(client.next_piece().is_some() && !client.is_written());
     }

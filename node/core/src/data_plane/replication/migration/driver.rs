@@ -49,7 +49,7 @@ impl DataPlane {
         if dropped > 0 {
             self.outbox.log(
                 LogLevel::Notice,
-                format!("Deleted {dropped} keys of slots that this node lost."),
+                format!("Deleted {dropped} keys in slots that this node does not own."),
             );
         }
     }

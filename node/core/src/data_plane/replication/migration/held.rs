@@ -48,7 +48,7 @@ impl HeldKeys {
 
     /// Returns whether a command may modify a locked key. That includes every write command without
     /// key arguments, such as `FLUSHALL` and `SWAPDB`.
-    pub(super) fn concerns(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
+    pub(super) fn may_modify(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
         if !spec.flags.intersects(MAY_WRITE) {
             return false;
         }

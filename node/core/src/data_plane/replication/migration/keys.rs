@@ -51,14 +51,14 @@ enum Stage {
 /// A running `MIGRATE` command.
 #[derive(Debug)]
 pub(super) struct KeyMigration {
-    order: KeyMigrationSpec,
+    spec: KeyMigrationSpec,
     stage: Stage,
     sender: Sender,
     /// The index of the next key to send.
     next: usize,
     /// Keys that the target rejected and that must be sent again in another form: with a single
     /// `RESTORE`, or in the other (Redis or Valkey) payload format.
-    again: Vec<Vec<u8>>,
+    resend: Vec<Vec<u8>>,
     /// Keys that the target has stored and that are not yet deleted locally.
     migrated: Vec<Vec<u8>>,
     /// The first error reply from the target.
@@ -73,14 +73,14 @@ pub(super) struct KeyMigration {
 }
 
 impl KeyMigration {
-    pub(super) fn new(order: KeyMigrationSpec, now: Instant) -> Self {
-        let deadline = now + order.request.timeout;
+    pub(super) fn new(spec: KeyMigrationSpec, now: Instant) -> Self {
+        let deadline = now + spec.request.timeout;
         Self {
-            order,
+            spec,
             stage: Stage::Connecting,
             sender: Sender::default(),
             next: 0,
-            again: Vec::new(),
+            resend: Vec::new(),
             migrated: Vec::new(),
             first_error: None,
             retried: false,
@@ -90,15 +90,15 @@ impl KeyMigration {
         }
     }
 
-    pub(super) const fn order(&self) -> &KeyMigrationSpec {
-        &self.order
+    pub(super) const fn spec(&self) -> &KeyMigrationSpec {
+        &self.spec
     }
 
     /// Starts the handshake. `selected` is the current database of a reused connection.
     pub(super) fn connected(&mut self, now: Instant, selected: Option<i64>) {
         self.progress(now);
         self.link_is_good = true;
-        let request = &self.order.request;
+        let request = &self.spec.request;
         self.sender.authenticate(request.credentials.as_ref());
         if selected != Some(request.db) {
             let db = request.db.to_string();
@@ -139,11 +139,11 @@ impl KeyMigration {
                 // The target rejected a command that extends a large value, because it is an old
                 // version or restricts commands. Send the whole value with a single `RESTORE`
                 // instead.
-                Response::Key(key, Outcome::Indivisible(_)) => {
-                    self.order.restore.divides = false;
-                    self.again.push(key);
+                Response::Key(key, Outcome::PartRejected(_)) => {
+                    self.spec.restore.split_large_values = false;
+                    self.resend.push(key);
                 }
-                Response::Key(key, Outcome::Foreign(_)) => self.again.push(key),
+                Response::Key(key, Outcome::FormatRejected(_)) => self.resend.push(key),
                 Response::Key(_, Outcome::Skipped) => {}
                 Response::Refused(text) => {
                     self.record_error(text);
@@ -167,7 +167,7 @@ impl KeyMigration {
             self.retried = true;
             self.stage = Stage::Connecting;
             self.next = 0;
-            self.again.clear();
+            self.resend.clear();
             self.sender = Sender::default();
             self.progress(now);
         } else {
@@ -181,11 +181,11 @@ impl KeyMigration {
         if self.stage != Stage::Moving || self.end.is_some() {
             return;
         }
-        while self.sender.takes_key(keyspace, now) {
-            let KeyMigrationSpec { db, restore, .. } = self.order;
-            if let Some(key) = self.again.pop() {
+        while self.sender.ready_for_key(keyspace, now) {
+            let KeyMigrationSpec { db, restore, .. } = self.spec;
+            if let Some(key) = self.resend.pop() {
                 self.sender.send(keyspace, db, &key, restore, now);
-            } else if let Some(key) = self.order.keys.get(self.next) {
+            } else if let Some(key) = self.spec.keys.get(self.next) {
                 self.sender.send(keyspace, db, key, restore, now);
                 self.next += 1;
             } else {
@@ -221,7 +221,7 @@ impl KeyMigration {
     }
 
     fn is_sent(&self) -> bool {
-        self.next >= self.order.keys.len() && self.again.is_empty()
+        self.next >= self.spec.keys.len() && self.resend.is_empty()
     }
 
     /// Returns whether all keys were sent and all replies received.
@@ -251,10 +251,10 @@ impl KeyMigration {
     }
 
     fn progress(&mut self, now: Instant) {
-        self.deadline = now + self.order.request.timeout;
+        self.deadline = now + self.spec.request.timeout;
     }
 
-    /// Returns when the migration times out, or `None` if it has ended.
+    /// Returns the time at which the migration times out, or `None` if it has ended.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.end.is_none().then_some(self.deadline)
     }
@@ -263,8 +263,8 @@ impl KeyMigration {
     /// Returns `None` if there are none, or for `MIGRATE … COPY`.
     pub(super) fn take_migrated(&mut self) -> Option<Migrated> {
         let keys = core::mem::take(&mut self.migrated);
-        let KeyMigrationSpec { client, db, .. } = self.order;
-        let wanted = !keys.is_empty() && !self.order.request.copy;
+        let KeyMigrationSpec { client, db, .. } = self.spec;
+        let wanted = !keys.is_empty() && !self.spec.request.copy;
         wanted.then_some(Migrated { client, db, keys })
     }
 
@@ -275,7 +275,7 @@ impl KeyMigration {
     }
 
     /// Returns whether the connection can be reused, which requires that no reply is pending.
-    pub(super) fn leaves_link_clean(&self) -> bool {
+    pub(super) fn is_link_reusable(&self) -> bool {
         self.link_is_good && self.is_answered()
     }
 }

@@ -21,8 +21,9 @@ use super::sender::Outcome;
 const TEMPORARY_TTL: &[u8] = b"60000";
 /// The temporary TTL of a partly transferred key is renewed each time this many bytes have been
 /// sent.
-const RENEWED_AFTER: usize = 1024 * 1024;
-const VANISHED: &[u8] = b"ERR the key vanished before it was complete";
+const TTL_RENEWAL_BYTES: usize = 1024 * 1024;
+const PARTIAL_KEY_LOST: &[u8] =
+    b"ERR the partly transferred key expired or was deleted on the target";
 
 #[derive(Clone, Debug)]
 enum Stage {
@@ -30,7 +31,7 @@ enum Stage {
     /// the value.
     Opening,
     /// Sending the commands that add the rest of the value.
-    Flowing,
+    Sending,
     /// The whole value has been sent. Waiting for the replies before the real TTL is set.
     Complete,
     /// Waiting for the reply to the last command, which replaces the temporary TTL with the key's
@@ -38,12 +39,12 @@ enum Stage {
     Closing,
     /// Deleting the incomplete key on the target, before ending with `outcome`. `del_sent` is
     /// whether the `DEL` has been queued.
-    Undoing { outcome: Outcome, del_sent: bool },
+    Aborting { outcome: Outcome, del_sent: bool },
 }
 
 /// The transfer of one large value.
 #[derive(Debug)]
-pub(super) struct Large {
+pub(super) struct LargeValueTransfer {
     db: usize,
     pub(super) key: Vec<u8>,
     pieces: Pieces,
@@ -54,7 +55,7 @@ pub(super) struct Large {
     since_renewal: usize,
 }
 
-impl Large {
+impl LargeValueTransfer {
     /// Starts the transfer by queuing a `RESTORE-ASKING` with the first part of the value. Returns
     /// `None` if the value should be sent whole instead.
     pub(super) fn begin(
@@ -84,18 +85,23 @@ impl Large {
     pub(super) const fn has_work(&self) -> bool {
         match self.stage {
             Stage::Opening | Stage::Closing => false,
-            Stage::Flowing => true,
+            Stage::Sending => true,
             Stage::Complete => self.awaited == 0,
-            Stage::Undoing { del_sent, .. } => !del_sent,
+            Stage::Aborting { del_sent, .. } => !del_sent,
         }
     }
 
     /// Queues the next commands of the transfer, until the connection's output queue is full or a
     /// reply is needed.
-    pub(super) fn pack(&mut self, keyspace: &Keyspace, now: UnixMillis, client: &mut Client) {
+    pub(super) fn queue_commands(
+        &mut self,
+        keyspace: &Keyspace,
+        now: UnixMillis,
+        client: &mut Client,
+    ) {
         while self.has_work() && client.has_room() {
             match self.stage {
-                Stage::Flowing => self.send_piece(keyspace, now, client),
+                Stage::Sending => self.send_piece(keyspace, now, client),
                 Stage::Complete => {
                     let at = self.expire_at.map(|at| at.max(1).to_string());
                     let key = self.key.clone();
@@ -107,7 +113,7 @@ impl Large {
                     }
                     self.stage = Stage::Closing;
                 }
-                Stage::Undoing {
+                Stage::Aborting {
                     ref mut del_sent, ..
                 } => {
                     *del_sent = true;
@@ -126,14 +132,14 @@ impl Large {
                 client.enqueue(Pending::Piece, &[b"ASKING"]);
                 client.enqueue_encoded(Pending::Piece, &command);
                 self.awaited += 2;
-                if self.since_renewal > RENEWED_AFTER {
+                if self.since_renewal > TTL_RENEWAL_BYTES {
                     self.since_renewal = 0;
                     let key = self.key.clone();
                     self.enqueue(&[b"PEXPIRE", &key, TEMPORARY_TTL, b"XX"], client);
                 }
             }
             Piece::End => self.stage = Stage::Complete,
-            Piece::Gone => self.undo(Outcome::Skipped),
+            Piece::Gone => self.abort(Outcome::Skipped),
         }
     }
 
@@ -144,9 +150,9 @@ impl Large {
     }
 
     /// Abandons the transfer and schedules the deletion of the incomplete key on the target.
-    pub(super) fn undo(&mut self, outcome: Outcome) {
-        if !matches!(self.stage, Stage::Undoing { .. }) {
-            self.stage = Stage::Undoing {
+    pub(super) fn abort(&mut self, outcome: Outcome) {
+        if !matches!(self.stage, Stage::Aborting { .. }) {
+            self.stage = Stage::Aborting {
                 outcome,
                 del_sent: false,
             };
@@ -159,13 +165,15 @@ impl Large {
         match (&self.stage, answer) {
             // The first `RESTORE-ASKING` failed, so the target has no partial key to delete.
             (Stage::Opening, Reply::Error(text)) => return Some(Outcome::Refused(text)),
-            (Stage::Opening, _) => self.stage = Stage::Flowing,
-            (Stage::Undoing { outcome, del_sent }, _) => {
+            (Stage::Opening, _) => self.stage = Stage::Sending,
+            (Stage::Aborting { outcome, del_sent }, _) => {
                 return (*del_sent && self.awaited == 0).then(|| outcome.clone());
             }
             (Stage::Closing, Reply::Number(1)) => return Some(Outcome::Migrated),
-            (Stage::Closing, Reply::Number(_)) => self.undo(Outcome::Refused(VANISHED.to_vec())),
-            (_, Reply::Error(text)) => self.undo(Outcome::Indivisible(text)),
+            (Stage::Closing, Reply::Number(_)) => {
+                self.abort(Outcome::Refused(PARTIAL_KEY_LOST.to_vec()))
+            }
+            (_, Reply::Error(text)) => self.abort(Outcome::PartRejected(text)),
             (_, Reply::Ok | Reply::Number(_) | Reply::Invalid) => {}
         }
         None

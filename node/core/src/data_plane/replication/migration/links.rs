@@ -13,9 +13,9 @@ use super::request::{Credentials, Target};
 use crate::link::DataLinkId;
 
 /// How long an idle connection is kept.
-const KEPT_FOR: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of idle connections.
-const KEPT_MAX: usize = 64;
+const IDLE_LINKS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
 pub(super) struct IdleLink {
@@ -30,13 +30,13 @@ pub(super) struct IdleLink {
 
 impl IdleLink {
     /// Creates the cache entry for a connection that has just completed the `MIGRATE` described by
-    /// `order`.
-    pub(super) fn of(link: DataLinkId, order: &KeyMigrationSpec, now: Instant) -> Self {
+    /// `spec`.
+    pub(super) fn of(link: DataLinkId, spec: &KeyMigrationSpec, now: Instant) -> Self {
         Self {
             link,
-            target: order.request.target.clone(),
-            credentials: order.request.credentials.clone(),
-            db: Some(order.request.db),
+            target: spec.request.target.clone(),
+            credentials: spec.request.credentials.clone(),
+            db: Some(spec.request.db),
             since: now,
         }
     }
@@ -70,7 +70,7 @@ impl IdleLinks {
     /// Caches a connection. If the cache is full, evicts and returns the oldest one.
     pub(super) fn keep(&mut self, idle: IdleLink) -> Option<DataLinkId> {
         self.0.insert(idle.link, idle);
-        if self.0.len() <= KEPT_MAX {
+        if self.0.len() <= IDLE_LINKS_MAX {
             return None;
         }
         let oldest = self.0.values().min_by_key(|idle| idle.since)?.link;
@@ -82,8 +82,8 @@ impl IdleLinks {
     }
 
     /// Removes and returns the connections that have been idle for too long.
-    pub(super) fn take_old(&mut self, now: Instant) -> Vec<DataLinkId> {
-        let old = |idle: &&IdleLink| now.since(idle.since) > KEPT_FOR;
+    pub(super) fn take_expired(&mut self, now: Instant) -> Vec<DataLinkId> {
+        let old = |idle: &&IdleLink| now.since(idle.since) > IDLE_TIMEOUT;
         let links: Vec<_> = self.0.values().filter(old).map(|idle| idle.link).collect();
         for link in &links {
             self.0.remove(link);
@@ -116,11 +116,11 @@ mod tests {
             assert_eq!(links.keep(idle(number, port, second)), None);
         }
         let target = idle(0, b"1", 0).target;
-        let mut order = Vec::new();
+        let mut taken = Vec::new();
         while let Some(found) = links.take(&target, None) {
-            order.push(found.link.0);
+            taken.push(found.link.0);
         }
-        assert_eq!((order, links.len()), (vec![2, 1], 1));
+        assert_eq!((taken, links.len()), (vec![2, 1], 1));
     }
 
     #[test]
@@ -144,11 +144,11 @@ mod tests {
     #[test]
     fn idle_migrate_connections_are_evicted_when_too_old_or_too_many() {
         let mut links = IdleLinks::default();
-        for number in 0..KEPT_MAX as u64 {
+        for number in 0..IDLE_LINKS_MAX as u64 {
             assert_eq!(links.keep(idle(number, b"1", number)), None);
         }
         assert_eq!(links.keep(idle(99, b"1", 99)), Some(DataLinkId(0)));
-        let old = links.take_old(Instant::from_micros(20_000_000));
+        let old = links.take_expired(Instant::from_micros(20_000_000));
         assert_eq!(old, (1..10).map(DataLinkId).collect::<Vec<_>>());
         assert!(!links.forget(DataLinkId(1)) && links.forget(DataLinkId(10)));
     }

@@ -80,14 +80,14 @@ impl Migrations {
 
     /// Returns the running and finished slot exports, for `CLUSTER GETSLOTMIGRATIONS`.
     pub(crate) fn rows(&self) -> Vec<SlotMigration> {
-        let running = self.slots.values().map(SlotExport::row);
+        let running = self.slots.values().map(SlotExport::info);
         running.chain(&self.ended).cloned().collect()
     }
 
     /// Returns whether any of `slots` is being exported.
     pub(crate) fn is_exporting(&self, slots: &SlotSet) -> bool {
-        let mut rows = self.slots.values().map(SlotExport::row);
-        rows.any(|row| row.slots.intersects(slots))
+        let mut rows = self.slots.values().map(SlotExport::info);
+        rows.any(|info| info.slots.intersects(slots))
     }
 
     /// Returns `true` if an atomic slot migration is running in either direction. The keyspace must
@@ -103,10 +103,10 @@ impl Migrations {
 
     /// Returns whether a command must wait because it may modify a key that is being migrated.
     pub(crate) fn holds_back(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
-        !self.held.is_empty() && self.held.concerns(spec, args)
+        !self.held.is_empty() && self.held.may_modify(spec, args)
     }
 
-    /// Returns when to call [`Self::handle_timeout`] next.
+    /// Returns the time at which [`Self::handle_timeout`] must be called next.
     pub(crate) fn due(&self) -> Option<Instant> {
         let keys = self.keys.values().filter_map(KeyMigration::deadline).min();
         let slots = self.slots.values().map(SlotExport::due).min();
@@ -114,16 +114,16 @@ impl Migrations {
     }
 
     /// Starts a `MIGRATE`.
-    pub(crate) fn send_keys(&mut self, order: KeyMigrationSpec, outbox: &mut Outbox) {
+    pub(crate) fn send_keys(&mut self, spec: KeyMigrationSpec, outbox: &mut Outbox) {
         let now = outbox.now.instant;
-        let request = &order.request;
+        let request = &spec.request;
         if !request.copy {
-            self.held.add(&order.keys);
+            self.held.add(&spec.keys);
         }
         let idle = self
             .idle
             .take(&request.target, request.credentials.as_ref());
-        let mut migration = KeyMigration::new(order, now);
+        let mut migration = KeyMigration::new(spec, now);
         match idle {
             Some(idle) => {
                 migration.connected(now, idle.db);
@@ -134,18 +134,18 @@ impl Migrations {
     }
 
     /// Starts a slot export for `CLUSTER MIGRATESLOTS`.
-    pub(crate) fn export_slots(&mut self, order: SlotExportSpec, outbox: &mut Outbox) {
+    pub(crate) fn export_slots(&mut self, spec: SlotExportSpec, outbox: &mut Outbox) {
         let link = self.next_link_id();
-        let (row, host, port) = (&order.row, order.host.clone(), order.port);
+        let (info, host, port) = (&spec.info, spec.host.clone(), spec.port);
         let text = format!(
-            "Slot migration {} begins: slots {} to {}",
-            row.name,
-            ranges(&row.slots),
-            row.target
+            "Slot migration {} started: slots {} to node {}",
+            info.name,
+            ranges(&info.slots),
+            info.target
         );
         outbox.log(LogLevel::Notice, text);
         outbox.push(DataEvent::LinkConnect { link, host, port });
-        let export = SlotExport::new(order, outbox.now.instant);
+        let export = SlotExport::new(spec, outbox.now.instant);
         self.slots.insert(link, export);
     }
 
@@ -157,7 +157,7 @@ impl Migrations {
     /// Requests a new connection for a `MIGRATE`.
     fn dial(&mut self, mut migration: KeyMigration, outbox: &mut Outbox) {
         let link = self.next_link_id();
-        let target = &migration.order().request.target;
+        let target = &migration.spec().request.target;
         let host = String::from_utf8_lossy(&target.host).into_owned();
         match target.port() {
             Some(port) => outbox.push(DataEvent::LinkConnect { link, host, port }),
@@ -244,12 +244,12 @@ impl Migrations {
     /// Fails all outgoing migrations after this node is demoted. No more keys are deleted.
     pub(crate) fn abandon(&mut self, text: &str, outbox: &mut Outbox) {
         for export in self.slots.values_mut() {
-            export.end(outbox.now, "failed", "This node is no primary any more");
+            export.end(outbox.now, "failed", "This node is no longer a primary");
         }
         self.update_exports(outbox);
         for (link, migration) in core::mem::take(&mut self.keys) {
             outbox.push(DataEvent::LinkClose { link });
-            self.finish(migration.order(), Err(text), outbox);
+            self.finish(migration.spec(), Err(text), outbox);
         }
     }
 
@@ -280,7 +280,7 @@ impl Migrations {
                 self.keep_or_close(link, &migration, outbox);
                 let outcome = migration.outcome().unwrap_or(&Ok(()));
                 let outcome = outcome.as_ref().copied().map_err(String::as_str);
-                self.finish(migration.order(), outcome, outbox);
+                self.finish(migration.spec(), outcome, outbox);
             }
         }
         for (&link, export) in &mut self.slots {
@@ -293,8 +293,8 @@ impl Migrations {
     }
 
     fn keep_or_close(&mut self, link: DataLinkId, migration: &KeyMigration, outbox: &mut Outbox) {
-        let superfluous = if migration.leaves_link_clean() {
-            let idle = IdleLink::of(link, migration.order(), outbox.now.instant);
+        let superfluous = if migration.is_link_reusable() {
+            let idle = IdleLink::of(link, migration.spec(), outbox.now.instant);
             self.idle.keep(idle)
         } else {
             Some(link)
@@ -305,9 +305,9 @@ impl Migrations {
     }
 
     /// Unlocks the keys of a finished `MIGRATE` and replies to its client.
-    fn finish(&mut self, order: &KeyMigrationSpec, outcome: Result<(), &str>, outbox: &mut Outbox) {
-        if !order.request.copy {
-            self.held.remove(&order.keys);
+    fn finish(&mut self, spec: &KeyMigrationSpec, outcome: Result<(), &str>, outbox: &mut Outbox) {
+        if !spec.request.copy {
+            self.held.remove(&spec.keys);
             outbox.then(Followup::ReleaseHeld);
         }
         let mut reply = Vec::new();
@@ -316,10 +316,11 @@ impl Migrations {
             Ok(()) => writer.ok(),
             Err(text) => writer.error(text),
         }
-        outbox.answer(order.ticket, reply);
+        outbox.answer(spec.ticket, reply);
     }
 
-    /// Replies to waiting clients, removes finished slot exports, and updates the locked slots.
+    /// Answers pending `CLUSTER MIGRATESLOTS` commands, removes the outgoing slot migrations that
+    /// have ended, and updates the set of slots whose writes are paused.
     fn update_exports(&mut self, outbox: &mut Outbox) {
         if self.slots.is_empty() {
             return;
@@ -330,19 +331,19 @@ impl Migrations {
         let ended: Vec<DataLinkId> = self.slots.iter().filter_map(ended).collect();
         for link in ended {
             outbox.push(DataEvent::LinkClose { link });
-            if let Some(row) = self.slots.remove(&link).map(SlotExport::into_row) {
+            if let Some(info) = self.slots.remove(&link).map(SlotExport::into_info) {
                 let text = format!(
                     "Slot migration {} has ended: {} {}",
-                    row.name, row.state, row.message
+                    info.name, info.state, info.message
                 );
                 outbox.log(LogLevel::Notice, text);
-                self.ended.push_front(row);
+                self.ended.push_front(info);
             }
         }
         self.ended.truncate(ENDED_MAX);
         let mut held = SlotSet::new();
-        for export in self.slots.values().filter(|export| export.holds()) {
-            held.union_with(&export.row().slots);
+        for export in self.slots.values().filter(|export| export.pauses_writes()) {
+            held.union_with(&export.info().slots);
         }
         if self.held.set_slots(held) {
             outbox.then(Followup::ReleaseHeld);
@@ -362,16 +363,16 @@ impl Migrations {
             };
             let mut reply = Vec::new();
             let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
-            if export.has_ended() && export.row().state != "success" {
-                let row = export.row();
-                let why = match row.message.as_str() {
-                    "" => row.state,
+            if export.has_ended() && export.info().state != "success" {
+                let info = export.info();
+                let why = match info.message.as_str() {
+                    "" => info.state,
                     message => message,
                 };
                 writer.error(&format!(
-                    "ERR Slots {} stay here, {} does not take them: {why}",
-                    ranges(&row.slots),
-                    row.target
+                    "ERR Cannot migrate slots {} to node {}: {why}",
+                    ranges(&info.slots),
+                    info.target
                 ));
             } else if self
                 .slots
@@ -388,7 +389,7 @@ impl Migrations {
 
     /// Closes the connections that have been idle for too long.
     pub(crate) fn close_idle_links(&mut self, outbox: &mut Outbox) {
-        for link in self.idle.take_old(outbox.now.instant) {
+        for link in self.idle.take_expired(outbox.now.instant) {
             outbox.push(DataEvent::LinkClose { link });
         }
     }

@@ -1,5 +1,5 @@
 //! Sends keys over one connection to the target of a migration. Each key takes a single `RESTORE`
-//! or, if its value is large, several commands (see [`Large`]).
+//! or, if its value is large, several commands (see [`LargeValueTransfer`]).
 
 use bytes::Bytes;
 use shoal_keyspace::Keyspace;
@@ -7,7 +7,7 @@ use shoal_rdb::Family;
 use shoal_slots::UnixMillis;
 
 use super::client::{Client, Pending, Reply};
-use super::large::Large;
+use super::large::LargeValueTransfer;
 use super::request::Credentials;
 
 /// An RDB-encoded empty string. Restoring it with an expiry time in the past deletes a key.
@@ -26,10 +26,10 @@ pub(super) enum Outcome {
     Refused(Vec<u8>),
     /// The target rejected one of the commands that transfer a large value in parts. It may still
     /// accept the whole value in a single `RESTORE`.
-    Indivisible(Vec<u8>),
+    PartRejected(Vec<u8>),
     /// The target rejected the payload's format. It may accept the Redis format instead of the
     /// Valkey one, or vice versa.
-    Foreign(Vec<u8>),
+    FormatRejected(Vec<u8>),
     /// The key was deleted or modified locally during the transfer.
     Skipped,
 }
@@ -57,7 +57,7 @@ pub(crate) struct RestoreOptions {
     pub(crate) command: &'static [u8],
     pub(crate) replace: bool,
     /// Whether a large value may be transferred with several commands instead of one `RESTORE`.
-    pub(crate) divides: bool,
+    pub(crate) split_large_values: bool,
 }
 
 /// Serializes keys for one connection and interprets the replies.
@@ -66,7 +66,7 @@ pub(super) struct Sender {
     client: Client,
     /// The large value that is being transferred with several commands. No other key is sent until
     /// it is finished.
-    large: Option<Large>,
+    large: Option<LargeValueTransfer>,
     was_answered: bool,
     /// The payload format (Redis or Valkey) to use for hashes with field TTLs. It is `None`, which
     /// means this node's default, until the target rejects a format.
@@ -97,12 +97,12 @@ impl Sender {
 
     /// Queues the next commands for the large value in progress, if there is one. Returns whether
     /// the connection is ready for another key.
-    pub(super) fn takes_key(&mut self, keyspace: &Keyspace, now: UnixMillis) -> bool {
+    pub(super) fn ready_for_key(&mut self, keyspace: &Keyspace, now: UnixMillis) -> bool {
         if !self.client.has_room() {
             return false;
         }
         if let Some(large) = &mut self.large {
-            large.pack(keyspace, now, &mut self.client);
+            large.queue_commands(keyspace, now, &mut self.client);
         }
         self.large.is_none()
     }
@@ -117,9 +117,9 @@ impl Sender {
         restore: RestoreOptions,
         now: UnixMillis,
     ) -> bool {
-        if restore.divides && keyspace.is_divisible(db, key, now) {
+        if restore.split_large_values && keyspace.is_divisible(db, key, now) {
             let client = &mut self.client;
-            self.large = Large::begin(keyspace, db, key, restore.replace, now, client);
+            self.large = LargeValueTransfer::begin(keyspace, db, key, restore.replace, now, client);
             if self.large.is_some() {
                 return true;
             }
@@ -162,7 +162,7 @@ impl Sender {
     /// transfer is abandoned.
     pub(super) fn touch(&mut self, key: &[u8]) {
         if let Some(large) = self.large.as_mut().filter(|large| large.key == key) {
-            large.undo(Outcome::Skipped);
+            large.abort(Outcome::Skipped);
         }
     }
 
@@ -210,12 +210,12 @@ impl Sender {
             _ => Family::Redis,
         };
         if self.refused == Some(other) {
-            text.extend_from_slice(b" (it cannot hold fields of hashes with times to live)");
+            text.extend_from_slice(b" (the target does not support hash field TTLs)");
             return Outcome::Refused(text);
         }
         self.refused = Some(family);
         self.family = Some(other);
-        Outcome::Foreign(text)
+        Outcome::FormatRejected(text)
     }
 
     /// Handles the reply to a command that transfers part of a large value. Returns the key and its
@@ -230,7 +230,7 @@ impl Sender {
         self.client.next_piece()
     }
 
-    /// Records that the driver has written `count` bytes to the socket.
+    /// Records that the I/O driver has written `count` bytes to the socket.
     pub(super) fn written(&mut self, count: usize) {
         self.client.written(count);
     }
@@ -242,11 +242,15 @@ impl Sender {
 
     /// Returns whether anything can be sent now. `keys` is whether the caller has more keys.
     pub(super) fn has_work(&self, keys: bool) -> bool {
-        self.client.has_room() && self.large.as_ref().map_or(keys, Large::has_work)
+        self.client.has_room()
+            && self
+                .large
+                .as_ref()
+                .map_or(keys, LargeValueTransfer::has_work)
     }
 
     /// Returns whether a large value is being sent in pieces.
-    pub(super) const fn is_dividing(&self) -> bool {
+    pub(super) const fn is_sending_large_value(&self) -> bool {
         self.large.is_some()
     }
 

@@ -31,17 +31,17 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// time it pauses writes even if it has not caught up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(10);
 /// `CLUSTER MIGRATESLOTS` replies `OK` if the target has not refused within this time.
-const REFUSAL_MAX: Duration = Duration::from_secs(1);
+const ACCEPT_WAIT_MAX: Duration = Duration::from_secs(1);
 const RESTORE: RestoreOptions = RestoreOptions {
     command: b"RESTORE-ASKING",
     replace: true,
-    divides: true,
+    split_large_values: true,
 };
 
 /// The parameters of an outgoing atomic slot migration.
 #[derive(Debug)]
 pub(crate) struct SlotExportSpec {
-    pub(crate) row: SlotMigration,
+    pub(crate) info: SlotMigration,
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) credentials: Option<Credentials>,
@@ -69,50 +69,50 @@ enum Stage {
 /// A running export of slots to one target.
 #[derive(Debug)]
 pub(super) struct SlotExport {
-    row: SlotMigration,
+    info: SlotMigration,
     credentials: Option<Credentials>,
     stage: Stage,
     requester: Option<Ticket>,
-    refusal_by: Instant,
-    remaining: Remaining,
+    reply_deadline: Instant,
+    remaining: RemainingKeys,
     sender: Sender,
     /// The database selected on the connection.
     selected: usize,
     /// When every key had been sent once, so that only modified keys remained.
-    walked: Option<Instant>,
+    first_pass_end: Option<Instant>,
     deadline: Instant,
-    alive_at: Instant,
+    next_keepalive: Instant,
     /// Set once `COMMIT` has been sent. The migration fails if the cluster view does not show the
     /// target as the new owner by this time.
-    outcome_by: Option<Instant>,
+    commit_deadline: Option<Instant>,
     node_timeout: Duration,
 }
 
 impl SlotExport {
-    pub(super) fn new(order: SlotExportSpec, now: Instant) -> Self {
+    pub(super) fn new(spec: SlotExportSpec, now: Instant) -> Self {
         Self {
-            remaining: Remaining::all_of(order.row.slots.clone()),
-            row: order.row,
-            credentials: order.credentials,
+            remaining: RemainingKeys::all_of(spec.info.slots.clone()),
+            info: spec.info,
+            credentials: spec.credentials,
             stage: Stage::Connecting,
-            requester: Some(order.requester),
-            refusal_by: now + REFUSAL_MAX,
+            requester: Some(spec.requester),
+            reply_deadline: now + ACCEPT_WAIT_MAX,
             sender: Sender::default(),
             selected: 0,
-            walked: None,
+            first_pass_end: None,
             deadline: now + IO_TIMEOUT,
-            alive_at: now + KEEPALIVE_INTERVAL,
-            outcome_by: None,
-            node_timeout: order.node_timeout,
+            next_keepalive: now + KEEPALIVE_INTERVAL,
+            commit_deadline: None,
+            node_timeout: spec.node_timeout,
         }
     }
 
-    pub(super) const fn row(&self) -> &SlotMigration {
-        &self.row
+    pub(super) const fn info(&self) -> &SlotMigration {
+        &self.info
     }
 
-    pub(super) fn into_row(self) -> SlotMigration {
-        self.row
+    pub(super) fn into_info(self) -> SlotMigration {
+        self.info
     }
 
     /// Returns the `CLUSTER MIGRATESLOTS` request that started this migration, if it has not been
@@ -122,15 +122,15 @@ impl SlotExport {
     }
 
     /// Takes the `CLUSTER MIGRATESLOTS` request if it can be answered now: the target has accepted
-    /// or refused, or has not replied within [`REFUSAL_MAX`].
+    /// or refused, or has not replied within [`ACCEPT_WAIT_MAX`].
     pub(super) fn take_answered(&mut self, now: Now) -> Option<Ticket> {
         let preparing = matches!(self.stage, Stage::Connecting | Stage::Handshake);
-        let answered = !preparing || self.refusal_by <= now.instant;
+        let answered = !preparing || self.reply_deadline <= now.instant;
         self.requester.take_if(|_| answered)
     }
 
     /// Returns whether writes to the slots must be paused.
-    pub(super) const fn holds(&self) -> bool {
+    pub(super) const fn pauses_writes(&self) -> bool {
         matches!(
             self.stage,
             Stage::Paused | Stage::Committing | Stage::Granted
@@ -138,7 +138,7 @@ impl SlotExport {
     }
 
     /// Returns whether `COMMIT` has been sent, so that the target may already own the slots.
-    const fn is_decided(&self) -> bool {
+    const fn may_have_committed(&self) -> bool {
         matches!(self.stage, Stage::Committing | Stage::Granted)
     }
 
@@ -157,7 +157,9 @@ impl SlotExport {
             LinkInput::Bytes(bytes) => self.read(now, bytes),
             // Once `COMMIT` has been sent, `cancel` does nothing. The target may own the slots
             // despite the disconnection, so the cluster view decides the outcome.
-            LinkInput::Closed => self.cancel(now, "failed", "The connection to the target ended"),
+            LinkInput::Closed => {
+                self.cancel(now, "failed", "The connection to the target was closed")
+            }
         }
     }
 
@@ -165,13 +167,13 @@ impl SlotExport {
     fn connected(&mut self, now: Now) {
         self.progress(now);
         self.sender.authenticate(self.credentials.as_ref());
-        let ranges = self.row.slots.ranges();
+        let ranges = self.info.slots.ranges();
         let numbers: Vec<String> = ranges
             .flat_map(|range| [range.start().to_string(), range.end().to_string()])
             .collect();
         let mut command: Vec<&[u8]> = vec![b"CLUSTER", b"SLOTIMPORT", b"BEGIN"];
-        command.push(self.row.name.as_bytes());
-        command.push(self.row.source.as_bytes());
+        command.push(self.info.name.as_bytes());
+        command.push(self.info.source.as_bytes());
         command.extend(numbers.iter().map(String::as_bytes));
         self.sender.send_handshake(&command);
         self.stage = Stage::Handshake;
@@ -179,22 +181,26 @@ impl SlotExport {
 
     fn read(&mut self, now: Now, mut bytes: &[u8]) {
         self.progress(now);
-        self.row.heard = now.unix();
+        self.info.heard = now.unix();
         while self.stage != Stage::Ended
-            && let Some(heard) = self.sender.read_reply(&mut bytes)
+            && let Some(response) = self.sender.read_reply(&mut bytes)
         {
-            match heard {
+            match response {
                 Response::HandshakeDone => self.enter(Stage::Sending, "snapshotting", now),
                 Response::Key(_, Outcome::Migrated) => {}
                 // The large value was modified during its transfer, so send it again later. No
                 // `SELECT` is sent during such a transfer, so `selected` is still the key's
                 // database.
-                Response::Key(key, Outcome::Skipped) => self.remaining.postpone(self.selected, key),
+                Response::Key(key, Outcome::Skipped) => {
+                    self.remaining.mark_dirty(self.selected, key)
+                }
                 // Unlike `MIGRATE`, do not retry in another payload format. The target is a Shoal
                 // node too, so it rejects this node's format only if it is an older version.
                 Response::Key(
                     _,
-                    Outcome::Refused(text) | Outcome::Indivisible(text) | Outcome::Foreign(text),
+                    Outcome::Refused(text)
+                    | Outcome::PartRejected(text)
+                    | Outcome::FormatRejected(text),
                 )
                 | Response::Refused(text) => self.refused(&text, now),
                 Response::Done if self.stage == Stage::Committing => {
@@ -202,10 +208,10 @@ impl SlotExport {
                 }
                 Response::Done => {}
                 Response::Unsolicited => {
-                    self.end(now, "failed", "The target answered what was not asked")
+                    self.end(now, "failed", "The target sent an unsolicited reply")
                 }
                 Response::Invalid => {
-                    self.end(now, "failed", "The target does not speak our language");
+                    self.end(now, "failed", "Protocol error in a reply from the target");
                 }
             }
         }
@@ -215,17 +221,18 @@ impl SlotExport {
         let text = String::from_utf8_lossy(text);
         let message = match self.stage {
             Stage::Handshake if text.contains("SLOTIMPORT") => {
-                "It is another kind of server. Move its slots with redis-cli --cluster reshard."
+                "The target does not support CLUSTER SLOTIMPORT. Move the slots with redis-cli \
+                 --cluster reshard."
                     .to_owned()
             }
-            _ => format!("The target answered: {text}"),
+            _ => format!("The target replied with an error: {text}"),
         };
         self.end(now, "failed", &message);
     }
 
     /// Records that a key was modified or deleted.
     pub(super) fn touch(&mut self, slot: Slot, db: usize, key: &[u8]) {
-        if self.row.slots.contains(slot) && !self.is_decided() {
+        if self.info.slots.contains(slot) && !self.may_have_committed() {
             self.remaining.touch(slot, db, key);
             if db == self.selected {
                 self.sender.touch(key);
@@ -238,19 +245,19 @@ impl SlotExport {
         let owner = |slot: Slot| view.table().owner(slot);
         let target = |slot: Slot| {
             let node = owner(slot).and_then(|index| view.node(index));
-            node.is_some_and(|node| node.id == self.row.target)
+            node.is_some_and(|node| node.id == self.info.target)
         };
         // The migration succeeded only if `COMMIT` was sent. A target that got the slots by other
         // means, such as `CLUSTER SETSLOT`, lacks some of the keys.
-        if self.is_decided() && self.row.slots.iter().all(target) {
+        if self.may_have_committed() && self.info.slots.iter().all(target) {
             self.end(now, "success", "");
         } else if self
-            .row
+            .info
             .slots
             .iter()
             .any(|slot| owner(slot) != Some(view.myself()))
         {
-            let text = "The slots are not served by this node any more";
+            let text = "This node no longer owns the slots";
             self.cancel(now, "failed", text);
         }
     }
@@ -259,29 +266,31 @@ impl SlotExport {
     /// nearly caught up, and sends `COMMIT` once it has everything. `may_pause` is `false` while a
     /// script is suspended partway, which postpones the pause.
     pub(super) fn advance(&mut self, now: Now, may_pause: bool) {
-        if !matches!(self.stage, Stage::Sending | Stage::Paused) || self.sender.is_dividing() {
+        if !matches!(self.stage, Stage::Sending | Stage::Paused)
+            || self.sender.is_sending_large_value()
+        {
             return;
         }
-        let walked = self.remaining.is_walked();
-        if walked && self.walked.is_none() {
-            self.walked = Some(now.instant);
+        let first_pass_done = self.remaining.is_first_pass_done();
+        if first_pass_done && self.first_pass_end.is_none() {
+            self.first_pass_end = Some(now.instant);
         }
         let late = self
-            .walked
+            .first_pass_end
             .is_some_and(|at| now.instant.since(at) > CATCH_UP_MAX);
-        let untouched = self.remaining.touched.is_empty();
-        if self.stage == Stage::Sending && walked && may_pause && (untouched || late) {
+        let untouched = self.remaining.dirty.is_empty();
+        if self.stage == Stage::Sending && first_pass_done && may_pause && (untouched || late) {
             self.enter(Stage::Paused, "failover-paused", now);
         }
         if self.stage == Stage::Paused && untouched && self.sender.is_answered() {
             self.send_control(b"COMMIT");
-            self.outcome_by = Some(now.instant + 2 * self.node_timeout);
+            self.commit_deadline = Some(now.instant + 2 * self.node_timeout);
             self.enter(Stage::Committing, "failover-granted", now);
         }
     }
 
     fn send_control(&mut self, word: &[u8]) {
-        let name = self.row.name.as_bytes();
+        let name = self.info.name.as_bytes();
         self.sender
             .send_control(&[b"CLUSTER", b"SLOTIMPORT", word, name]);
     }
@@ -294,14 +303,14 @@ impl SlotExport {
     pub(super) fn handle_timeout(&mut self, keyspace: &Keyspace, now: Now) {
         let late = |deadline: Instant| deadline <= now.instant;
         match self.stage {
-            Stage::Committing | Stage::Granted if self.outcome_by.is_some_and(late) => {
-                let text = "The target did not say whether it has the slots";
+            Stage::Committing | Stage::Granted if self.commit_deadline.is_some_and(late) => {
+                let text = "Timed out waiting for the target to take ownership of the slots";
                 self.end(now, "failed", text);
             }
             Stage::Ended | Stage::Committing | Stage::Granted => {}
-            _ if late(self.deadline) => self.end(now, "failed", "The target is silent"),
-            Stage::Sending | Stage::Paused if late(self.alive_at) => {
-                self.alive_at = now.instant + KEEPALIVE_INTERVAL;
+            _ if late(self.deadline) => self.end(now, "failed", "Timed out waiting for the target"),
+            Stage::Sending | Stage::Paused if late(self.next_keepalive) => {
+                self.next_keepalive = now.instant + KEEPALIVE_INTERVAL;
                 self.send_control(b"ALIVE");
             }
             _ => {}
@@ -310,7 +319,7 @@ impl SlotExport {
         if !self.has_work() {
             return;
         }
-        while self.sender.takes_key(keyspace, now)
+        while self.sender.ready_for_key(keyspace, now)
             && let Some((db, key)) = self.remaining.next(keyspace)
         {
             if db != self.selected {
@@ -324,15 +333,15 @@ impl SlotExport {
         }
     }
 
-    /// Returns when to call [`Self::handle_timeout`] next.
+    /// Returns the time at which [`Self::handle_timeout`] must be called next.
     pub(super) fn due(&self) -> Instant {
-        match self.outcome_by {
+        match self.commit_deadline {
             Some(outcome) => outcome,
             None if self.has_work() => Instant::from_micros(0),
             None if matches!(self.stage, Stage::Sending | Stage::Paused) => {
-                self.deadline.min(self.alive_at)
+                self.deadline.min(self.next_keepalive)
             }
-            None if self.requester.is_some() => self.deadline.min(self.refusal_by),
+            None if self.requester.is_some() => self.deadline.min(self.reply_deadline),
             // No keepalive is sent before the target has accepted the import.
             None => self.deadline,
         }
@@ -346,13 +355,13 @@ impl SlotExport {
 
     fn enter(&mut self, stage: Stage, state: &'static str, now: Now) {
         self.stage = stage;
-        self.row.state = state;
-        self.row.updated = now.unix();
+        self.info.state = state;
+        self.info.updated = now.unix();
     }
 
     /// Ends the export, unless the target may already own the slots.
     pub(super) fn cancel(&mut self, now: Now, state: &'static str, message: &str) {
-        if !self.is_decided() {
+        if !self.may_have_committed() {
             self.end(now, state, message);
         }
     }
@@ -360,7 +369,7 @@ impl SlotExport {
     pub(super) fn end(&mut self, now: Now, state: &'static str, message: &str) {
         if self.stage != Stage::Ended {
             self.enter(Stage::Ended, state, now);
-            self.row.message = message.into();
+            self.info.message = message.into();
         }
     }
 
@@ -370,63 +379,63 @@ impl SlotExport {
 }
 
 /// A database number and a key.
-type Located = (usize, Vec<u8>);
+type DbKey = (usize, Vec<u8>);
 
 /// The keys that remain to be sent to the target: first every key of the slots, then the keys that
 /// were modified meanwhile.
 #[derive(Debug)]
-struct Remaining {
+struct RemainingKeys {
     /// The slots whose keys have not been queued for sending yet.
-    ahead: SlotSet,
+    unlisted_slots: SlotSet,
     /// Keys of the current slot that were not sent yet.
-    listed: VecDeque<Located>,
+    listed: VecDeque<DbKey>,
     /// The keys that were modified after their slot was queued for sending, and so must be sent
     /// again.
-    touched: BTreeSet<Located>,
+    dirty: BTreeSet<DbKey>,
 }
 
-impl Remaining {
+impl RemainingKeys {
     const fn all_of(slots: SlotSet) -> Self {
         Self {
-            ahead: slots,
+            unlisted_slots: slots,
             listed: VecDeque::new(),
-            touched: BTreeSet::new(),
+            dirty: BTreeSet::new(),
         }
     }
 
     /// Records that a modified key must be sent again. That is unnecessary if the migration has not
     /// reached the key's slot yet.
     fn touch(&mut self, slot: Slot, db: usize, key: &[u8]) {
-        if !self.ahead.contains(slot) {
-            self.touched.insert((db, key.to_vec()));
+        if !self.unlisted_slots.contains(slot) {
+            self.dirty.insert((db, key.to_vec()));
         }
     }
 
     /// Records that a key must be sent again, because its transfer was abandoned.
-    fn postpone(&mut self, db: usize, key: Vec<u8>) {
-        self.touched.insert((db, key));
+    fn mark_dirty(&mut self, db: usize, key: Vec<u8>) {
+        self.dirty.insert((db, key));
     }
 
-    fn next(&mut self, keyspace: &Keyspace) -> Option<Located> {
+    fn next(&mut self, keyspace: &Keyspace) -> Option<DbKey> {
         while self.listed.is_empty()
-            && let Some(slot) = self.ahead.first()
+            && let Some(slot) = self.unlisted_slots.first()
         {
-            self.ahead.remove(slot);
+            self.unlisted_slots.remove(slot);
             let keys_of = |db| {
                 let keys = keyspace.keys_of(db, slot, usize::MAX).into_iter();
                 keys.map(move |key| (db, key))
             };
             self.listed = (0..keyspace.database_count()).flat_map(keys_of).collect();
         }
-        self.listed.pop_front().or_else(|| self.touched.pop_first())
+        self.listed.pop_front().or_else(|| self.dirty.pop_first())
     }
 
     /// Returns whether every key has been sent once, so that only modified keys remain.
-    fn is_walked(&self) -> bool {
-        self.ahead.is_empty() && self.listed.is_empty()
+    fn is_first_pass_done(&self) -> bool {
+        self.unlisted_slots.is_empty() && self.listed.is_empty()
     }
 
     fn is_empty(&self) -> bool {
-        self.is_walked() && self.touched.is_empty()
+        self.is_first_pass_done() && self.dirty.is_empty()
     }
 }
