@@ -221,26 +221,28 @@ impl fmt::Display for Event {
         let (first, others) = nodes.split_once(", ").unwrap_or((&nodes, ""));
         match self.kind {
             Kind::Done => write!(f, "> {text}"),
-            Kind::Refused => write!(f, "{nodes} refuses: {text}"),
+            Kind::Refused => write!(f, "action failed on {nodes}: {text}"),
             Kind::Noted => write!(f, "{nodes}: {text}"),
-            Kind::Suspected if self.by.is_empty() => write!(f, "suspected by some: {nodes}"),
-            Kind::Suspected => write!(f, "suspected by {}: {nodes}", self.by.join(", ")),
-            Kind::Failed => write!(f, "failed, says a majority: {nodes}"),
+            Kind::Suspected if self.by.is_empty() => write!(f, "suspected down: {nodes}"),
+            Kind::Suspected => write!(f, "suspected down by {}: {nodes}", self.by.join(", ")),
+            Kind::Failed => write!(f, "marked as failed: {nodes}"),
             Kind::Recovered => write!(f, "reachable again: {nodes}"),
-            Kind::Stands => write!(f, "{nodes} asks for votes"),
-            Kind::Voted => write!(f, "{first} votes for {others}"),
-            Kind::Promoted => write!(f, "primary now: {nodes}"),
-            Kind::Replaced => write!(f, "no primary any more: {nodes}"),
+            Kind::Stands => write!(f, "{nodes} started an election"),
+            Kind::Voted => write!(f, "{first} voted for {others}"),
+            Kind::Promoted => write!(f, "promoted to primary: {nodes}"),
+            Kind::Replaced => write!(f, "no longer owns slots: {nodes}"),
             Kind::Unserved => write!(f, "{text} of {SLOT_COUNT} slots are served"),
             Kind::Served => {
                 let time = text.parse().unwrap_or(0.0) / 1000.0;
                 write!(
                     f,
-                    "all slots are served again; some were away for {time:.1} s"
+                    "all slots are served again after an outage of {time:.1} s"
                 )
             }
             Kind::Moved => write!(f, "slots {text} moved from {first} to {others}"),
-            Kind::Well => f.write_str("all is well: the nodes agree, and replicas are connected"),
+            Kind::Well => {
+                f.write_str("cluster is healthy: all nodes agree, and all replicas are connected")
+            }
         }
     }
 }

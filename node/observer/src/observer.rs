@@ -408,7 +408,9 @@ impl Observer {
             }
         };
         let Some(myself) = nodes.iter().find(|line| is(line, NodeFlags::MYSELF)) else {
-            self.refusal = Some(format!("{address} does not say who it is"));
+            self.refusal = Some(format!(
+                "{address}: CLUSTER NODES has no line with the myself flag"
+            ));
             return;
         };
         let id = myself.id;

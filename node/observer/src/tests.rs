@@ -122,7 +122,7 @@ impl Servers {
                 self.questions += 1;
                 assert_eq!(question.commands().len(), question.topics.len());
                 let answer = if self.silent.contains(&question.address) {
-                    Answer::Silence("no node answers there".into())
+                    Answer::Silence("connection timed out".into())
                 } else {
                     Answer::Replies {
                         frames: question
@@ -367,8 +367,8 @@ fn single_host_cluster_reports_only_topology_findings() {
             .collect();
         assert_eq!(titles.len(), 2, "{titles:#?}");
         // Two of the three primaries have no replica.
-        assert!(titles[0].starts_with("No replica could take over from "));
-        assert_eq!(titles[1], "All nodes are on one machine");
+        assert!(titles[0].starts_with("No replica is available for failover of "));
+        assert_eq!(titles[1], "All nodes run on the same host");
     }
 }
 
@@ -396,10 +396,10 @@ fn slots_of_failed_primary_are_reported() {
     servers.nodes = lines.collect::<Vec<_>>().join("\n");
     let advice = servers.expect(
         Level::Error,
-        &format!("their primary {other} has failed: 5461-10922"),
+        &format!("because primary {other} has failed: 5461-10922"),
     );
     assert!(advice.contains("no replica"), "{advice}");
-    servers.expect(Level::Warning, "A majority says that these have failed");
+    servers.expect(Level::Warning, "Marked as failed (FAIL)");
 }
 
 #[test]
@@ -411,7 +411,7 @@ fn failed_primary_without_address_is_named_by_id() {
     let after = format!("{id} :0@0 master,fail,noaddr");
     servers.nodes = servers.nodes.replace(&before, &after);
     servers.silent.push(":0".into());
-    servers.expect(Level::Error, &format!("their primary {id} has failed"));
+    servers.expect(Level::Error, &format!("because primary {id} has failed"));
 }
 
 #[test]
@@ -429,7 +429,7 @@ fn migrating_slot_is_reported() {
     assert!(all.contains("myself"));
     let advice = servers.expect(
         Level::Warning,
-        &format!("{first} is giving away slots that have not arrived: 7"),
+        &format!("{first} has open slots in the migrating state: 7"),
     );
     assert!(
         advice.contains(&format!("--cluster fix {first}")),
@@ -445,7 +445,10 @@ fn importing_slot_advice_warns_of_stale_copies() {
     let other = servers.nodes.lines().next().unwrap()[..40].to_owned();
     let marked = format!(" 0-5460 [9000-<-{other}]");
     servers.nodes = servers.nodes.replace(" 0-5460", &marked);
-    let advice = servers.expect(Level::Warning, &format!("{first} is taking slots"));
+    let advice = servers.expect(
+        Level::Warning,
+        &format!("{first} has open slots in the importing state"),
+    );
     assert!(advice.contains("CLUSTER FLUSHSLOT"), "{advice}");
 }
 
@@ -453,7 +456,7 @@ fn importing_slot_advice_warns_of_stale_copies() {
 fn primary_without_replica_is_reported() {
     let mut servers = Servers::new(&REDIS_8);
     let bare = servers.at(" 5461-10922");
-    servers.expect(Level::Warning, &format!("take over from {bare}"));
+    servers.expect(Level::Warning, &format!("failover of {bare}"));
 }
 
 #[test]
@@ -463,13 +466,13 @@ fn lagging_or_disconnected_replica_is_reported() {
     servers.change(&primary, "master_repl_offset", "99000000");
     servers.expect(
         Level::Warning,
-        &format!("The replica {replica} is 94 MiB behind its primary {primary}"),
+        &format!("lag of 94 MiB between replica {replica} and its primary {primary}"),
     );
     servers.change(&replica, "master_link_status", "down");
     servers.run(Duration::from_secs(2));
     servers.expect(
         Level::Warning,
-        &format!("The replica {replica} is not connected"),
+        &format!("link is down between replica {replica}"),
     );
 }
 
@@ -484,7 +487,7 @@ fn replica_on_same_host_as_primary_is_reported() {
     let replica = servers.at(" slave ");
     servers.expect(
         Level::Warning,
-        &format!("On the machine of their primary: {replica}"),
+        &format!("on the same host as their primary: {replica}"),
     );
     servers.expect(Level::Warning, "2 of 3 primaries are on 127.0.0.1");
 }
@@ -500,22 +503,17 @@ fn clock_disk_memory_and_client_problems_are_reported() {
     servers.change(&node, "used_memory", "95");
     servers.change(&node, "maxmemory", "100");
     servers.change(&node, "connected_clients", "9500");
-    servers.expect(Level::Warning, &format!("The clocks of {node} are up to 9"));
+    servers.expect(Level::Warning, "Clock skew of up to 9");
+    servers.expect(Level::Warning, &format!(" s on {node}"));
     servers.expect(
         Level::Error,
-        &format!("{node} could not write its last snapshot"),
+        &format!("{node} failed to write its last RDB snapshot"),
     );
-    servers.expect(
-        Level::Error,
-        &format!("{node} could not write its append-only log"),
-    );
+    servers.expect(Level::Error, &format!("{node} failed to write its AOF"));
+    servers.expect(Level::Warning, &format!("{node} uses 95% of its maxmemory"));
     servers.expect(
         Level::Warning,
-        &format!("{node} uses 95 % of its maxmemory"),
-    );
-    servers.expect(
-        Level::Warning,
-        &format!("{node} has 9500 clients of at most 10000"),
+        &format!("{node} has 9500 connected clients (maxclients is 10000)"),
     );
 }
 
@@ -543,12 +541,18 @@ fn differing_versions_and_settings_are_reported() {
         Level::Note,
         &format!("different versions: 'valkey 8.1.0' on {node}"),
     );
-    servers.expect(Level::Warning, &format!("cluster-node-timeout is not the same everywhere: '5000' on {node}, and '15000' on 2 others"));
+    servers.expect(
+        Level::Warning,
+        &format!(
+            "cluster-node-timeout differs between nodes: '5000' on {node}, and '15000' on 2 other \
+             nodes"
+        ),
+    );
     let findings = servers.findings().findings;
     assert!(
         !findings
             .iter()
-            .any(|finding| finding.title.starts_with("maxmemory is"))
+            .any(|finding| finding.title.starts_with("maxmemory differs"))
     );
 }
 
@@ -557,7 +561,7 @@ fn node_unreachable_only_for_observer_is_reported() {
     let mut servers = Servers::new(&SHOAL);
     let node = servers.at(" 5461-10922");
     servers.silent.push(node.clone());
-    servers.expect(Level::Warning, &format!("{node} does not answer here"));
+    servers.expect(Level::Warning, &format!("{node} is unreachable from here"));
     // Clients may still reach the node, so its slots count as served.
     assert!(!servers.kinds().contains(&Kind::Unserved));
 }

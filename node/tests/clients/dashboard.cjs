@@ -13,7 +13,7 @@ async function aFailoverCanBeRead(page) {
   const events = page.locator("#events ol");
   const shard = page.locator("article", { hasText: address });
   const says = (where, text) => where.filter({ hasText: text }).waitFor();
-  await says(state, "Every slot is served");
+  await says(state, "All slots are served");
   assert.strictEqual(await page.locator("article").count(), 3);
   assert.strictEqual(await shard.locator("li.owner", { hasText: address }).count(), 1);
 
@@ -23,11 +23,11 @@ async function aFailoverCanBeRead(page) {
   console.log(`the page shows it after ${Math.round(performance.now() - killed)} ms`);
   await says(shard, "not served");
 
-  await says(events, `${address} failed, says a majority`);
-  await says(events, /asks for votes\s*\d votes? for it/);
-  await says(events, "is primary now");
-  await says(events, /Every slot is served again; some were not for \d+\.\d\d s/);
-  await says(state, "Every slot is served");
+  await says(events, `${address} marked as failed`);
+  await says(events, /started an election\s*\d votes? received/);
+  await says(events, "promoted to primary");
+  await says(events, /All slots are served again after an outage of \d+\.\d\d s/);
+  await says(state, "All slots are served");
   // Another node has its place, and what is wrong now is said with what to do about it.
   await shard.locator("li.owner:not(.gone)").waitFor();
   assert.strictEqual(await shard.locator("li.owner", { hasText: address }).count(), 0);
@@ -36,22 +36,22 @@ async function aFailoverCanBeRead(page) {
 
 /** A scenario is picked and changed, and its run opens as a page of its own. */
 async function aFailureIsRehearsed(page) {
-  await page.getByRole("button", { name: "Rehearse a failure…" }).click();
-  await page.getByLabel("What goes wrong").selectOption("kill-one");
-  const scenario = page.getByLabel("The scenario");
+  await page.getByRole("button", { name: "Simulate a failure…" }).click();
+  await page.getByLabel("Failure type").selectOption("kill-one");
+  const scenario = page.getByLabel("Scenario definition");
   assert.match(await scenario.inputValue(), /^nodes 6$/m);
   await scenario.fill("nodes 6\nexplode 1\n");
-  await page.getByRole("button", { name: "Run it" }).click();
+  await page.getByRole("button", { name: "Run simulation" }).click();
   await page.getByText('line 2: unknown word "explode"').waitFor();
 
   await scenario.fill("nodes 8\nprimaries 4\nquiet 1s\nkill 2\nuntil served\n");
-  await page.getByRole("button", { name: "Run it" }).click();
+  await page.getByRole("button", { name: "Run simulation" }).click();
   const opened = page.waitForEvent("popup");
-  await page.getByRole("link", { name: "Watch what happened" }).click();
+  await page.getByRole("link", { name: "Open the replay" }).click();
   const run = await opened;
   await run.locator("#name", { hasText: "8 simulated nodes" }).waitFor();
   await run.keyboard.press("End");
-  await run.locator("#events li", { hasText: "10.0.0.6 is primary now" }).waitFor();
+  await run.locator("#events li", { hasText: "10.0.0.6 promoted to primary" }).waitFor();
 }
 
 main(() =>

@@ -17,7 +17,7 @@ main(() =>
     const says = (where, text) => where.filter({ hasText: text }).waitFor();
 
     // It begins before anything happens, and waits for whoever wants no motion.
-    await says(state, "Every slot is served");
+    await says(state, "All slots are served");
     assert.strictEqual(await page.locator("article").count(), 3);
     assert.strictEqual(await page.locator("#play").getAttribute("aria-label"), "Play");
 
@@ -26,22 +26,22 @@ main(() =>
 
     // From event to event, until the node is dead.
     for (let steps = 0; !(await state.textContent()).includes("not served"); steps += 1) {
-      assert.ok(steps < 10, "no slot is missed");
+      assert.ok(steps < 10, "the page never showed an outage");
       await page.keyboard.press("ArrowRight");
       await page.evaluate(() => new Promise(requestAnimationFrame));
     }
     await says(first, "not served");
-    await says(first, /10\.0\.0\.1\s*\? silent/);
+    await says(first, /10\.0\.0\.1\s*\? unreachable/);
     // What an operator has said stays text.
     await says(events, "</script><b>bold</b>");
     assert.strictEqual(await page.locator("#events ol p b").count(), 0);
 
     // The end: who was elected, by whom, and how long it took.
     await page.keyboard.press("End");
-    await says(state, "Every slot is served");
-    await says(events, `some were not for ${outage}`);
-    await says(events, "10.0.0.4 asks for votes");
-    await says(events, /2 votes for it\s*10\.0\.0\.[23], 10\.0\.0\.[23]/);
+    await says(state, "All slots are served");
+    await says(events, `after an outage of ${outage}`);
+    await says(events, "10.0.0.4 started an election");
+    await says(events, /2 votes received\s*10\.0\.0\.[23], 10\.0\.0\.[23]/);
     await says(first, /primary\s*10\.0\.0\.4/);
 
     // Back to the kill: what comes later is not known any more.
@@ -53,7 +53,7 @@ main(() =>
     // From here it plays by itself until all is well.
     await page.locator("#speed").selectOption("10");
     await page.locator("#play").click();
-    await says(events, "All is well");
-    await says(state, "Every slot is served");
+    await says(events, "Cluster is healthy");
+    await says(state, "All slots are served");
   }),
 );

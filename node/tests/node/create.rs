@@ -33,7 +33,7 @@ fn create_forms_cluster_and_rerun_adds_new_node() {
     let six = addresses(&nodes);
     let (ok, output) = create(&six, &[]);
     assert!(ok, "{output}");
-    assert_contains!(output, "6 nodes, 3 of them primaries");
+    assert_contains!(output, "6 nodes with 3 primaries");
     let cluster = Cluster { nodes };
     let view = cluster.wait_until_healthy();
     let replicas = view.0.values().filter(|line| !line.is_primary()).count();
@@ -42,14 +42,14 @@ fn create_forms_cluster_and_rerun_adds_new_node() {
 
     // The command is idempotent, because scripts run it on every start.
     let (ok, output) = create(&six, &[]);
-    assert!(ok && output.contains("one cluster already"), "{output}");
+    assert!(ok && output.contains("already form a cluster"), "{output}");
     nodes = cluster.nodes;
     nodes.push(Node::start(shoal(), &["cluster-node-timeout 2000"]));
     // The order of the addresses does not matter.
     let mut seven = addresses(&nodes);
     seven.reverse();
     let (ok, output) = create(&seven, &[]);
-    assert!(ok && output.contains("Adding 1 nodes"), "{output}");
+    assert!(ok && output.contains("Adding 1 node to"), "{output}");
     let view = Cluster { nodes }.wait_until_healthy();
     let replicas = view.0.values().filter(|line| !line.is_primary()).count();
     assert_eq!((view.0.len(), replicas), (7, 4), "{view:#?}");
@@ -96,11 +96,11 @@ fn create_reports_unreachable_bus_port() {
         .unwrap();
     let stdout = std::io::BufReader::new(creating.stdout.take().unwrap());
     let mut output = std::io::BufRead::lines(stdout).map(Result::unwrap);
-    let cause = output.find(|line| line.contains("cannot speak to"));
+    let cause = output.find(|line| line.contains("cannot connect to"));
     let _ = creating.kill();
     let _ = creating.wait();
     let cause = cause.expect("a cause");
-    let expected = format!("no process listens at port {wrong} of 127.0.0.1, its bus port");
+    let expected = format!("connection refused on cluster bus port {wrong} of 127.0.0.1");
     assert_contains!(cause, &expected);
     assert_contains!(cause, &nodes[2].address());
 }
@@ -121,10 +121,10 @@ fn create_rejects_unsuitable_nodes_with_reason() {
         assert!(!ok && output.contains(cause), "{args:?}: {output}");
     };
     refused(&["create", first, &alone], "cluster-enabled yes");
-    refused(&["create", first, first], "are one node");
-    refused(&["create", first, &locked], "wants a password");
+    refused(&["create", first, first], "are the same node");
+    refused(&["create", first, &locked], "authentication required");
     refused(&["create", first, &unbound], "Connection refused");
-    refused(&["create", first, "x:y"], "'y' is no port");
+    refused(&["create", first, "x:y"], "'y' is not a valid port");
     refused(&["create", first, second, "--replicas", "2"], "too few");
     refused(&["create"], "HOST:PORT");
 
@@ -137,7 +137,7 @@ fn create_rejects_unsuitable_nodes_with_reason() {
     nodes[1].ok(&["FLUSHALL"]);
     nodes[1].ok(&["CLUSTER", "RESET"]);
     let (ok, output) = run(&["create", first, second]);
-    assert!(ok && output.contains("Adding 1 nodes"), "{output}");
+    assert!(ok && output.contains("Adding 1 node to"), "{output}");
 }
 
 #[test]
@@ -161,7 +161,10 @@ fn ping_exit_status_reflects_node_availability() {
     let protected = Server::start(&["--requirepass", "secret"]);
     let locked = format!("127.0.0.1:{}", protected.port);
     let (serves, output) = run(&["ping", &locked]);
-    assert!(!serves && output.contains("wants a password"), "{output}");
+    assert!(
+        !serves && output.contains("requires authentication"),
+        "{output}"
+    );
     assert!(run(&["ping", "--alive", &locked]).0);
     assert!(run(&["ping", "-a", "secret", &locked]).0);
     let (serves, output) = run(&["ping", "-a", "wrong", &locked]);

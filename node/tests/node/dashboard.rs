@@ -189,7 +189,7 @@ fn actions_fail_over_move_slots_and_add_replica() {
     new.wait_until_synced();
     let again = dashboard.act(&add);
     assert_eq!(status(&again), 409, "{again}");
-    assert_contains!(again, "belongs to a cluster already");
+    assert_contains!(again, "already belongs to a cluster");
 
     for (body, expected) in [
         ("{}", 400),

@@ -120,7 +120,7 @@ fn import_from_redis_and_valkey_copies_and_verifies_keys() {
         ));
         let all = client.number(&["DBSIZE"]) + 10_001;
         assert_eq!(cluster.size(), all, "{}: {text}", peer.name);
-        assert_contains!(text, " keys compared and equal in ");
+        assert_contains!(text, " keys verified in ");
         assert_eq!(cluster.text(&["GET", "many:19999"]), "value 19999");
         assert_eq!(cluster.text(&["GET", "db3:many:0"]), "value 0");
         assert_eq!(cluster.text(&["GET", "db3:elsewhere"]), "1");
@@ -133,7 +133,7 @@ fn import_from_redis_and_valkey_copies_and_verifies_keys() {
         let refused = output_text(&import(&address, &cluster, home.path(), &[]));
         assert_contains!(refused, "--replace overwrites");
         let text = succeeded(&import(&address, &cluster, home.path(), &["--replace"]));
-        assert_contains!(text, "1 had changed, and were copied again");
+        assert_contains!(text, "Copied 1 key that differed from the source");
         assert_eq!(cluster.text(&["GET", "many:19998"]), "changed");
     }
 }
@@ -167,7 +167,7 @@ fn import_reads_cluster_and_rdb_file_and_keep_preserves_existing_keys() {
         home.path(),
         &["--keep", "--databases", "merge"],
     ));
-    assert_contains!(text, "2 have another value in the cluster");
+    assert_contains!(text, "Skipped 2 keys whose name is already used");
     assert_eq!(cluster.text(&["GET", "key:7"]), "old");
     assert_eq!(cluster.size(), 6000);
 
@@ -208,7 +208,7 @@ fn interrupted_import_resumes() {
     assert!(cluster.size() < 200_000);
 
     let text = succeeded(&import(&address, &cluster, home.path(), &[]));
-    assert!(text.starts_with("Going on after "), "{text}");
+    assert!(text.starts_with("Resuming the import: "), "{text}");
     assert_eq!(cluster.size(), 200_000);
 }
 
@@ -222,7 +222,7 @@ fn import_keeps_database_numbers_if_cluster_has_enough_databases() {
     let (cluster, home) = (Cluster::start_with("4"), tempfile::tempdir().unwrap());
     let address = format!("127.0.0.1:{}", source.port);
     let text = succeeded(&import(&address, &cluster, home.path(), &[]));
-    assert_contains!(text, "2,001 keys compared and equal");
+    assert_contains!(text, "2,001 keys verified");
     let mut found = Vec::new();
     for node in &cluster.0 {
         let mut client = node.client();

@@ -119,9 +119,9 @@ fn console_kills_and_restarts_nodes_and_reports_failovers() {
     wait("Ctrl-C");
 
     writeln!(typed, "k {first}").unwrap();
-    wait(&format!("{first} ended: "));
+    wait(&format!("{first} exited: "));
     let report = wait(&format!(" took over from {first} after "));
-    assert_contains!(report, "; slots 0-5460 were away for ");
+    assert_contains!(report, "; slots 0-5460 were unavailable for ");
 
     let conf = home.path().join(first.to_string()).join("redis.conf");
     let _by_hand = Killed(Command::new(shoal()).arg(conf).spawn().unwrap());
@@ -133,11 +133,11 @@ fn console_kills_and_restarts_nodes_and_reports_failovers() {
     // `e` shuts the primary down gracefully, which promotes its replica first.
     let second = first + 1;
     writeln!(typed, "e {second}").unwrap();
-    wait(&format!("{second} ended: exit status: 0"));
+    wait(&format!("{second} exited: exit status: 0"));
     wait(&format!(" took over from {second} after 0."));
     writeln!(typed, "r {second}\n").unwrap();
-    wait(&format!("{second} is started again"));
-    wait("ops/s");
+    wait(&format!("{second} is running again"));
+    wait("ops/sec");
     wait(&format!("  {second} "));
     writeln!(typed, "q").unwrap();
     let status = wait_for("the end", || local.0.try_wait().unwrap());

@@ -20,16 +20,19 @@ fn doctor_reports_failed_replica_and_unprotected_primary() {
     let (first, address) = (cluster.nodes[0].address(), cluster.nodes[5].address());
     let (code, output) = run(&["doctor", &first]);
     assert_eq!(code, Some(0), "{output}");
-    assert_contains!(output, "Nothing is wrong");
+    assert_contains!(output, "No problems found");
 
     let bare = cluster.nodes[2].address();
     cluster.nodes[5].kill();
     let output = wait_for("a finding", || {
         let (code, output) = run(&["doctor", &first]);
-        (code == Some(1) && output.contains("majority")).then_some(output)
+        (code == Some(1) && output.contains("Marked as failed")).then_some(output)
     });
     assert_contains!(output, &address);
-    assert_contains!(output, &format!("No replica could take over from {bare}"));
+    assert_contains!(
+        output,
+        &format!("No replica is available for failover of {bare}")
+    );
 }
 
 #[test]

@@ -230,7 +230,7 @@ fn check_rdb_reports_keys_of_unsupported_types() {
         "The key 'arr' cannot be loaded: unknown opcode or value type 28",
         "RDB looks OK!",
         "[info] 1 keys read",
-        "'rdb-skip-unknown yes' loads the others",
+        "set 'rdb-skip-unknown yes' to skip them",
     ] {
         assert_contains!(text, part);
     }

@@ -62,7 +62,7 @@ impl Run {
     /// Returns the outage duration from the text output, such as `1.95 s`.
     fn outage(&self) -> &str {
         let mut lines = self.text.lines();
-        let outage = lines.find_map(|line| line.strip_prefix("some slot was not served"));
+        let outage = lines.find_map(|line| line.strip_prefix("total outage"));
         outage.unwrap().trim()
     }
 }
@@ -84,15 +84,15 @@ fn phrase(event: &Value) -> String {
     let hosts = hosts.join(", ");
     match event["kind"].as_str().unwrap() {
         "done" => format!("> {text}"),
-        "refused" => format!("{hosts} refuses: {text}"),
-        "suspected" => format!("suspected by some: {hosts}"),
-        "failed" => format!("failed, says a majority: {hosts}"),
+        "refused" => format!("action failed on {hosts}: {text}"),
+        "suspected" => format!("suspected down: {hosts}"),
+        "failed" => format!("marked as failed: {hosts}"),
         "recovered" => format!("reachable again: {hosts}"),
-        "promoted" => format!("primary now: {hosts}"),
-        "replaced" => format!("no primary any more: {hosts}"),
+        "promoted" => format!("promoted to primary: {hosts}"),
+        "replaced" => format!("no longer owns slots: {hosts}"),
         "unserved" => format!("{text} of 16384 slots are served"),
         "served" => "16384 of 16384 slots are served".to_owned(),
-        "well" => "all is well: the nodes agree, and replicas are connected".to_owned(),
+        "well" => "cluster is healthy: all nodes agree, and all replicas are connected".to_owned(),
         other => panic!("{other} is not in the text"),
     }
 }
@@ -121,7 +121,11 @@ fn page_events_match_text_output() {
         .map(|(at, what)| (*at, (*what).into()))
         .collect();
     assert_eq!(shown, printed);
-    assert!(printed.iter().any(|(_, what)| what.contains("primary now")));
+    assert!(
+        printed
+            .iter()
+            .any(|(_, what)| what.contains("promoted to primary"))
+    );
 
     // Skip the first outage, which is the initial cluster formation.
     let outages = events

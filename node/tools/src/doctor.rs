@@ -30,7 +30,7 @@ async fn examine(options: Options) -> Result<ExitCode, String> {
     }
     let bad = findings.iter().any(|finding| finding.level < Level::Note);
     if !bad {
-        print("Nothing is wrong.");
+        print("No problems found.");
     }
     Ok(ExitCode::from(u8::from(bad)))
 }

@@ -72,7 +72,7 @@ async fn ask(options: &Options, access: &Access, node: &Address) -> Result<Strin
         Ok(result) => result,
         Err(Failure::Refused(text)) if options.alive => Ok(text),
         Err(failure) if failure.is("NOAUTH") => {
-            Err("wants a password: put it into the environment as REDISCLI_AUTH".into())
+            Err("requires authentication: set REDISCLI_AUTH to the password".into())
         }
         Err(failure) => Err(failure.to_string()),
     }

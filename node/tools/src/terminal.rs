@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
+use indicatif::HumanCount;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -22,6 +23,12 @@ pub(crate) fn print(text: &str) {
 pub(crate) fn print_raw(text: &str) {
     let _ = std::io::stdout().write_all(text.as_bytes());
     let _ = std::io::stdout().flush();
+}
+
+/// Formats a count with the matching form of a noun, such as `1 key` or `2,000 keys`.
+pub(crate) fn plural(count: u64, one: &str, many: &str) -> String {
+    let noun = if count == 1 { one } else { many };
+    format!("{} {noun}", HumanCount(count))
 }
 
 /// Writes `reason` to standard error and returns a failure code.

@@ -70,6 +70,11 @@ fn names(picture: &ClusterView, nodes: &[NodeId]) -> String {
     }
 }
 
+/// Formats a count with the matching form of a noun, such as `1 slot` or `2 slots`.
+fn plural(count: usize, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
+}
+
 fn host(picture: &ClusterView, node: NodeId) -> String {
     let address = picture.address(node);
     let host = address.rsplit_once(':').map(|(host, _)| host.to_owned());

@@ -31,8 +31,9 @@ pub(super) fn flagged(picture: &ClusterView, _: Instant, findings: &mut Findings
         findings.push(finding(
             Level::Warning,
             &failed,
-            format!("A majority says that these have failed: {}", names(picture, &failed)),
-            "Start them again. Those that will not come back are removed on every node with CLUSTER FORGET",
+            format!("Marked as failed (FAIL): {}", names(picture, &failed)),
+            "A majority of the primaries cannot reach these nodes. Restart them. To remove a node \
+             permanently, run CLUSTER FORGET on every other node",
         ));
     }
     let suspected = flagged(NodeFlags::PFAIL);
@@ -40,8 +41,9 @@ pub(super) fn flagged(picture: &ClusterView, _: Instant, findings: &mut Findings
         findings.push(finding(
             Level::Warning,
             &suspected,
-            format!("Some node misses: {}", names(picture, &suspected)),
-            "They are busy, gone, or cannot be reached at their bus ports",
+            format!("Suspected down (PFAIL): {}", names(picture, &suspected)),
+            "Check whether these nodes are down or overloaded, and whether their cluster bus ports \
+             are reachable",
         ));
     }
 }
@@ -54,8 +56,12 @@ pub(super) fn silent(picture: &ClusterView, _: Instant, findings: &mut Findings)
             findings.push(finding(
                 Level::Warning,
                 &[*id],
-                format!("{address} does not answer here, though other nodes do not miss it: {why}"),
-                "Clients that reach as far as this program cannot use it either: look at cluster-announce-ip, the firewall and the password",
+                format!(
+                    "{address} is unreachable from here, but not suspected down by the cluster: \
+                     {why}"
+                ),
+                "Clients on this network may be unable to reach the node too. Check \
+                 cluster-announce-ip, the firewall and the password",
             ));
         }
     }
@@ -68,15 +74,18 @@ pub(super) fn disks(picture: &ClusterView, _: Instant, findings: &mut Findings) 
             findings.push(finding(
                 Level::Error,
                 &[id],
-                format!("{address} could not write its {what}"),
-                format!("Look into its log, and at the room on its disk. '{cli} info persistence' says when it works again"),
+                format!("{address} failed to write its {what}"),
+                format!(
+                    "Check the server log and the free disk space. '{cli} info persistence' shows \
+                     the current status"
+                ),
             ));
         };
         if facts.snapshot_failed {
-            complain("last snapshot");
+            complain("last RDB snapshot");
         }
         if facts.aof_failed {
-            complain("append-only log");
+            complain("AOF");
         }
     }
 }
@@ -93,11 +102,13 @@ pub(super) fn memory(picture: &ClusterView, _: Instant, findings: &mut Findings)
             findings.push(finding(
                 if full { Level::Error } else { Level::Warning },
                 &[id],
-                format!("{} uses {percent} % of its maxmemory", picture.address(id)),
+                format!("{} uses {percent}% of its maxmemory", picture.address(id)),
                 if full {
-                    "It refuses writes. Raise maxmemory, delete keys, or move slots to other shards"
+                    "The node rejects writes. Raise maxmemory, delete keys, or move slots to other \
+                     shards"
                 } else {
-                    "Writes are refused when it is full. Raise maxmemory, or move slots to other shards"
+                    "The node will reject writes when it reaches the limit. Raise maxmemory, or \
+                     move slots to other shards"
                 },
             ));
         }
@@ -114,8 +125,12 @@ pub(super) fn clients(picture: &ClusterView, _: Instant, findings: &mut Findings
             findings.push(finding(
                 Level::Warning,
                 &[id],
-                format!("{} has {used} clients of at most {max}", picture.address(id)),
-                "Further ones are refused. Look for clients that open connections and do not close them, or raise maxclients",
+                format!(
+                    "{} has {used} connected clients (maxclients is {max})",
+                    picture.address(id)
+                ),
+                "New connections are rejected at the limit. Check clients for connection leaks, or \
+                 raise maxclients",
             ));
         }
     }
@@ -145,8 +160,12 @@ pub(super) fn clocks(picture: &ClusterView, _: Instant, findings: &mut Findings)
         findings.push(finding(
             Level::Warning,
             &nodes,
-            format!("The clocks of {} are up to {apart} seconds off", names(picture, &nodes)),
-            "Keys expire too early or too late there, above all after a failover. Let NTP set the clocks",
+            format!(
+                "Clock skew of up to {apart} s on {}",
+                names(picture, &nodes)
+            ),
+            "Keys can expire too early or too late, especially after a failover. Synchronize the \
+             clocks with NTP",
         ));
     }
 }

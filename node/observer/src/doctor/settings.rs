@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, finding, names};
+use super::{Findings, finding, names, plural};
 use crate::message::Level;
 use crate::picture::ClusterView;
 use crate::question::SETTINGS;
@@ -19,7 +19,8 @@ pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings)
             Level::Note,
             &odd,
             format!("Nodes run different versions: {text}"),
-            "That is fine during an upgrade. Finish it, so that all nodes have the same features",
+            "This is expected during an upgrade. Complete the upgrade, so that all nodes have the \
+             same features",
         ));
     }
     for name in SETTINGS {
@@ -47,8 +48,11 @@ pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings)
                 findings.push(finding(
                     Level::Warning,
                     &odd,
-                    format!("{name} is not the same everywhere: {text}"),
-                    format!("Set it on every node: CONFIG SET {name}, then CONFIG REWRITE"),
+                    format!("{name} differs between nodes: {text}"),
+                    format!(
+                        "Set the same value on each node with CONFIG SET {name}, then run CONFIG \
+                         REWRITE"
+                    ),
                 ));
             }
         }
@@ -72,7 +76,8 @@ fn differences(
         .iter()
         .map(|(value, nodes)| format!("'{value}' on {}", names(picture, nodes)));
     let text = texts.collect::<Vec<_>>().join(", ");
-    let text = format!("{text}, and '{}' on {} others", common.0, common.1.len());
+    let others = plural(common.1.len(), "other node", "other nodes");
+    let text = format!("{text}, and '{}' on {others}", common.0);
     Some((
         text,
         odd.iter().flat_map(|(_, nodes)| nodes.clone()).collect(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
-use super::{Findings, cli, finding, host, names};
+use super::{Findings, cli, finding, host, names, plural};
 use crate::member::is;
 use crate::message::Level;
 use crate::picture::ClusterView;
@@ -31,8 +31,13 @@ pub(super) fn without_replica(picture: &ClusterView, _: Instant, findings: &mut 
         findings.push(finding(
             Level::Warning,
             &bare,
-            format!("No replica could take over from {}", names(picture, &bare)),
-            "Start its replica, or add one: 'shoal create' with the address of a new node, or CLUSTER MEET and CLUSTER REPLICATE there",
+            format!(
+                "No replica is available for failover of {}",
+                names(picture, &bare)
+            ),
+            "Start the replica if it is down. To add one, run 'shoal create' with the addresses of \
+             the cluster and of a new node, or run CLUSTER MEET and CLUSTER REPLICATE on the new \
+             node",
         ));
     }
 }
@@ -53,9 +58,12 @@ pub(super) fn lagging_replicas(picture: &ClusterView, _: Instant, findings: &mut
             findings.push(finding(
                 Level::Warning,
                 &[*id],
-                format!("The replica {address} is not connected to its primary {primary}"),
                 format!(
-                    "Its log says why; '{} info replication' says whether it is copying",
+                    "Replication link is down between replica {address} and its primary {primary}"
+                ),
+                format!(
+                    "Check the replica's server log for the cause. '{} info replication' shows \
+                     whether a full resync is in progress",
                     cli(picture, *id)
                 ),
             ));
@@ -64,10 +72,11 @@ pub(super) fn lagging_replicas(picture: &ClusterView, _: Instant, findings: &mut
                 Level::Warning,
                 &[*id],
                 format!(
-                    "The replica {address} is {} MiB behind its primary {primary}",
+                    "Replication lag of {} MiB between replica {address} and its primary {primary}",
                     lag >> 20
                 ),
-                "Its network or processor is too slow for what is written. What it does not have is lost if the primary fails",
+                "Check whether the replica's network and CPU can keep up with the write load. \
+                 Writes that are not yet replicated are lost if the primary fails",
             ));
         }
     }
@@ -81,8 +90,8 @@ pub(super) fn same_host(picture: &ClusterView, _: Instant, findings: &mut Findin
             findings.push(finding(
                 Level::Note,
                 &[],
-                "All nodes are on one machine".into(),
-                "That is fine to try things. Data that matters needs replicas on other machines",
+                "All nodes run on the same host".into(),
+                "This is fine for testing. In production, run replicas on other hosts",
             ));
         }
         return;
@@ -96,8 +105,12 @@ pub(super) fn same_host(picture: &ClusterView, _: Instant, findings: &mut Findin
         findings.push(finding(
             Level::Warning,
             &together,
-            format!("On the machine of their primary: {}", names(picture, &together)),
-            "When that machine fails, both are gone. Make each the replica of a primary elsewhere: CLUSTER REPLICATE",
+            format!(
+                "Replicas on the same host as their primary: {}",
+                names(picture, &together)
+            ),
+            "A host failure takes down both the primary and its replica. Use CLUSTER REPLICATE to \
+             assign each replica to a primary on another host",
         ));
     }
 }
@@ -111,8 +124,14 @@ pub(super) fn majority(picture: &ClusterView, _: Instant, findings: &mut Finding
         findings.push(finding(
             Level::Warning,
             &owners,
-            format!("With {} primaries no replica takes over by itself", owners.len()),
-            format!("A majority of the primaries decides that one has failed, so that {PRIMARIES_MIN} are needed. Until then, CLUSTER FAILOVER TAKEOVER on a replica does it by hand"),
+            format!(
+                "Automatic failover is not possible with {}",
+                plural(owners.len(), "primary", "primaries")
+            ),
+            format!(
+                "Failover needs a majority of the primaries, so run at least {PRIMARIES_MIN}. \
+                 Until then, fail over manually with CLUSTER FAILOVER TAKEOVER on a replica"
+            ),
         ));
         return;
     }
@@ -128,8 +147,13 @@ pub(super) fn majority(picture: &ClusterView, _: Instant, findings: &mut Finding
         findings.push(finding(
             Level::Warning,
             nodes,
-            format!("{} of {} primaries are on {host}", nodes.len(), owners.len()),
-            "If that machine fails, no majority is left to let replicas take over. Hand some over to replicas elsewhere: CLUSTER FAILOVER",
+            format!(
+                "{} of {} primaries are on {host}",
+                nodes.len(),
+                owners.len()
+            ),
+            "If that host fails, no majority is left for automatic failover. Run CLUSTER FAILOVER \
+             on replicas on other hosts to spread the primaries",
         ));
     }
 }

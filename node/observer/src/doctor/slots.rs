@@ -6,7 +6,7 @@ use shoal_gossip::nodes_conf::SlotMark;
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
-use super::{Findings, cli, finding, names};
+use super::{Findings, cli, finding, names, plural};
 use crate::member::is;
 use crate::message::Level;
 use crate::picture::ClusterView;
@@ -26,8 +26,12 @@ pub(super) fn without_owner(picture: &ClusterView, _: Instant, findings: &mut Fi
         findings.push(finding(
             Level::Error,
             &[],
-            format!("{count} slots have no owner: {}", short(&missing)),
-            format!("Give them to the primaries: redis-cli --cluster fix {address}"),
+            format!(
+                "{} no owner: {}",
+                plural(count, "slot has", "slots have"),
+                short(&missing)
+            ),
+            format!("To assign the slots to primaries, run: redis-cli --cluster fix {address}"),
         ));
     }
 }
@@ -41,17 +45,19 @@ pub(super) fn of_failed_primaries(picture: &ClusterView, _: Instant, findings: &
             Some(replica) => {
                 let cli = cli(picture, *replica);
                 format!(
-                    "Start it again. If no replica takes over, '{cli} cluster info' may say why, and '{cli} cluster failover force' makes it the primary"
+                    "Restart the primary. If automatic failover does not happen, '{cli} cluster \
+                     info' may show the reason, and '{cli} cluster failover force' promotes the \
+                     replica"
                 )
             }
-            None => "Start it again: there is no replica that could take over".into(),
+            None => "Restart the primary: no replica is available for failover".into(),
         };
         findings.push(finding(
             Level::Error,
             &[line.id],
             format!(
-                "{} slots are not served, since their primary {address} has failed: {}",
-                line.slots.len(),
+                "{} not served because primary {address} has failed: {}",
+                plural(line.slots.len(), "slot is", "slots are"),
                 short(&line.slots)
             ),
             advice,
@@ -64,8 +70,10 @@ pub(super) fn refused(picture: &ClusterView, _: Instant, findings: &mut Findings
         findings.push(finding(
             Level::Error,
             &[],
-            "The cluster refuses commands (cluster_state:fail)".into(),
-            "It serves again when every slot has a primary and a majority of the primaries is there. With 'cluster-require-full-coverage no' only the missing slots are refused",
+            "The cluster is down (cluster_state:fail)".into(),
+            "The cluster recovers when every slot has a working primary and a majority of the \
+             primaries is reachable. With 'cluster-require-full-coverage no', only commands for \
+             the unserved slots fail",
         ));
     }
 }
@@ -82,23 +90,23 @@ pub(super) fn open(picture: &ClusterView, _: Instant, findings: &mut Findings) {
         }
         let address = picture.address(*id);
         let fix = format!("redis-cli --cluster fix {address}");
-        let finish = format!("If no tool is moving them now, finish the move: {fix}");
+        let finish = format!("If no resharding is in progress, finish the migration: {fix}");
         // `fix` would make the copies of a failed atomic migration live, and restore deleted keys.
         let discard_or_finish = format!(
             "If CLUSTER MIGRATESLOTS was interrupted, the keys here are stale copies: send CLUSTER \
              FLUSHSLOT and CLUSTER SETSLOT ... STABLE for each slot to the primary of this shard. \
-             Only if the keys were being moved one by one, finish the move: {fix}"
+             Only if a key-by-key migration was interrupted, finish it: {fix}"
         );
         for (slots, what, advice) in [
-            (leaving, "is giving away", finish),
-            (coming, "is taking", discard_or_finish),
+            (leaving, "migrating", finish),
+            (coming, "importing", discard_or_finish),
         ] {
             if !slots.is_empty() {
                 findings.push(finding(
                     Level::Warning,
                     &[*id],
                     format!(
-                        "{address} {what} slots that have not arrived: {}",
+                        "{address} has open slots in the {what} state: {}",
                         short(&slots)
                     ),
                     advice,
@@ -139,10 +147,13 @@ pub(super) fn disagreement(picture: &ClusterView, now: Instant, findings: &mut F
             Level::Warning,
             &odd,
             format!(
-                "{} see other owners of slots, or other epochs, than most nodes do",
+                "Slot owners or config epochs on {} differ from those on most nodes",
                 names(picture, &odd)
             ),
-            format!("They should agree within seconds. If they do not, they do not reach each other: look at '{one} cluster nodes' and the bus ports"),
+            format!(
+                "Nodes normally agree within seconds. If the difference persists, check '{one} \
+                 cluster nodes' and whether the cluster bus ports are reachable"
+            ),
         ));
     }
 }

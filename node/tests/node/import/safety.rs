@@ -254,7 +254,7 @@ fn unreadable_functions_fail_import_and_leave_nothing_to_resume() {
     setup.run(&["ACL", "SETUSER", "default", "-function"]);
     assert_fails(&setup.import(&[]), "NOPERM");
     assert_eq!(setup.cluster.size(), 1);
-    assert_fails(&setup.import(&[]), "has 1 keys already");
+    assert_fails(&setup.import(&[]), "already has 1 key.");
 }
 
 #[test]

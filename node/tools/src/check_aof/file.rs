@@ -94,8 +94,8 @@ pub(super) fn check_file(
         (0, _) => Ok(Checked::Valid),
         // This is not an AOF, and `--fix` would delete its entire content.
         _ if parsed.not_aof && start == 0 => Err(Invalid::because(&format!(
-            "{name} does not begin with a command: it is no append only file, or one that is not known here. It stays as \
-             it is."
+            "{name} does not begin with a command, so it is not an AOF or its format is not \
+             supported. The file was not changed."
         ))),
         (_, Mode::Fix) => fix(&file, name, size, ok, last),
         _ => Err(Invalid::because(&format!(
@@ -226,11 +226,13 @@ fn truncate_to_time(
     }
     if !last {
         print(&format!(
-            "Failed to truncate AOF {name} to timestamp {time} to offset {offset} because it is not the last file."
+            "Failed to truncate AOF {name} to timestamp {time} to offset {offset} because it is \
+             not the last file."
         ));
         return Err(Invalid::because(
-            "If you insist, please delete all files after this file according to the manifest file and delete the \
-             corresponding records in manifest file manually. Then re-run redis-check-aof.",
+            "If you insist, please delete all files after this file according to the manifest file \
+             and delete the corresponding records in manifest file manually. Then re-run \
+             redis-check-aof.",
         ));
     }
     truncate(file, offset).map_err(|error| {

@@ -78,7 +78,7 @@ impl Report {
             print(&format!("[info] {} function libraries", self.functions));
         }
         if self.unsupported > 0 {
-            let text = "cannot be loaded; 'rdb-skip-unknown yes' loads the others";
+            let text = "cannot be loaded; set 'rdb-skip-unknown yes' to skip them";
             print(&format!("[info] {} keys {text}", self.unsupported));
         }
     }
@@ -90,9 +90,9 @@ impl Report {
         if let Some(key) = &self.key {
             let key = key.escape_ascii();
             let what = if self.refused {
-                "The key is"
+                "Error in key"
             } else {
-                "The last key before it is"
+                "Last key read before the error:"
             };
             print(&format!("[additional info] {what} '{key}'"));
         }

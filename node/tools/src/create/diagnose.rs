@@ -33,7 +33,7 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
             count => format!("{first} and {} more", count - 1),
         };
         let target = address(&target).unwrap_or_default();
-        causes.push((cause, format!("  {who} cannot speak to {target}: ")));
+        causes.push((cause, format!("  {who} cannot connect to {target}: ")));
     }
     // Both directions of a broken link may have one cause, so omit guesses if a cause was found.
     let found = causes.iter().any(|(cause, _)| cause.is_ok());
@@ -42,7 +42,10 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
         Err(guess) => (!found).then(|| who + &guess),
     });
     let lines: Vec<String> = lines.collect();
-    format!("The nodes do not find each other:\n{}", lines.join("\n"))
+    format!(
+        "Some nodes cannot connect over the cluster bus:\n{}",
+        lines.join("\n")
+    )
 }
 
 /// Returns why the nodes in `by` cannot reach `target`, or general advice as `Err` if unknown.
@@ -54,27 +57,32 @@ async fn cause(members: &mut [Member], target: usize, by: &[usize]) -> Result<St
         Ok(Ok(_)) => {}
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
             return Ok(format!(
-                "no process listens at port {port} of {ip}, its bus port. That of a container has to be published, too"
+                "connection refused on cluster bus port {port} of {ip}. If the node runs in a \
+                 container, publish this port too"
             ));
         }
         _ => {
             return Ok(format!(
-                "port {port} of {ip}, its bus port, does not answer. Is it behind a firewall? All nodes have to reach it"
+                "cluster bus port {port} of {ip} is unreachable. Check that the firewall allows \
+                 all nodes to connect to it"
             ));
         }
     }
     if let Some((name, theirs, ours)) = difference(members, target, by).await {
-        return Ok(format!("its {name} is '{theirs}', and theirs is '{ours}'"));
+        return Ok(format!(
+            "{name} is '{theirs}' on this node, but '{ours}' on the connecting node"
+        ));
     }
     let announced = announced.filter(|text| !text.is_empty() && *text != ip.to_string());
     if let Some(announced) = announced {
         return Ok(format!(
-            "it says that it is at {announced} (cluster-announce-ip), and was found at {ip}"
+            "the node announces {announced} (cluster-announce-ip), but was reached at {ip}"
         ));
     }
     Err(format!(
-        "port {port} of {ip}, its bus port, is open from here. Look for a firewall between them, for different secrets \
-         (cluster-auth-secret) or certificates, and into their logs"
+        "cluster bus port {port} of {ip} is reachable from here. Check for a firewall between the \
+         nodes and for mismatched secrets (cluster-auth-secret) or certificates, and read the \
+         server logs"
     ))
 }
 

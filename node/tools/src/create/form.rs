@@ -46,7 +46,7 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
         let member = members.get(*primary);
         if let Some(member) = member.filter(|member| member.is_replica()) {
             return Err(format!(
-                "{} is a replica already. CLUSTER RESET makes a new node of it",
+                "{} is already a replica. Run CLUSTER RESET on it, then try again",
                 member.address
             ));
         }
@@ -79,7 +79,7 @@ pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
 /// Adds `new`, which must be empty and in no cluster, as a replica of `primary`.
 pub(crate) async fn add_replica(primary: Member, new: Member) -> Result<(), String> {
     if !new.is_alone() {
-        return Err(format!("{} belongs to a cluster already", new.address));
+        return Err(format!("{} already belongs to a cluster", new.address));
     }
     let id = primary.id;
     let mut members = [primary, new];
@@ -127,7 +127,7 @@ async fn connect_all(members: &mut [Member]) -> Result<(), String> {
         } else if since.elapsed() > STALL_TIMEOUT {
             if !explained {
                 print(&explain(members, &missing).await);
-                print(&format!("Trying for {} s more ...", STEP_MAX.as_secs()));
+                print(&format!("Retrying for up to {} s ...", STEP_MAX.as_secs()));
                 explained = true;
             }
             // Nodes abandon a handshake after a timeout, so repeat `CLUSTER MEET`.
@@ -220,7 +220,7 @@ async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
     if keys > 0 || !all_here || empty.count() == 0 {
         let address = members.first().map(|member| member.address.to_string());
         return Err(format!(
-            "The slots {free} belong to no node. To give them out: redis-cli --cluster fix {}",
+            "Slots {free} have no owner. To assign them, run: redis-cli --cluster fix {}",
             address.unwrap_or_default()
         ));
     }
@@ -248,10 +248,10 @@ async fn assign_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), Str
 /// Waits until every node reports `cluster_state:ok` and every replica is in sync.
 pub(crate) async fn wait_until_up(members: &mut [Member]) -> Result<(), String> {
     let serves = |info: &Info| info.get("cluster_state") == Some("ok");
-    all(members, "serve", &["CLUSTER", "INFO"], serves).await?;
+    all(members, "cluster_state:ok", &["CLUSTER", "INFO"], serves).await?;
     all(
         members,
-        "replicate",
+        "master_link_status:up",
         &["INFO", "replication"],
         has_shard_data,
     )
@@ -280,7 +280,7 @@ async fn all(
             if !may_retry(deadline, POLL).await {
                 let last = answer.unwrap_or_else(|error| error);
                 return Err(format!(
-                    "{} does not {what} after {} s:\n{last}",
+                    "{} did not report {what} within {} s. Last reply:\n{last}",
                     member.address,
                     STEP_MAX.as_secs()
                 ));

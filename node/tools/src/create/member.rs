@@ -46,7 +46,7 @@ impl Member {
             };
             if failure.is("NOAUTH") {
                 return Err(with_address(
-                    &"it wants a password: put it into the environment as REDISCLI_AUTH",
+                    &"authentication required: set REDISCLI_AUTH to the password",
                 ));
             }
             let starting = matches!(failure, Failure::Unreachable(_)) || failure.is("LOADING");
@@ -57,7 +57,7 @@ impl Member {
         let id = client.ask(&["CLUSTER", "MYID"]).await.map_err(|failure| {
             let disabled = failure.to_string().contains("cluster support disabled");
             if disabled {
-                with_address(&"it is not in cluster mode: start it with 'cluster-enabled yes'")
+                with_address(&"cluster mode is disabled: start the node with 'cluster-enabled yes'")
             } else {
                 with_address(&failure)
             }
@@ -65,7 +65,7 @@ impl Member {
         let id = NodeId::parse(id.as_bytes()).map_err(|error| with_address(&error))?;
         let ip = client
             .peer_ip()
-            .ok_or_else(|| with_address(&"it has closed the connection"))?;
+            .ok_or_else(|| with_address(&"connection closed by the server"))?;
         let mut member = Self {
             address: address.clone(),
             ip,

@@ -15,7 +15,7 @@ use shoal_gossip::wire::NodeFlags;
 use tokio::time::Instant;
 
 use crate::remote::{Address, Login};
-use crate::terminal::{options, print, run};
+use crate::terminal::{options, plural, print, run};
 pub(crate) use form::{add_replica, form_cluster, has_shard_data, wait_until_up};
 pub(crate) use member::Member;
 
@@ -54,7 +54,7 @@ async fn create(options: Options) -> Result<(), String> {
     for address in &options.nodes {
         let member = Member::find(&access, address, deadline).await?;
         if let Some(same) = members.iter().find(|other| other.id == member.id) {
-            return Err(format!("{} and {address} are one node", same.address));
+            return Err(format!("{} and {address} are the same node", same.address));
         }
         members.push(member);
     }
@@ -67,15 +67,19 @@ async fn create(options: Options) -> Result<(), String> {
         expect_one_cluster(&members)?;
         let new = members.iter().filter(|member| member.is_alone()).count();
         match new {
-            0 => print("These nodes are one cluster already."),
-            _ => print(&format!("Adding {new} nodes to the cluster ...")),
+            0 => print("These nodes already form a cluster."),
+            _ => print(&format!(
+                "Adding {} to the cluster ...",
+                plural(new as u64, "node", "nodes")
+            )),
         }
         form::join(&mut members).await?;
     } else {
         let primaries = primaries(members.len(), options.replicas)?;
         print(&format!(
-            "Forming a cluster of {} nodes, {primaries} of them primaries ...",
-            members.len()
+            "Creating a cluster of {} with {} ...",
+            plural(members.len() as u64, "node", "nodes"),
+            plural(primaries as u64, "primary", "primaries")
         ));
         form_cluster(&mut members, primaries).await?;
     }
@@ -89,12 +93,15 @@ fn primaries(nodes: usize, replicas: Option<u16>) -> Result<usize, String> {
     let primaries = nodes / (replicas + 1);
     if primaries == 0 {
         return Err(format!(
-            "{nodes} nodes are too few for a primary with {replicas} replicas"
+            "Cannot create a cluster: too few nodes for --replicas {replicas} (got {nodes}, need \
+             at least {})",
+            replicas + 1
         ));
     }
     if primaries < MAJORITY_FROM {
         print(&format!(
-            "Note: no replica takes over by itself where there are fewer than {MAJORITY_FROM} primaries, since most of them have to agree."
+            "Note: automatic failover needs at least {MAJORITY_FROM} primaries, because a majority \
+             of them must agree."
         ));
     }
     Ok(primaries)
@@ -106,7 +113,8 @@ fn check_addresses(members: &[Member]) -> Result<(), String> {
     let elsewhere = members.iter().find(|member| !member.ip.is_loopback());
     match local.zip(elsewhere) {
         Some((local, elsewhere)) => Err(format!(
-            "{} is at {}, which {} would take for itself. Name it by an address of the network",
+            "{} has the loopback address {}, which {} cannot use to reach it. Specify an address \
+             that all nodes can reach",
             local.address, local.ip, elsewhere.address
         )),
         None => Ok(()),
@@ -119,7 +127,8 @@ async fn expect_empty(members: &mut [Member]) -> Result<(), String> {
         let keys = member.ask(&["DBSIZE"]).await?;
         if keys != "0" {
             return Err(format!(
-                "{} has {keys} keys, and only empty nodes can be added. FLUSHALL empties it",
+                "{} is not empty (DBSIZE is {keys}), and only empty nodes can be added. Run \
+                 FLUSHALL on it to delete its keys",
                 member.address
             ));
         }
@@ -136,7 +145,8 @@ fn expect_one_cluster(members: &[Member]) -> Result<(), String> {
         .find(|member| !member.is_alone() && !first.knows_node(member.id));
     match foreign {
         Some(member) => Err(format!(
-            "{} and {} belong to different clusters. CLUSTER RESET makes a new node of one that is to leave its cluster",
+            "{} and {} belong to different clusters. Run CLUSTER RESET on the node that should \
+             leave its cluster",
             first.address, member.address
         )),
         None => Ok(()),
@@ -167,7 +177,7 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
         .map(|[address, ..]| address.len())
         .max()
         .unwrap_or(0);
-    print("The cluster serves:");
+    print("The cluster is ready:");
     for [address, role, about] in rows {
         print(&format!("  {address:<width$}  {role}  {about}"));
     }

@@ -71,7 +71,7 @@ impl Guard {
         if self.local && !is_loopback_host(host) {
             return Err((
                 StatusCode::FORBIDDEN,
-                "This dashboard is at localhost, and not at the name that you asked for",
+                "Host name not allowed. Open this dashboard at localhost or a loopback address",
             ));
         }
         let in_query = uri.query().unwrap_or_default().split('&');
@@ -86,7 +86,7 @@ impl Guard {
             } else {
                 Err((
                     StatusCode::UNAUTHORIZED,
-                    "Open the whole address that was printed, with its token",
+                    "Missing or invalid token. Open the full URL that was printed at startup",
                 ))
             };
         }
@@ -95,14 +95,14 @@ impl Guard {
         if !origin.is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host)) {
             return Err((
                 StatusCode::FORBIDDEN,
-                "Only the dashboard's own page may do this",
+                "Cross-origin requests are not allowed",
             ));
         }
         // Accept the token only from the header, because URLs can leak.
         if !self.is_valid_token(header(TOKEN).unwrap_or_default()) {
             return Err((
                 StatusCode::UNAUTHORIZED,
-                "The dashboard was started again: load the page anew",
+                "Missing or invalid token. If the dashboard was restarted, reload the page",
             ));
         }
         Ok(())

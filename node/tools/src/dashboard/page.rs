@@ -75,7 +75,7 @@ mod tests {
         let page = live("abc123");
         for (open, close) in [("<script>", "</script>"), ("<style>", "</style>")] {
             let text = inside(&page, open, close);
-            assert!(text.len() > 1000, "{open} is there");
+            assert!(text.len() > 1000, "{open} is missing or too short");
             let hash = STANDARD.encode(Sha256::digest(text));
             assert!(POLICY.contains(&hash), "{open}");
         }

@@ -52,13 +52,14 @@ pub(super) async fn run(text: &str) -> Result<String, String> {
     let nodes = scenario.options.nodes;
     if nodes > NODES_MAX {
         return Err(format!(
-            "{nodes} nodes are too many for the dashboard, which simulates {NODES_MAX}: use shoal simulate"
+            "{nodes} nodes are too many for the dashboard, which simulates at most {NODES_MAX}: \
+             use 'shoal simulate' instead"
         ));
     }
     let Ok(_running) = RUNNING.try_lock() else {
-        return Err("another run is under way".to_owned());
+        return Err("another simulation is in progress: try again when it has finished".to_owned());
     };
-    let failed = |error: std::io::Error| format!("the simulator cannot run: {error}");
+    let failed = |error: std::io::Error| format!("cannot run the simulator: {error}");
     let home = tempfile::tempdir().map_err(failed)?;
     let (file, page) = (home.path().join("scenario"), home.path().join("run.html"));
     std::fs::write(&file, scenario.to_string()).map_err(failed)?;
@@ -71,13 +72,18 @@ pub(super) async fn run(text: &str) -> Result<String, String> {
         .kill_on_drop(true)
         .spawn();
     let ended = tokio::time::timeout(TIME_MAX, wait_for_exit(child.map_err(failed)?, &page)).await;
-    ended.map_err(|_| format!("the run took longer than {} seconds", TIME_MAX.as_secs()))??;
+    ended.map_err(|_| {
+        format!(
+            "the simulation timed out after {} seconds",
+            TIME_MAX.as_secs()
+        )
+    })??;
     // Ignore the exit status, because a failed scenario also produces a page.
     let page = std::fs::read_to_string(&page).map_err(failed)?;
     let complete = page.trim_end().ends_with("</html>");
     complete
         .then_some(page)
-        .ok_or_else(|| "the simulator ended before its page was complete".to_owned())
+        .ok_or_else(|| "the simulator exited before it finished writing the replay".to_owned())
 }
 
 /// Waits for `child` to exit. Kills it, by dropping its handle, if the page exceeds [`PAGE_MAX`].
@@ -90,7 +96,7 @@ async fn wait_for_exit(mut child: Child, page: &Path) -> Result<(), String> {
             }
             _ = size_check.tick() => {
                 if std::fs::metadata(page).is_ok_and(|page| page.len() > PAGE_MAX) {
-                    return Err(format!("the page of the run has more than {} MB", PAGE_MAX >> 20));
+                    return Err(format!("the replay exceeds the limit of {} MiB", PAGE_MAX >> 20));
                 }
             }
         }
@@ -109,7 +115,10 @@ mod tests {
         };
         let nodes: Vec<Node> = (0..12).map(node).collect();
         for named in scenarios(&nodes) {
-            let scenario: Scenario = named.text.parse().expect("it can be run as it is");
+            let scenario: Scenario = named
+                .text
+                .parse()
+                .expect("a built-in scenario should parse");
             assert_eq!((scenario.options.nodes, scenario.shards), (12, 4));
             assert!(!scenario.steps.is_empty(), "{}", named.name);
         }
@@ -122,7 +131,9 @@ mod tests {
             ("nodes 6\nexplode 1\n", "line 2: unknown word"),
             ("nodes 201\n", "201 nodes are too many"),
         ] {
-            let error = run(text).await.expect_err("it is refused");
+            let error = run(text)
+                .await
+                .expect_err("the scenario should be rejected");
             assert!(error.starts_with(why), "{error}");
         }
     }

@@ -2,7 +2,6 @@
 
 use std::time::Instant;
 
-use indicatif::HumanCount;
 use shoal_rdb::{Limits, TimedField, Value, dump};
 use shoal_resp::{Frame, write_command};
 
@@ -12,7 +11,7 @@ use super::plan::Existing;
 use super::report::{Refusals, speed};
 use super::source::Source;
 use super::{Import, Tally};
-use crate::terminal::print;
+use crate::terminal::{plural, print};
 
 /// The number of comparisons after which an import that still finds differences fails.
 const ROUNDS: u32 = 3;
@@ -41,21 +40,23 @@ impl Import {
         let mut failures: Vec<String> = self.refused.report().into_iter().collect();
         if last.written > 0 {
             failures.push(format!(
-                "{} keys still differed after {ROUNDS} comparisons. Stop the clients that write to the source or the \
-                 cluster, then run the same command with --replace",
-                HumanCount(last.written)
+                "{} still differed after {ROUNDS} comparisons. Stop the clients that write to the \
+                 source or the cluster, then run the same command with --replace",
+                plural(last.written, "key", "keys")
             ));
         }
         if last.resharded {
             failures.push(
-                "Slots of the source moved during the last comparison. Run the same command with --replace".into(),
+                "Slots of the source moved during the last comparison. Run the same command with \
+                 --replace"
+                    .into(),
             );
         }
         if self.existing == Existing::Fail && last.taken > 0 {
             failures.push(format!(
-                "{} keys differ between the source and the cluster since the import was interrupted. --replace \
-                 overwrites them; --keep leaves them as they are",
-                HumanCount(last.taken)
+                "The resumed import found {} with different values in the source and the cluster. \
+                 Use --replace to overwrite existing keys, or --keep to preserve them",
+                plural(last.taken, "key", "keys")
             ));
         }
         failures
@@ -80,17 +81,17 @@ impl Import {
             batch = next?;
         }
         bar.finish_and_clear();
-        print(&speed("compared and equal", equal, began.elapsed()));
+        print(&speed("verified", equal, began.elapsed()));
         if tally.written > 0 {
             print(&format!(
-                "{} had changed, and were copied again",
-                HumanCount(tally.written)
+                "Copied {} that differed from the source",
+                plural(tally.written, "key", "keys")
             ));
         }
         if tally.taken + tally.shadowed > 0 {
             print(&format!(
-                "{} have another value in the cluster, which stays: their name was taken",
-                HumanCount(tally.taken + tally.shadowed)
+                "Skipped {} whose name is already used in the cluster for a different value",
+                plural(tally.taken + tally.shadowed, "key", "keys")
             ));
         }
         Ok(tally)

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use indicatif::{HumanCount, ProgressBar};
+use indicatif::ProgressBar;
 use shoal_rdb::{Family, dump};
 use shoal_resp::{Frame, write_command};
 
@@ -12,7 +12,7 @@ use super::plan::{Existing, check_fit};
 use super::report::{bar, speed};
 use super::source::{Batch, Position, Source, refusal};
 use super::{Import, Options, Tally, functions};
-use crate::terminal::print;
+use crate::terminal::{plural, print};
 
 /// The interval between checks for evictions in the target while keys are copied.
 const EVICTION_CHECK: Duration = Duration::from_secs(1);
@@ -27,15 +27,13 @@ impl Import {
         let bar = self.begin_pass("copying", source)?;
         match journal.position.clone() {
             Some(position) if source.seek(&position) => {
-                let copied = HumanCount(journal.copied);
-                bar.suspend(|| {
-                    print(&format!(
-                        "Going on after {copied} keys that were copied before"
-                    ))
-                });
+                let copied = plural(journal.copied, "key", "keys");
+                bar.suspend(|| print(&format!("Resuming the import: {copied} already copied")));
             }
             Some(_) => {
-                bar.suspend(|| print("The source was started again or has changed: copying anew"));
+                bar.suspend(|| print(
+                    "Cannot resume, because the source has restarted or changed. Copying from the \
+                     beginning"));
                 journal.copied = 0;
             }
             // Saved before the first write, so that any interruption can be resumed.
@@ -97,9 +95,9 @@ impl Import {
         match self.target.newly_evicted().await? {
             0 => Ok(()),
             evicted => Err(format!(
-                "The cluster evicted {} keys during the import, so the copy is incomplete. Raise its maxmemory, then \
-                 run the same command again",
-                HumanCount(evicted)
+                "The cluster evicted {} during the import, so the copy is incomplete. Raise its \
+                 maxmemory, then run the same command again",
+                plural(evicted, "key", "keys")
             )),
         }
     }
@@ -169,7 +167,10 @@ impl Import {
                 None => tally.written += 1,
                 Some(error) if error.starts_with("BUSYKEY") => tally.taken += 1,
                 Some(error) if error.starts_with("OOM") => {
-                    return Err(format!("The cluster is full: {error}"));
+                    return Err(format!(
+                        "The cluster is out of memory. Raise its maxmemory, then run the same \
+                         command again: {error}"
+                    ));
                 }
                 Some(error) => rejected.push((entry, error.into_owned())),
             }
@@ -213,11 +214,12 @@ impl Import {
     ) -> Result<Vec<String>, String> {
         let libraries = match source.functions().await {
             Ok(libraries) => libraries,
-            Err(error) => return Ok(vec![format!("the function libraries: {error}")]),
+            Err(error) => return Ok(vec![format!("all function libraries: {error}")]),
         };
         let outcome = functions::copy(&mut self.target, libraries, options.replace).await?;
         if outcome.copied > 0 {
-            print(&format!("{} libraries of functions copied", outcome.copied));
+            let copied = plural(outcome.copied as u64, "library", "libraries");
+            print(&format!("Functions: {copied} copied"));
         }
         let mut errors = outcome.refused;
         for error in &mut errors {
@@ -230,16 +232,16 @@ impl Import {
         }
         for error in outcome.taken {
             if self.existing == Existing::Keep {
-                print(&format!(
-                    "A function library of the cluster is kept: {error}"
-                ));
+                print(&format!("Kept an existing function library: {error}"));
             } else {
-                errors.push(format!("{error} with other code; use --replace or --keep"));
+                errors.push(format!(
+                    "{error} with different code; use --replace or --keep"
+                ));
             }
         }
         let described = errors
             .iter()
-            .map(|error| format!("a library of functions: {error}"));
+            .map(|error| format!("function library: {error}"));
         Ok(described.collect())
     }
 }

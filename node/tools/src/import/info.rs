@@ -26,8 +26,8 @@ pub(super) fn incompleteness(info: &Info) -> Option<&'static str> {
     }
     let link = info.get("master_link_status");
     link.is_some_and(|link| link != "up").then_some(
-        "is a replica that is not in sync with its primary. Wait for master_link_status:up, \
-         import from the primary, or accept the replica's data with REPLICAOF NO ONE",
+        "is a replica that is not in sync with its primary. Wait for master_link_status:up, import \
+         from the primary, or accept the replica's data with REPLICAOF NO ONE",
     )
 }
 

@@ -65,7 +65,7 @@ impl Journal {
         });
         journal.map(Some).ok_or_else(|| {
             let path = path.display();
-            format!("{path} does not say where an import has stopped. Remove it to begin anew")
+            format!("{path} is not a valid import state file. Remove it to start over")
         })
     }
 

@@ -23,10 +23,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use indicatif::HumanCount;
 
 use crate::remote::{Address, Login};
-use crate::terminal::{self, print};
+use crate::terminal::{self, plural, print};
 use entry::Databases;
 use journal::Journal;
 use names::MergedNames;
@@ -80,7 +79,7 @@ async fn run(options: Options) -> Result<(), String> {
     let stopped = terminal::stop_signal()?;
     tokio::select! {
         result = import(&options) => result,
-        () = stopped => Err("Stopped. The same command goes on from here".into()),
+        () = stopped => Err("Stopped. Run the same command to resume the import".into()),
     }
 }
 
@@ -123,9 +122,9 @@ async fn import(options: &Options) -> Result<(), String> {
 
     let evicted = source.evicted_keys().saturating_sub(evicted_before);
     if evicted > 0 {
-        let evicted = HumanCount(evicted);
+        let evicted = plural(evicted, "key", "keys");
         print(&format!(
-            "Warning: the source evicted {evicted} keys during the import"
+            "Warning: the source evicted {evicted} during the import"
         ));
     }
     import.refused.extend(libraries);
@@ -136,13 +135,12 @@ async fn import(options: &Options) -> Result<(), String> {
     let (there, total) = (import.target.count().await?, source.key_count());
     if last.taken + last.shadowed == 0 && there > total {
         print(&format!(
-            "The cluster has {} keys more than the source: they were deleted there meanwhile, or are new here",
-            HumanCount(there - total)
+            "The cluster has {} than the source. Extra keys were deleted from the source after \
+             being copied, or were written directly to the cluster",
+            plural(there - total, "more key", "more keys")
         ));
     }
-    print(
-        "If clients have written to the source since, the same command with --replace copies what has changed",
-    );
+    print("To copy later writes to the source, run the same command with --replace");
     Ok(())
 }
 

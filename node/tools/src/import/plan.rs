@@ -11,7 +11,7 @@ use super::entry::Databases;
 use super::journal::{Journal, Rules};
 use super::source::{Position, Source};
 use super::target::Target;
-use crate::terminal::print;
+use crate::terminal::{plural, print};
 
 /// The treatment of keys that the target has already.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -50,9 +50,9 @@ pub(super) async fn plan(
         Some(_) => Existing::Fail,
         None => {
             return Err(format!(
-                "The cluster has {} keys already. --replace overwrites those that the source has, too; --keep leaves them \
-                 as they are",
-                HumanCount(keys)
+                "The cluster already has {}. --replace overwrites keys that also exist in the \
+                 source; --keep preserves them",
+                plural(keys, "key", "keys")
             ));
         }
     };
@@ -84,8 +84,9 @@ pub(super) fn check_fit(
         .find(|(database, _)| *database >= available)
     {
         Some((database, _)) if chosen == Databases::Same => Err(format!(
-            "The cluster has {available} databases, and the source has keys in database {database}. Start the nodes with \
-             more `cluster-databases`, or choose another --databases"
+            "The cluster has {}, but the source has keys in database {database}. Restart the nodes \
+             with a higher cluster-databases, or choose another --databases mode",
+            plural(available.into(), "database", "databases")
         )),
         _ => Ok(()),
     }
@@ -109,22 +110,22 @@ fn choose(
         .map(|(database, keys)| format!("{} in database {database}", HumanCount(*keys)))
         .collect();
     let question = format!(
-        "The cluster has databases up to {}, and the source has more keys: {}.\n  \
-         merge   they keep their names; where two databases have the same one, the lower database counts\n  \
-         prefix  key 'a' of database 3 is called 'db3:a'\n  \
-         skip    only database 0 is copied",
+        "The cluster's highest database is {}, but the source has keys in other databases: {}.\n  \
+         merge   copy all keys into database 0; if names collide, the lowest database wins\n  \
+         prefix  copy all keys into database 0, renaming key 'a' of database 3 to 'db3:a'\n  \
+         skip    copy only database 0",
         available - 1,
         others.join(", ")
     );
     if !stdin().is_terminal() {
-        return Err(format!("{question}\nSay which with --databases"));
+        return Err(format!("{question}\nChoose a mode with --databases"));
     }
     loop {
-        print(&format!("{question}\nWhich one?"));
+        print(&format!("{question}\nEnter merge, prefix or skip:"));
         let mut line = String::new();
         let read = stdin().lock().read_line(&mut line);
         if read.map_err(|error| error.to_string())? == 0 {
-            return Err("No answer: nothing was copied".into());
+            return Err("No mode was chosen, so nothing was copied".into());
         }
         if let Ok(chosen) = Databases::from_str(line.trim(), true) {
             return check_fit(chosen, databases, available).map(|()| chosen);

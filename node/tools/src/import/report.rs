@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 
+use crate::terminal::plural;
+
 /// The maximum number of rejected keys that the summary lists.
 const LISTED_MAX: usize = 10;
 
@@ -29,13 +31,14 @@ impl Refusals {
         if count > LISTED_MAX {
             listed += &format!("\n  and {} more", count - LISTED_MAX);
         }
-        (count > 0).then(|| format!("{count} could not be copied:\n  {listed}"))
+        let items = plural(count as u64, "item", "items");
+        (count > 0).then(|| format!("{items} could not be copied:\n  {listed}"))
     }
 }
 
 pub(super) fn bar(what: &'static str, total: u64) -> ProgressBar {
     let bar = ProgressBar::new(total).with_message(what);
-    let template = "{msg} {wide_bar} {human_pos} of {human_len} keys, {rate} a second, {eta} left";
+    let template = "{msg} {wide_bar} {human_pos} of {human_len} keys, {rate} keys/sec, {eta} left";
     match ProgressStyle::with_template(template) {
         Ok(style) => bar.with_style(style.with_key("rate", write_rate)),
         Err(_) => bar,
@@ -47,10 +50,10 @@ fn write_rate(state: &ProgressState, out: &mut dyn std::fmt::Write) {
     let _ = write!(out, "{}", HumanCount(state.per_sec() as u64));
 }
 
-/// Formats a summary such as `200,000 keys copied in 2.5 s, 80,000 a second`.
+/// Formats a summary such as `200,000 keys copied in 2.5 s, 80,000 keys/sec`.
 pub(super) fn speed(what: &str, keys: u64, took: Duration) -> String {
     let seconds = took.as_secs_f64();
     let rate = (keys as f64 / seconds.max(1e-3)) as u64;
-    let (keys, rate) = (HumanCount(keys), HumanCount(rate));
-    format!("{keys} keys {what} in {seconds:.1} s, {rate} a second")
+    let (keys, rate) = (plural(keys, "key", "keys"), HumanCount(rate));
+    format!("{keys} {what} in {seconds:.1} s, {rate} keys/sec")
 }

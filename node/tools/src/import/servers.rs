@@ -67,7 +67,7 @@ impl Servers {
             slots = map.map_err(|why| format!("{seed}: {why}"))?;
             addresses = slots.primaries().map(Address::from).collect();
             if addresses.is_empty() {
-                return Err(format!("The cluster of the source {seed} serves no slots"));
+                return Err(format!("The source cluster at {seed} serves no slots"));
             }
         }
         let (mut nodes, mut parts) = (Vec::new(), Vec::new());
@@ -144,7 +144,7 @@ impl Servers {
             }
             let with_context = |failure: Failure| {
                 let node = &part.node;
-                format!("{node}: {failure}. The same command goes on from here")
+                format!("{node}: {failure}. Run the same command to resume the import")
             };
             let mut client = match scan.client.take() {
                 Some(client) => client,

@@ -17,7 +17,7 @@ pub(super) const VERSION: u16 = 10;
 /// The default maximum size of a command argument, in bytes. A server closes the connection on a
 /// larger one, which aborts the whole pipeline.
 pub(super) const PAYLOAD_MAX: usize = 512 << 20;
-pub(super) const TOO_LONG: &str = "its value is longer than 512 MB";
+pub(super) const TOO_LONG: &str = "the value is larger than 512 MiB";
 
 pub(super) struct Batch {
     pub(super) entries: Vec<Entry>,
@@ -60,7 +60,7 @@ impl FromStr for Position {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("'{text}' is no place of an import");
+        let wrong = || format!("'{text}' is not a valid import position");
         let mut tokens = text.splitn(3, ' ');
         match (tokens.next(), tokens.next(), tokens.next()) {
             (Some("start"), None, None) => Ok(Self::Start),
@@ -82,7 +82,7 @@ impl FromStr for Position {
 /// Formats the error message for a key that cannot be copied.
 pub(super) fn refusal(database: u32, key: &[u8], why: &str) -> String {
     let key: String = key.iter().take(100).copied().map(char::from).collect();
-    format!("{} of database {database}: {why}", key.escape_debug())
+    format!("key '{}' in database {database}: {why}", key.escape_debug())
 }
 
 pub(super) enum Source {
@@ -96,8 +96,8 @@ impl Source {
         let path = Path::new(text);
         if path.is_dir() {
             return Err(format!(
-                "{text} is a directory. Name a snapshot file; an append-only log is read by a server: start one on it, \
-                 and name that"
+                "{text} is a directory. Specify an RDB file. To import an AOF, start a server that \
+                 loads it, and import from that server"
             ));
         }
         if path.exists() || text.contains('/') || text.ends_with(".rdb") {

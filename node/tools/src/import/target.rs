@@ -43,8 +43,8 @@ impl Target {
     pub(super) async fn open(access: Access, seed: Address) -> Result<Self, String> {
         if !connect_seed(&access, &seed).await?.1 {
             return Err(format!(
-                "{seed} is no member of a cluster. To copy one server to another let it be a replica for a while: \
-                 REPLICAOF"
+                "The target {seed} is not in cluster mode. To copy data to a standalone server, \
+                 use REPLICAOF instead"
             ));
         }
         let mut target = Self {
@@ -58,7 +58,8 @@ impl Target {
         match target.map.covered() {
             covered if covered == usize::from(SLOT_COUNT) => Ok(target),
             covered => Err(format!(
-                "The cluster of {} serves {covered} of {SLOT_COUNT} slots",
+                "The target cluster at {} serves only {covered} of {SLOT_COUNT} slots. Assign all \
+                 slots before importing",
                 target.seed
             )),
         }
@@ -163,7 +164,7 @@ impl Target {
             if let Some(last_error) = last_error {
                 if Instant::now() > deadline {
                     return Err(format!(
-                        "The cluster does not take keys any more: {last_error}"
+                        "Timed out retrying commands on the target cluster: {last_error}"
                     ));
                 }
                 sleep(RETRY_DELAY).await;

@@ -10,7 +10,7 @@ use shoal_config::{quote, split_words};
 
 /// The initial content of a new file. `CONFIG REWRITE` may add to it.
 const INITIAL_CONF: &[u8] = b"\
-# No further replica is expected to join a synchronisation, so there is nothing to wait for.
+# Start a full resync immediately instead of waiting for more replicas.
 repl-diskless-sync-delay 0
 cluster-node-timeout 2000
 ";

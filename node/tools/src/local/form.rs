@@ -27,18 +27,18 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
     }
     let known: Vec<usize> = members.iter().map(|member| member.nodes.len()).collect();
     if known.iter().all(|known| *known == 1) {
-        print("Introducing the nodes to each other and giving out slots ...");
+        print("Connecting the nodes and assigning slots ...");
         form_cluster(&mut members, usize::from(options.primaries)).await?;
     } else if known.iter().any(|known| *known != members.len()) {
         let first_port = nodes.0.iter().map(|node| node.port).min();
         return Err(format!(
-            "The files in {} are of another cluster (its nodes know {known:?} nodes, not {}).\n\
-             Choose another --dir, or remove that directory.",
+            "The files in {} belong to a different cluster (known nodes: {known:?}, expected: \
+             {}).\nChoose another --dir, or remove that directory.",
             options.directory(first_port.unwrap_or_default()).display(),
             members.len()
         ));
     } else {
-        print("The cluster was here before; waiting for its nodes to find each other ...");
+        print("Restarting the existing cluster; waiting for the nodes to reconnect ...");
     }
     wait_until_up(&mut members).await
 }
@@ -54,7 +54,7 @@ async fn wait_for_processes(nodes: &mut Nodes) -> Result<(), String> {
             }
             if !may_retry(deadline, POLL).await {
                 return Err(format!(
-                    "Node {} does not accept commands after {START_MAX:?}",
+                    "Node {} did not accept commands within {START_MAX:?}",
                     node.port
                 ));
             }

@@ -12,11 +12,10 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 /// The interval between checks for whether this process is in the foreground.
 const FOREGROUND_POLL: Duration = Duration::from_millis(500);
 
-pub(super) const HELP: &str =
-    "  k [port]   kill a node, as a crash does (without a port: a primary)
-  e [port]   end it as planned: a replica takes over first
-  p [port]   pause it: it is there, and does not answer
-  r [port]   bring it back (without a port: all that are gone or paused)
+pub(super) const HELP: &str = "  k [port]   kill a node to simulate a crash (default: a primary)
+  e [port]   shut down a node gracefully, failing over to a replica first
+  p [port]   pause a node, so that it stays alive but does not respond
+  r [port]   restart or resume a node (default: all stopped and paused nodes)
   Enter      show all nodes
   q          stop all nodes, like Ctrl-C";
 
@@ -57,7 +56,7 @@ impl UserCommand {
 pub(super) fn lines() -> UnboundedReceiver<String> {
     let (sender, receiver) = unbounded_channel();
     // If the thread cannot be spawned, the cluster still runs, without interactive commands.
-    let _ = thread::Builder::new().name("typed".into()).spawn(move || {
+    let _ = thread::Builder::new().name("stdin".into()).spawn(move || {
         loop {
             wait_for_foreground();
             let mut line = String::new();

@@ -56,7 +56,7 @@ impl Options {
         let base = ports::choose_base(count, self.dir.as_deref(), ports::is_free)?;
         if base != ports::DEFAULT_BASE {
             print(&format!(
-                "The first port is {base} instead of {}.",
+                "Using base port {base} instead of {}.",
                 ports::DEFAULT_BASE
             ));
         }
@@ -105,6 +105,6 @@ async fn open_dashboard(nodes: &Nodes) -> String {
             tokio::spawn(dashboard.serve());
             url
         }
-        Err(why) => format!("there is no dashboard: {why}"),
+        Err(why) => format!("not available: {why}"),
     }
 }

@@ -53,9 +53,9 @@ impl Nodes {
         for port in ports {
             let home = directory.join(port.to_string());
             make_directories(&home, true)
-                .map_err(|error| format!("Cannot make {}: {error}", home.display()))?;
+                .map_err(|error| format!("Cannot create directory {}: {error}", home.display()))?;
             let conf = conf::complete(&home, *port)
-                .map_err(|error| format!("Cannot write the redis.conf of {port}: {error}"))?;
+                .map_err(|error| format!("Cannot write redis.conf for node {port}: {error}"))?;
             let mut args = vec![conf.to_string_lossy().into_owned()];
             if let Some(timeout) = options.node_timeout {
                 args.extend(["--cluster-node-timeout".into(), timeout.to_string()]);
@@ -138,7 +138,7 @@ impl Node {
     /// Sends a command and returns its reply as text, connecting first if necessary.
     pub(crate) async fn ask(&mut self, args: &[&str]) -> Result<String, String> {
         let port = self.port;
-        let describe = |why| format!("Node {port} failed at {}: {why}", args.join(" "));
+        let describe = |why| format!("{} failed on node {port}: {why}", args.join(" "));
         let mut client = match self.client.take() {
             Some(client) => client,
             None => Client::connect(&Access::default(), &Address::local(port))
@@ -224,7 +224,7 @@ impl Node {
             .unwrap_or_default()
             .join("\n  ");
         Some(format!(
-            "Node {} could not start ({status}). The end of its log {}:\n  {last}",
+            "Node {} could not start ({status}). Last lines of {}:\n  {last}",
             self.port,
             self.log.display()
         ))

@@ -23,7 +23,8 @@ pub(super) fn range(base: u16, count: u32) -> Result<Vec<u16>, String> {
     match u16::try_from(last) {
         Ok(last) if base > 0 && last <= u16::MAX - BUS_OFFSET => Ok((base..=last).collect()),
         _ => Err(format!(
-            "Ports {base} to {last} do not leave room for bus ports, {BUS_OFFSET} higher"
+            "Ports {base} to {last} are out of range: client ports and their cluster bus ports \
+             ({BUS_OFFSET} higher) must be between 1 and 65535"
         )),
     }
 }
@@ -50,7 +51,10 @@ pub(super) fn choose_base(
     let is_pair_free = |port: &u16| is_free(*port) && is_free(port + BUS_OFFSET);
     let found = bases.find(|base| range(*base, count).is_ok_and(|it| it.iter().all(is_pair_free)));
     found.ok_or_else(|| {
-        format!("No {count} free ports from {DEFAULT_BASE} upward; choose some with --base-port")
+        format!(
+            "Cannot find {count} consecutive free ports from {DEFAULT_BASE} upward. Set the first \
+             port with --base-port"
+        )
     })
 }
 

@@ -18,7 +18,7 @@ pub(crate) async fn show(nodes: &mut Nodes, took: Duration, page: &str) {
     let port = first.port;
     let view = sorted_view(nodes).await;
     print(&format!(
-        "\nThe cluster serves after {:.1} s:\n",
+        "\nThe cluster is ready after {:.1} s:\n",
         took.as_secs_f64()
     ));
     print("  port   role     slots or primary   id");
@@ -29,9 +29,10 @@ pub(crate) async fn show(nodes: &mut Nodes, took: Duration, page: &str) {
     print(&format!(
         "Or try:        redis-cli -c -p {port} set user:1 Alice"
     ));
-    print(&format!("Look at it:    {page}"));
+    print(&format!("Dashboard:     {page}"));
     print(
-        "Ctrl-C stops all nodes. k and Enter kill one, r and Enter bring it back, h and Enter show what else can be typed.",
+        "Ctrl-C stops all nodes. Type k to kill a node, r to restart it or h for help, then press \
+         Enter.",
     );
 }
 
@@ -57,9 +58,9 @@ pub(super) async fn show_state(nodes: &mut Nodes) {
         };
         Some(format!("{keys:>8} {speed:>8} {memory:>8}   {behind}"))
     };
-    print("\n  port   role     slots or primary       keys    ops/s   memory   behind");
+    print("\n  port   role     slots or primary       keys  ops/sec   memory   replication lag");
     for line in &view {
-        let statistics = statistics(line).unwrap_or_else(|| "    does not answer".into());
+        let statistics = statistics(line).unwrap_or_else(|| "    unreachable".into());
         print(&format!("{} {statistics}", first_columns(line, &view)));
     }
     print("");

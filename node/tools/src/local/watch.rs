@@ -60,7 +60,7 @@ pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
             Some(line) = lines.recv() => match UserCommand::parse(&line) {
                 Some(UserCommand::Quit) => return Ok(()),
                 Some(command) => watch.execute(command, nodes).await,
-                None => print(&format!("'{}' means nothing here. What does:\n{HELP}", line.trim())),
+                None => print(&format!("Unknown command '{}'. Available commands:\n{HELP}", line.trim())),
             },
         }
         watch.poll(nodes).await;
@@ -96,14 +96,14 @@ impl Watch {
         for node in &mut nodes.0 {
             if let Some(status) = node.poll_exit() {
                 let (port, log) = (node.port, node.log().display());
-                self.report(&format!("{port} ended: {status} (its log: {log})"));
+                self.report(&format!("{port} exited: {status} (log: {log})"));
                 self.track_outage(port);
                 reported = true;
             }
         }
         if reported {
             self.degraded = true;
-            print("              r and Enter bring it back");
+            print("              type r and press Enter to restart it");
         }
     }
 
@@ -142,7 +142,8 @@ impl Watch {
             } else if took > TAKEOVER_MAX {
                 let Outage { port, slots, .. } = &lost;
                 self.report(&format!(
-                    "no node has taken over from {port} within {TAKEOVER_MAX:?}: slots {slots} are not served"
+                    "no replica took over from {port} within {TAKEOVER_MAX:?}: slots {slots} are \
+                     not served"
                 ));
             } else {
                 self.lost.push(lost);
@@ -166,7 +167,7 @@ impl Watch {
             ports.find(|port| nodes.running(*port).is_some())
         });
         let Some(node) = port.and_then(|port| nodes.running(port)) else {
-            return print("No such node runs. Enter shows all nodes");
+            return print("No such node is running. Press Enter to list all nodes");
         };
         let port = node.port;
         match command {
@@ -190,11 +191,11 @@ impl Watch {
         };
         let gone: Vec<&mut Node> = nodes.0.iter_mut().filter(gone).collect();
         if gone.is_empty() {
-            print("Every node runs");
+            print("No stopped or paused node to restart");
         }
         for node in gone {
             match node.revive() {
-                Ok(()) => self.report(&format!("{} is started again", node.port)),
+                Ok(()) => self.report(&format!("{} is running again", node.port)),
                 Err(why) => print(&why),
             }
         }
@@ -206,7 +207,7 @@ impl Outage {
     fn recovery_message(&self) -> String {
         let Self { port, slots, .. } = self;
         let away = format!(
-            "slots {slots} were away for {:.1} s",
+            "slots {slots} were unavailable for {:.1} s",
             self.at.elapsed().as_secs_f64()
         );
         match &self.promoted {
@@ -214,7 +215,7 @@ impl Outage {
                 let took = took.as_secs_f64();
                 format!("{promoted} took over from {port} after {took:.1} s; {away}")
             }
-            None => format!("{port} serves again; {away}"),
+            None => format!("{port} has recovered; {away}"),
         }
     }
 }

@@ -40,7 +40,7 @@ impl FromStr for Address {
             Some(rest) => {
                 let (host, rest) = rest
                     .split_once(']')
-                    .ok_or_else(|| wrong("the bracket is not closed"))?;
+                    .ok_or_else(|| wrong("missing closing bracket"))?;
                 let port = match rest {
                     "" => None,
                     rest => Some(rest.strip_prefix(':').unwrap_or(rest)),
@@ -48,7 +48,7 @@ impl FromStr for Address {
                 (host, port)
             }
             None if text.matches(':').count() > 1 => {
-                return Err(wrong("an IPv6 address stands in brackets: [::1]:7000"));
+                return Err(wrong("an IPv6 address must be in brackets: [::1]:7000"));
             }
             None => match text.split_once(':') {
                 Some((host, port)) => (host, Some(port)),
@@ -62,7 +62,7 @@ impl FromStr for Address {
             None => PORT,
             Some(digits) => match digits.parse() {
                 Ok(port) if port != 0 => port,
-                _ => return Err(wrong(&format!("'{digits}' is no port"))),
+                _ => return Err(wrong(&format!("'{digits}' is not a valid port"))),
             },
         };
         match host {
@@ -107,11 +107,11 @@ mod tests {
         }
         for (text, cause) in [
             ("", "the host is missing"),
-            ("db1:", "'' is no port"),
-            ("db1:0", "'0' is no port"),
-            ("db1:70000", "'70000' is no port"),
+            ("db1:", "'' is not a valid port"),
+            ("db1:0", "'0' is not a valid port"),
+            ("db1:70000", "'70000' is not a valid port"),
             ("::1:7000", "in brackets"),
-            ("[::1", "not closed"),
+            ("[::1", "missing closing bracket"),
         ] {
             let error = text.parse::<Address>().unwrap_err();
             assert!(error.contains(cause), "{text}: {error}");
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!("7100".parse(), Ok(Address::local(7100)));
         for text in ["0", "65536", "2130706433"] {
             let error = text.parse::<Address>().unwrap_err();
-            assert!(error.contains("is no port"), "{text}: {error}");
+            assert!(error.contains("is not a valid port"), "{text}: {error}");
         }
     }
 

@@ -57,7 +57,7 @@ impl From<io::Error> for Failure {
 
 impl From<Elapsed> for Failure {
     fn from(_: Elapsed) -> Self {
-        Self::Unreachable("it does not answer".into())
+        Self::Unreachable("request timed out".into())
     }
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct Client {
 impl Client {
     /// Connects, and authenticates if a password is set.
     pub(crate) async fn connect(access: &Access, address: &Address) -> Result<Self, Failure> {
-        let late = |_| Failure::Unreachable("no node answers there".into());
+        let late = |_| Failure::Unreachable("connection timed out".into());
         let stream = timeout(REPLY_TIMEOUT, dial(access, address))
             .await
             .map_err(late)??;
@@ -133,7 +133,9 @@ impl Client {
             if let Some(frame) = frame.map_err(io::Error::other)? {
                 frames.push(frame);
             } else if timeout(CHUNK_TIMEOUT, self.stream.read_buf(&mut self.input)).await?? == 0 {
-                return Err(Failure::Unreachable("it closed the connection".into()));
+                return Err(Failure::Unreachable(
+                    "connection closed by the server".into(),
+                ));
             }
         }
         Ok(frames)

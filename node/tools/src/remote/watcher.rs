@@ -172,13 +172,10 @@ impl Watcher {
 /// Appends advice to an error message if its cause is recognized.
 fn explain(why: &str) -> String {
     for (pattern, advice) in [
-        (
-            "NOAUTH",
-            "put the password into the environment as REDISCLI_AUTH",
-        ),
+        ("NOAUTH", "set REDISCLI_AUTH to the password"),
         (
             "cluster support disabled",
-            "start it with 'cluster-enabled yes'",
+            "start the node with 'cluster-enabled yes'",
         ),
     ] {
         if why.contains(pattern) {
@@ -215,7 +212,7 @@ async fn serve(
         let answer = match timeout(REPLY_TIMEOUT, exchange(&access, &mut client, &question)).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(why)) => Answer::Silence(why),
-            Err(_) => Answer::Silence("it does not answer".into()),
+            Err(_) => Answer::Silence("request timed out".into()),
         };
         if let Answer::Silence(_) = answer {
             client = None;

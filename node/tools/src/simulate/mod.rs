@@ -14,7 +14,7 @@ use indicatif::ProgressBar;
 use shoal_config::Config;
 use shoal_sim::{Happening, Moment, Report, Scenario, Traffic};
 
-use crate::terminal::{self, print};
+use crate::terminal::{self, plural, print};
 use options::Options;
 use output::Output;
 use view::View;
@@ -55,16 +55,16 @@ pub fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     print(&format!(
-        "{} nodes, {} of them primaries; seed {}\n{}\n",
-        scenario.options.nodes,
-        scenario.shards,
+        "{}, {}, seed {}\n{}\n",
+        plural(scenario.options.nodes.into(), "node", "nodes"),
+        plural(scenario.shards.into(), "primary", "primaries"),
         scenario.seed,
         timeout(scenario.options.node_timeout),
     ));
     let mut trace = match options.trace.as_deref().map(Output::create).transpose() {
         Ok(trace) => trace,
         Err(error) => {
-            print(&format!("the trace cannot be written: {error}"));
+            print(&format!("Cannot create the --trace file: {error}"));
             return ExitCode::FAILURE;
         }
     };
@@ -72,7 +72,7 @@ pub fn main() -> ExitCode {
     let mut view = match view.map(|path| View::create(path, &scenario)).transpose() {
         Ok(view) => view,
         Err(error) => {
-            print(&format!("the page cannot be written: {error}"));
+            print(&format!("Cannot create the --view file: {error}"));
             return ExitCode::FAILURE;
         }
     };
@@ -103,13 +103,13 @@ pub fn main() -> ExitCode {
     show(&report, scenario.options.nodes, started.elapsed());
     let traced = trace.map_or(Ok(()), Output::finish);
     if let Err(error) = &traced {
-        print(&format!("the trace is not complete: {error}"));
+        print(&format!("Cannot finish writing the --trace file: {error}"));
     }
     let viewed = view.map_or(Ok(()), |view| view.finish(&report));
     match (&viewed, &options.view) {
-        (Err(error), _) => print(&format!("the page is not complete: {error}")),
+        (Err(error), _) => print(&format!("Cannot finish writing the --view file: {error}")),
         (Ok(()), Some(path)) => print(&format!(
-            "\nTo watch it, open {} in a browser.",
+            "\nTo replay the run, open {} in a browser.",
             path.display()
         )),
         (Ok(()), None) => {}
@@ -122,7 +122,7 @@ pub fn main() -> ExitCode {
         };
     };
     print(&format!(
-        "\nNot well: {stuck}. The same arguments show it again."
+        "\nSimulation failed: {stuck}. Run with the same arguments to reproduce the failure."
     ));
     if let Some(runs) = options.shrink {
         shrink(&scenario, runs);
@@ -138,7 +138,7 @@ fn timeout(assumed: Duration) -> String {
         line
     } else {
         let default = default.as_millis();
-        format!("{line}; without that line a server has {default}: --node-timeout {default}")
+        format!("{line} (to simulate the server default, use --node-timeout {default})")
     }
 }
 
@@ -154,7 +154,8 @@ const fn is_printed(moment: &Moment) -> bool {
 fn shrink(scenario: &Scenario, runs: u32) {
     if let Some(shrunk) = scenario.shrink(runs) {
         print(&format!(
-            "\nThis is the least of it after {} runs, as a file for --scenario:\n\n# {}\n{}",
+            "\nSmallest failing scenario found in {} runs (save it to a file for --scenario):\n\n# \
+             {}\n{}",
             shrunk.runs, shrunk.stuck, shrunk.scenario
         ));
     }
@@ -164,29 +165,29 @@ fn show(report: &Report, nodes: u32, took: Duration) {
     let (outcome, took) = (&report.outcome, took.as_secs_f64());
     let outage = match report.outage {
         Some(outage) => format!("{:.2} s", outage.as_secs_f64()),
-        None => "never".to_owned(),
+        None => "none".to_owned(),
     };
     let virtual_time = outcome.elapsed.as_secs_f64();
     let speed = virtual_time / took.max(1e-6);
     let digits = if speed < 10.0 { 2 } else { 0 };
     let (events, hash) = (outcome.log.events(), outcome.log.fingerprint());
-    print(&format!("\nsome slot was not served   {outage}"));
+    print(&format!("\ntotal outage               {outage}"));
     if outcome.acknowledged > 0 {
         let (all, confirmed) = (outcome.acknowledged, outcome.confirmed);
         print(&format!(
-            "writes                     {all}, {confirmed} of them confirmed by a replica"
+            "acknowledged writes        {all} ({confirmed} confirmed by a replica)"
         ));
     }
     print(&format!(
-        "bus, when nothing happens  {}",
+        "bus traffic, idle          {}",
         per_node(report.idle, nodes)
     ));
     print(&format!(
-        "bus, in trouble            {}",
+        "bus traffic, during faults {}",
         per_node(report.busy, nodes)
     ));
     print(&format!(
-        "virtual time               {virtual_time:.1} s in {took:.1} s, {speed:.digits$} times as fast"
+        "virtual time               {virtual_time:.1} s, simulated in {took:.1} s ({speed:.digits$}x real time)"
     ));
     print(&format!(
         "events                     {events}, fingerprint {hash:016x}"
@@ -196,7 +197,7 @@ fn show(report: &Report, nodes: u32, took: Duration) {
 fn per_node(traffic: Traffic, nodes: u32) -> String {
     let nodes = f64::from(nodes);
     format!(
-        "{:.1} packets and {:.1} kB a second from each node",
+        "{:.1} packets/sec and {:.1} kB/sec sent per node",
         traffic.packets as f64 / nodes,
         traffic.bytes as f64 / nodes / 1e3,
     )

@@ -62,7 +62,7 @@ enum Source {
 
 fn help() -> String {
     let names = Trouble::ALL.map(Trouble::name).join(", ");
-    format!("What goes wrong: {names}, or a file that says it")
+    format!("A built-in scenario ({names}) or the path of a scenario file")
 }
 
 fn read(text: &str) -> Result<Source, String> {
@@ -71,7 +71,7 @@ fn read(text: &str) -> Result<Source, String> {
     }
     let file = std::fs::read(text).map_err(|error| {
         let names = Trouble::ALL.map(Trouble::name).join(", ");
-        format!("it is none of {names}, and no file: {error}")
+        format!("not a built-in scenario ({names}) or a readable file: {error}")
     })?;
     let file = read_text(&file).map_err(|error| format!("{text}: {error}"))?;
     let scenario: Scenario = String::from_utf8_lossy(&file)

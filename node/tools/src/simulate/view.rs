@@ -37,10 +37,10 @@ impl View {
         if let Err(stuck) = &report.outcome.result {
             let finding = Finding {
                 level: Level::Error,
-                title: format!("The run did not end well: {stuck}"),
-                advice:
-                    "The same arguments show it again; --shrink looks for the least that it takes."
-                        .to_owned(),
+                title: format!("Simulation failed: {stuck}"),
+                advice: "Run with the same arguments to reproduce the failure. Add --shrink to \
+                     minimize the scenario."
+                    .to_owned(),
                 nodes: Vec::new(),
             };
             let at = u64::try_from(report.outcome.elapsed.as_millis()).unwrap_or(u64::MAX);

@@ -15,10 +15,10 @@ const HEADINGS: [&str; 7] = [
     "node",
     "role",
     "slots",
-    "commands/s",
+    "ops/sec",
     "memory",
     "keys",
-    "behind",
+    "replication lag",
 ];
 
 /// The cluster state accumulated from the observer's messages.
@@ -105,7 +105,7 @@ impl Board {
         };
         let rate: f64 = self.nodes.values().filter_map(|node| node.rate).sum();
         let mut text = format!(
-            "{name}: {} nodes, {served} of {SLOT_COUNT} slots served, {rate:.0} commands a second",
+            "{name}: {} nodes, {served} of {SLOT_COUNT} slots served, {rate:.0} ops/sec",
             self.nodes.len()
         );
         let wrong = self
@@ -130,7 +130,7 @@ impl Board {
         replicas.into_iter().map(|node| row(node, "  "))
     }
 
-    /// Formats an event as `12:03:07.512  +2.014 s  primary now: 127.0.0.1:7003`.
+    /// Formats an event as `12:03:07.512  +2.014 s  promoted to primary: 127.0.0.1:7003`.
     fn event(&self, began: u64, event: &Event) -> String {
         let at = i64::try_from(event.at).unwrap_or(i64::MAX);
         let time = Timestamp::from_millisecond(at).unwrap_or_default();
@@ -164,11 +164,11 @@ fn row(node: &Node, indent: &str) -> Row {
         Role::Replica => "replica",
     };
     let role = match node.health {
-        Health::Well if node.connected == Some(false) => format!("{role}, no link"),
+        Health::Well if node.connected == Some(false) => format!("{role}, link down"),
         Health::Well => role.into(),
         Health::Loading => format!("{role}, loading"),
-        Health::Silent => format!("{role}, silent"),
-        Health::Suspected => format!("{role}, suspected"),
+        Health::Silent => format!("{role}, unreachable"),
+        Health::Suspected => format!("{role}, suspected down"),
         Health::Failed => format!("{role}, failed"),
     };
     let slots = node.slots.iter();
@@ -244,17 +244,17 @@ mod tests {
         assert_eq!(
             lines[2..5],
             [
-                "node             role     slots  commands/s    memory    keys    behind",
-                "10.0.0.1:7000    primary  16384          17  3.00 MiB  12,000",
-                "  10.0.0.2:7000  replica                 17  3.00 MiB  12,000  2.00 KiB",
+                "node             role     slots  ops/sec    memory    keys  replication lag",
+                "10.0.0.1:7000    primary  16384       17  3.00 MiB  12,000",
+                "  10.0.0.2:7000  replica              17  3.00 MiB  12,000         2.00 KiB",
             ]
         );
         assert!(
-            lines[6].ends_with("+0.000 s  failed, says a majority: 10.0.0.1:7000"),
+            lines[6].ends_with("+0.000 s  marked as failed: 10.0.0.1:7000"),
             "{text}"
         );
         assert!(
-            lines[7].ends_with("+2.250 s  all slots are served again; some were away for 2.2 s"),
+            lines[7].ends_with("+2.250 s  all slots are served again after an outage of 2.2 s"),
             "{text}"
         );
     }

@@ -23,20 +23,20 @@ const MIGRATE_MAX: &str = "10000";
 pub(super) fn choose(from: &Node, to: &Node, count: u16) -> Result<(SlotSet, String), String> {
     for node in [from, to] {
         if node.role != Role::Primary {
-            return Err(format!("{} is no primary", node.address));
+            return Err(format!("{} is not a primary", node.address));
         }
     }
     if from.id == to.id {
-        return Err("They are there already".into());
+        return Err("The source and the target are the same node".into());
     }
     let slots = from.slots.iter().rev();
     let slots = slots.flat_map(|(first, last)| (*first..=*last).rev());
     let slots: SlotSet = slots.take(count.into()).filter_map(Slot::new).collect();
     if slots.is_empty() {
-        return Err(format!("{} has no slots to give", from.address));
+        return Err(format!("{} has no slots to migrate", from.address));
     }
     let text = format!(
-        "Slots {slots} are on their way from {} to {}",
+        "Migrating slots {slots} from {} to {}",
         from.address, to.address
     );
     Ok((slots, text))
@@ -81,19 +81,23 @@ async fn migrate_slots(source: &mut Member, to: &Node, slots: &SlotSet) -> Resul
             let mut rows = rows.iter();
             rows.find(|row| text(row, "target_node") == to.id && text(row, "operation") == "EXPORT")
         });
-        let row = row.ok_or("The node has forgotten the migration")?;
+        let row =
+            row.ok_or("The source no longer lists the migration in CLUSTER GETSLOTMIGRATIONS")?;
         match text(row, "state").as_str() {
             "success" => return Ok(true),
             "failed" | "cancelled" => {
                 return Err(format!(
-                    "The slots stay where they were: {}",
+                    "The migration failed, and the slots remain on the source: {}",
                     text(row, "message")
                 ));
             }
             _ => sleep(POLL).await,
         }
     }
-    Err("The migration does not end. CLUSTER GETSLOTMIGRATIONS tells how far it is".into())
+    Err(
+        "Timed out waiting for the migration. Check its progress with CLUSTER GETSLOTMIGRATIONS"
+            .into(),
+    )
 }
 
 /// Migrates `slots` key by key, like `redis-cli --cluster reshard`.
@@ -109,7 +113,7 @@ async fn move_keys(
     // Use the source's address for the target, which may differ from the dashboard's.
     let endpoint = source.nodes.iter().find(|line| line.id.as_str() == to.id);
     let endpoint = endpoint.map(|line| (line.ip.as_str().to_owned(), line.port.to_string()));
-    let (host, port) = endpoint.ok_or("The source does not know the target")?;
+    let (host, port) = endpoint.ok_or("The target is not listed in CLUSTER NODES of the source")?;
     let mut others = Vec::new();
     for line in &source.nodes {
         let other = ![from.id.as_str(), to.id.as_str()].contains(&line.id.as_str());
@@ -128,7 +132,8 @@ async fn move_keys(
         );
         moved.await.map_err(|why| {
             format!(
-                "Slot {slot} is left open: {why}. To finish it: redis-cli --cluster fix {}",
+                "Migration failed and left slot {slot} open: {why}. To finish it, run: redis-cli \
+                 --cluster fix {}",
                 from.address
             )
         })?;

@@ -64,7 +64,8 @@ impl Operator {
     /// Returns a message for the user if the action is invalid or fails, or if another is running.
     pub(super) async fn act(&self, act: Act) -> Result<String, String> {
         let busy = timeout(LOCK_TIMEOUT, self.busy.clone().lock_owned()).await;
-        let busy = busy.map_err(|_| "Something else is being done: wait for its end")?;
+        let busy =
+            busy.map_err(|_| "Another action is in progress. Try again when it has finished")?;
         let (nodes, result) = match act {
             Act::HandOver { node } => (vec![node.clone()], self.fail_over(&node).await),
             Act::AddReplica { address, primary } => {
@@ -116,8 +117,9 @@ impl Operator {
                     && node.connected != Some(false)
             });
             let best = replicas.min_by_key(|node| node.lag.unwrap_or(u64::MAX));
-            candidate =
-                best.ok_or_else(|| format!("{} has no replica that follows", candidate.address))?;
+            candidate = best.ok_or_else(|| {
+                format!("{} has no healthy, connected replica", candidate.address)
+            })?;
         }
         let mut member = find(&self.access, &candidate.address).await?;
         member.ask(&["CLUSTER", "FAILOVER"]).await?;
@@ -125,12 +127,15 @@ impl Operator {
         while Instant::now() < deadline {
             let info = member.ask(&["INFO", "replication"]).await?;
             if Info::new(info).get("role") == Some("master") {
-                return Ok(format!("{} is the primary now", candidate.address));
+                return Ok(format!(
+                    "Failover complete: {} is now the primary",
+                    candidate.address
+                ));
             }
             sleep(POLL).await;
         }
         Err(format!(
-            "{} has not become the primary within {} seconds: its log says why",
+            "{} was not promoted within {} seconds. Check its server log for the cause",
             candidate.address,
             FAILOVER_TIMEOUT.as_secs()
         ))
@@ -142,13 +147,16 @@ impl Operator {
         let new = find(&self.access, address).await?;
         let known = find(&self.access, &primary.address).await?;
         add_replica(known, new).await?;
-        Ok(format!("{address} is a replica of {}", primary.address))
+        Ok(format!(
+            "Added {address} as a replica of {}",
+            primary.address
+        ))
     }
 }
 
 fn pick<'a>(nodes: &'a [Node], id: &str) -> Result<&'a Node, String> {
     let node = nodes.iter().find(|node| node.id == id);
-    node.ok_or_else(|| format!("{id} is no node of this cluster"))
+    node.ok_or_else(|| format!("Node {id} is not in this cluster"))
 }
 
 /// Connects to a node without retrying, and reads its view of the cluster.

@@ -51,7 +51,7 @@ async function ask(path, { type, body } = {}) {
   const headers = { "X-Shoal-Token": document.querySelector('meta[name="shoal-token"]').content };
   if (body) headers["Content-Type"] = type;
   const answer = await fetch(path, { method: body ? "POST" : "GET", headers, body });
-  if (!answer.ok) throw new Error((await answer.text()) || `The dashboard answers ${answer.status}`);
+  if (!answer.ok) throw new Error((await answer.text()) || `Request failed with HTTP status ${answer.status}`);
   return answer;
 }
 
@@ -63,11 +63,11 @@ class Actions {
   /** What can be done to a node, as it is now. */
   of(node, cluster) {
     if (!Cluster.answers(node)) return [];
-    if (node.role === "replica") return [{ name: "Make it the primary…", start: () => this.#handOver(node, cluster) }];
+    if (node.role === "replica") return [{ name: "Promote to primary…", start: () => this.#handOver(node, cluster) }];
     const replicas = [...cluster.nodes.values()].filter((other) => other.primary === node.id && Cluster.answers(other));
     return [
-      replicas.length && { name: "Hand over…", start: () => this.#handOver(node, cluster) },
-      node.slots.length && { name: "Move slots…", start: () => this.#moveSlots(node, cluster) },
+      replicas.length && { name: "Fail over…", start: () => this.#handOver(node, cluster) },
+      node.slots.length && { name: "Migrate slots…", start: () => this.#moveSlots(node, cluster) },
       { name: "Add a replica…", start: () => this.#addReplica(node) },
     ].filter(Boolean);
   }
@@ -81,9 +81,9 @@ class Actions {
     const change =
       node.role === "replica"
         ? `${node.address} takes over from ${cluster.nameOf(node.primary)}, which becomes its replica.`
-        : `The replica that is least behind takes over from ${node.address}, which becomes its replica.`;
-    const text = `${change} Writes wait for a moment; none is lost.`;
-    this.#ask("Hand over", [element("p", {}, text)], "Hand over", () => ({ do: "hand-over", node: node.id }));
+        : `The replica with the lowest replication lag takes over from ${node.address}, which becomes its replica.`;
+    const text = `${change} Writes pause briefly, and none are lost.`;
+    this.#ask("Manual failover", [element("p", {}, text)], "Fail over", () => ({ do: "hand-over", node: node.id }));
   }
 
   #moveSlots(node, cluster) {
@@ -92,19 +92,19 @@ class Actions {
     const to = element("select", { required: true }, ...others.map(({ id, address }) => element("option", { value: id }, address)));
     const slots = element("input", { type: "number", min: 1, max: owned, value: Math.min(owned, 100), required: true });
     const body = [
-      element("p", {}, `Slots of ${node.address} move to another primary, with their keys, while clients go on. It has ${number.format(owned)}.`),
-      element("label", {}, "How many", slots),
-      element("label", {}, "To", to),
+      element("p", {}, `Migrate slots and their keys from ${node.address} to another primary without downtime. Slots owned: ${number.format(owned)}.`),
+      element("label", {}, "Number of slots", slots),
+      element("label", {}, "Target primary", to),
     ];
-    this.#ask("Move slots", body, "Move them", () => ({ do: "move-slots", from: node.id, to: to.value, slots: Number(slots.value) }));
+    this.#ask("Migrate slots", body, "Migrate", () => ({ do: "move-slots", from: node.id, to: to.value, slots: Number(slots.value) }));
   }
 
   #addReplica(node) {
     const address = element("input", { placeholder: "127.0.0.1:7006", required: true, pattern: ".+:[0-9]+", title: "HOST:PORT" });
     const body = [
-      element("p", {}, `An empty node that runs already joins the cluster and copies all data of ${node.address}.`),
-      element("label", {}, "Its address", address),
+      element("p", {}, `Add a running, empty node to the cluster as a replica of ${node.address}. This starts a full resync.`),
+      element("label", {}, "Node address", address),
     ];
-    this.#ask("Add a replica", body, "Add it", () => ({ do: "add-replica", address: address.value, primary: node.id }));
+    this.#ask("Add a replica", body, "Add replica", () => ({ do: "add-replica", address: address.value, primary: node.id }));
   }
 }

@@ -1,9 +1,9 @@
 // What the cluster has done in the last minutes, as lines.
 
 const CHARTS = [
-  { name: "Acknowledged writes a second", lines: [["", "writes"]], format: short },
-  { name: "Commands a second", lines: [["", "rate"]], format: short },
-  { name: "Time to answer", lines: [["median", "latency"], ["slowest", "slowest"]], format: duration },
+  { name: "Acknowledged writes/sec", lines: [["", "writes"]], format: short },
+  { name: "Ops/sec", lines: [["", "rate"]], format: short },
+  { name: "Latency", lines: [["median", "latency"], ["max", "slowest"]], format: duration },
   { name: "Network", lines: [["in", "input"], ["out", "output"]], format: (value) => `${bytes(value)}/s` },
 ];
 
@@ -27,7 +27,7 @@ class Chart {
   constructor({ name, lines, format }) {
     Object.assign(this, { lines, format });
     this.now = element("span", { class: "now" });
-    const canvas = element("canvas", { role: "img", "aria-label": `${name} in the last minutes` });
+    const canvas = element("canvas", { role: "img", "aria-label": `${name} over time` });
     this.element = element("figure", {}, element("figcaption", {}, name, this.now), canvas);
     this.picture = new Picture(canvas, (...page) => this.#draw(...page));
   }

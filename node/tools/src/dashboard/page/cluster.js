@@ -208,10 +208,10 @@ class Cluster {
     const parts = [];
     let since = at - outage;
     for (const [kind, name] of [
-      ["suspected", "until a node missed it"],
-      ["failed", "until a majority agreed"],
-      ["stands", "until a replica stood for election"],
-      ["promoted", "until a replica was elected"],
+      ["suspected", "until suspected down (PFAIL)"],
+      ["failed", "until marked as failed (FAIL)"],
+      ["stands", "until the election started"],
+      ["promoted", "until a replica was promoted"],
       ["served", "until all slots were served"],
     ]) {
       const until = kind === "served" ? at : steps[kind];

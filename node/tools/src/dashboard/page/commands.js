@@ -1,9 +1,9 @@
 // Commands and keys that cost the most.
 
 const TABLES = [
-  { name: "Slow commands", rows: "slow", heads: ["Took", "Command", "Node"], cells: (it) => [duration(it.cost), it.text, it.node] },
+  { name: "Slow commands", rows: "slow", heads: ["Duration", "Command", "Node"], cells: (it) => [duration(it.cost), it.text, it.node] },
   { name: "Large requests and replies", rows: "large", heads: ["Size", "Command", "Node"], cells: (it) => [bytes(it.cost), it.text, it.node] },
-  { name: "Hot keys", rows: "hot_keys", heads: ["Uses", "Key", "Node"], cells: (it) => [`${short(it.rate)}/s`, it.key, it.node] },
+  { name: "Hot keys", rows: "hot_keys", heads: ["Accesses", "Key", "Node"], cells: (it) => [`${short(it.rate)}/s`, it.key, it.node] },
 ];
 
 class CommandsView {

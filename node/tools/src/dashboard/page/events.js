@@ -9,19 +9,19 @@ const are = (nodes) => (nodes.length === 1 ? "is" : "are");
 /** A sign for each kind of event, and what it says. `names` turns ids into names. */
 const EVENTS = {
   done: ["›", ({ text }) => text],
-  refused: ["✕", ({ nodes, text }, names) => `${names(nodes)} refuses: ${text}`],
+  refused: ["✕", ({ nodes, text }, names) => `Action failed on ${names(nodes)}: ${text}`],
   noted: ["·", ({ nodes, text }, names) => `${names(nodes)}: ${text}`],
-  suspected: ["?", ({ nodes, by }, names) => `${names(nodes)} ${are(nodes)} suspected by ${by.length ? names(by) : "some"}`],
-  failed: ["✕", ({ nodes }, names) => `${names(nodes)} failed, says a majority`],
+  suspected: ["?", ({ nodes, by }, names) => `${names(nodes)} ${are(nodes)} suspected down by ${by.length ? names(by) : "at least one node"}`],
+  failed: ["✕", ({ nodes }, names) => `${names(nodes)} marked as failed`],
   recovered: ["✓", ({ nodes }, names) => `${names(nodes)} ${are(nodes)} reachable again`],
-  stands: ["△", ({ nodes }, names) => `${names(nodes)} asks for votes`],
-  voted: ["△", ({ nodes }, names) => `${names(nodes)} stands for election`],
-  promoted: ["▲", ({ nodes }, names) => `${names(nodes)} ${are(nodes)} primary now`],
-  replaced: ["▽", ({ nodes }, names) => `${names(nodes)} ${are(nodes)} no primary any more`],
+  stands: ["△", ({ nodes }, names) => `${names(nodes)} started an election`],
+  voted: ["△", ({ nodes }, names) => `${names(nodes)} is a failover candidate`],
+  promoted: ["▲", ({ nodes }, names) => `${names(nodes)} promoted to primary`],
+  replaced: ["▽", ({ nodes }, names) => `${names(nodes)} ${are(nodes)} no longer serving slots`],
   unserved: ["✕", ({ text }) => `${number.format(text)} of ${number.format(SLOTS)} slots are served`],
-  served: ["✓", ({ outage }) => (outage ? `Every slot is served again; some were not for ${seconds(outage)}` : "Every slot is served")],
+  served: ["✓", ({ outage }) => (outage ? `All slots are served again after an outage of ${seconds(outage)}` : "All slots are served")],
   moved: ["→", ({ nodes, text }, names) => `Slots ${text} moved from ${names(nodes.slice(0, 1))} to ${names(nodes.slice(1))}`],
-  well: ["✓", () => "All is well: the nodes agree, and replicas are connected"],
+  well: ["✓", () => "Cluster is healthy: all nodes agree, and all replicas are connected"],
 };
 
 class EventsView {
@@ -90,7 +90,7 @@ class Votes {
   update(names) {
     if (!names.length) return this.element.remove();
     if (!this.element.isConnected) this.parent.append(this.element);
-    say(this.count, `${plural(names.length, "vote", "votes")} for it`);
+    say(this.count, `${plural(names.length, "vote", "votes")} received`);
     say(this.names, names.join(", "));
     if (!this.#chosen) this.element.open = names.length <= 5;
   }

@@ -28,7 +28,7 @@ class FindingsView {
 
   update(cluster) {
     const wrong = cluster.findings.some(({ level }) => level !== "note");
-    say(byId("findings-title"), wrong ? "What is wrong" : "Worth knowing");
+    say(byId("findings-title"), wrong ? "Problems" : "Notes");
     show(this.section, cluster.findings.length > 0);
     this.rows.update(cluster.findings);
   }
@@ -49,8 +49,8 @@ class StateView {
     mark(byId("state"), "class", !known ? undefined : whole ? "well" : "error");
     say(byId("state").querySelector(".sign"), !known ? "" : whole ? "✓" : "✕");
     const missing = `${number.format(SLOTS - served)} of ${number.format(SLOTS)} slots are not served`;
-    if (known) say(byId("state-text"), whole ? "Every slot is served" : missing);
-    else if (!connected) say(byId("state-text"), "The dashboard does not answer: this is how the cluster was");
+    if (known) say(byId("state-text"), whole ? "All slots are served" : missing);
+    else if (!connected) say(byId("state-text"), "Disconnected from the dashboard server: showing the last known state");
     say(byId("since"), known && !whole && cluster.outage ? stageOf(cluster, at) : "");
 
     const all = [...nodes.values()];
@@ -58,8 +58,8 @@ class StateView {
     const told = (field) => all.some((node) => node[field] !== undefined);
     const unwell = all.filter((node) => node.health !== "well").length;
     this.#total("nodes", all.length ? String(all.length) : "");
-    this.#total("of them not well", unwell ? String(unwell) : "");
-    this.#total("commands a second", told("rate") ? short(cluster.rate) : "");
+    this.#total("unhealthy", unwell ? String(unwell) : "");
+    this.#total("ops/sec", told("rate") ? short(cluster.rate) : "");
     this.#total("keys", told("keys") ? short(all.reduce((sum, node) => sum + (node.role === "primary" ? node.keys ?? 0 : 0), 0)) : "");
     this.#total("memory", told("memory") ? bytes(sum("memory")) : "");
   }
@@ -84,14 +84,14 @@ function stageOf(cluster, at) {
   const waiting = cluster.shards.filter(({ owner }) => owner && !Cluster.answers(owner)).length;
   const waits = steps.promoted
     ? waiting
-      ? `${plural(waiting, "shard waits", "shards wait")} for a new primary`
-      : "the others learn who is the primary now"
+      ? `${plural(waiting, "shard is", "shards are")} waiting for failover`
+      : "replica promoted, waiting for the other nodes to update"
     : steps.stands
-      ? "a replica asks for votes"
+      ? "election in progress"
       : steps.failed
-        ? "a majority has agreed that it failed"
+        ? "marked as failed, waiting for an election"
         : steps.suspected
-          ? "some nodes miss it, a majority has not agreed yet"
-          : "no node has missed it yet";
+          ? "suspected down, waiting for a majority to agree"
+          : "failure not detected yet";
   return `for ${seconds(Math.max(0, at - begin))}: ${waits}`;
 }

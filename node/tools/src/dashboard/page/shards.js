@@ -2,10 +2,10 @@
 
 /** A sign and a word for how a node is. */
 const HEALTH = {
-  well: ["", "well"],
-  loading: ["…", "loading its data"],
-  silent: ["?", "silent"],
-  suspected: ["!", "suspected"],
+  well: ["", "healthy"],
+  loading: ["…", "loading"],
+  silent: ["?", "unreachable"],
+  suspected: ["!", "suspected down"],
   failed: ["✕", "failed"],
 };
 
@@ -45,7 +45,7 @@ class ShardsView {
       mark(card, "aria-label", shard.number ? `Shard ${shard.number}` : "Nodes without slots");
       mark(card, "class", lost ? "lost" : undefined);
       card.style.setProperty("--hue", hueOf(shard.number));
-      say(name, shard.number ? `Shard ${shard.number}` : "Without slots");
+      say(name, shard.number ? `Shard ${shard.number}` : "No slots");
       const served = lost ? "not served" : plural(shard.slots, "slot", "slots");
       say(slots, shard.slots ? served : shard.number ? "no slots" : "");
       mark(slots, "title", shard.owner ? `Slots ${ranges(shard.owner.slots, 20)}` : undefined);
@@ -90,14 +90,14 @@ class ShardsView {
 
 /** What is wrong with a node, if anything. A replica without a link to its primary gets no writes. */
 function troubleOf({ health, connected, answers }) {
-  if (health === "well" && connected === false) return "! no link";
+  if (health === "well" && connected === false) return "! link down";
   // The others have not taken back yet what they said of it.
-  if (health === "failed" && answers) return "… coming back";
+  if (health === "failed" && answers) return "… recovering";
   return health === "well" ? "" : HEALTH[health].join(" ");
 }
 
 function factsOf({ memory, lag }) {
-  const facts = [memory !== undefined && bytes(memory), lag !== undefined && (lag ? `${bytes(lag)} behind` : "in step")];
+  const facts = [memory !== undefined && bytes(memory), lag !== undefined && (lag ? `lag ${bytes(lag)}` : "in sync")];
   return facts.filter(Boolean).join(" · ");
 }
 
@@ -122,17 +122,17 @@ class NodeDetails {
     const told = (value, text) => (value === undefined ? "" : text(value));
     const memory = (value) => bytes(value) + (node.memory_max ? ` of ${bytes(node.memory_max)}` : "");
     const facts = [
-      ["Runs", node.server ?? ""],
+      ["Version", node.server ?? ""],
       ["Slots", node.slots.length ? ranges(node.slots, 12) : ""],
-      ["Follows", node.primary ? cluster.nameOf(node.primary) : ""],
-      ["Behind it", told(node.lag, bytes)],
+      ["Replica of", node.primary ? cluster.nameOf(node.primary) : ""],
+      ["Replication lag", told(node.lag, bytes)],
       ["Memory", told(node.memory, memory)],
       ["Keys", told(node.keys, (keys) => number.format(keys))],
       ["Clients", told(node.clients, (clients) => number.format(clients))],
-      ["From clients", told(node.input, (rate) => `${bytes(rate)}/s`)],
-      ["To clients", told(node.output, (rate) => `${bytes(rate)}/s`)],
-      ["Answers in", told(node.latency, duration)],
-      ["Id", node.id === node.address ? "" : node.id],
+      ["Network in", told(node.input, (rate) => `${bytes(rate)}/s`)],
+      ["Network out", told(node.output, (rate) => `${bytes(rate)}/s`)],
+      ["Latency", told(node.latency, duration)],
+      ["Node ID", node.id === node.address ? "" : node.id],
     ];
     this.rows.update(facts.filter(([, value]) => value));
     this.buttons?.update(this.actionsFor(node, cluster));

@@ -54,14 +54,14 @@ class SlotsView {
       if (owner && !Cluster.answers(owner)) lost.push(...owner.slots);
     }
     const parts = [];
-    if (lost.length) parts.push(`Their primary does not answer: ${ranges(lost, 4)}.`);
-    if (this.#cluster.refuses) parts.push("Until they have one, the other primaries refuse, too.");
-    if (free && nodes.size) parts.push(`Nobody owns ${plural(free, "slot", "slots")}.`);
+    if (lost.length) parts.push(`Slots with an unavailable primary: ${ranges(lost, 4)}.`);
+    if (this.#cluster.refuses) parts.push("The cluster is down, so the other primaries also reject commands.");
+    if (free && nodes.size) parts.push(`${plural(free, "slot has", "slots have")} no owner.`);
     const moves = [...nodes.values()].flatMap((node) => node.moving.map(({ slot, to }) => ({ slot, from: node.id, to })));
     if (moves.length) {
       const [{ slot, from, to }] = moves;
       const more = moves.length > 1 ? ` and ${plural(moves.length - 1, "more", "more")}` : "";
-      parts.push(`On the move: slot ${slot}${more}, from ${this.#cluster.nameOf(from)} to ${this.#cluster.nameOf(to)}.`);
+      parts.push(`Migrating slot ${slot}${more}, from ${this.#cluster.nameOf(from)} to ${this.#cluster.nameOf(to)}.`);
     }
     const sharing = shards.filter((shard) => shard.slots).length;
     return parts.join(" ") || (sharing ? `${plural(sharing, "shard shares", "shards share")} ${number.format(SLOTS)} slots.` : "");
@@ -71,14 +71,14 @@ class SlotsView {
     const { shards, heat } = this.#cluster;
     const holds = ({ owner }) => owner?.slots.some(([first, last]) => first <= slot && slot <= last);
     const shard = shards.find(holds);
-    if (!shard) return `Slot ${slot}: nobody owns it.`;
+    if (!shard) return `Slot ${slot}: no owner.`;
     const state = shard.owner.health === "well" ? "" : `, ${HEALTH[shard.owner.health][1]}`;
     const group = Math.floor((slot * 256) / SLOTS);
     const about = [
       heat?.keys?.length && `${number.format(heat.keys[group])} keys`,
       heat?.load?.length && `load ${short(heat.load[group])}`,
     ].filter(Boolean);
-    const near = about.length ? `; the 64 slots around it: ${about.join(", ")}` : "";
+    const near = about.length ? `; its group of 64 slots: ${about.join(", ")}` : "";
     return `Slot ${slot}: shard ${shard.number}, ${shard.owner.address}${state}${near}.`;
   }
 
