@@ -12,7 +12,7 @@ const ROWS_MAX: usize = 30;
 /// Maximum displayed length of a command or key.
 const TEXT_MAX: usize = 160;
 
-/// The command log that an entry comes from.
+/// The per-node log that an entry comes from: `SLOWLOG`, or one of the `COMMANDLOG` size logs.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum List {
     Slow,
@@ -29,8 +29,10 @@ pub(crate) struct Costs {
 }
 
 impl Costs {
-    /// Records a SLOWLOG or COMMANDLOG reply, whose entries have the form
-    /// `[id, seconds, cost, [argument, …], client address, client name]`.
+    /// Records a `SLOWLOG GET` or `COMMANDLOG GET` reply, omitting the observer's own commands.
+    ///
+    /// Each entry has the form `[id, Unix seconds, cost, [argument, …], client address, client
+    /// name]`. The cost is a duration in microseconds or a size in bytes, depending on `list`.
     pub(crate) fn record_commands(&mut self, node: NodeId, list: List, reply: &Frame) {
         let rows = reply.as_items().unwrap_or_default().iter().take(ROWS_MAX);
         let commands = rows.filter_map(|row| {

@@ -9,8 +9,12 @@ use crate::timeline::Timeline;
 /// Age in milliseconds above which events are ignored.
 const AGE_MAX: u64 = 3_600_000;
 
-/// Adds the entries of `[[id, milliseconds, name, [node, …], text], …]` to the timeline, and
-/// returns the last ID. `ahead` is the node's clock offset from the observer in microseconds.
+/// Adds the entries of a `CLUSTER EVENTS` reply from node `by` to the timeline. Returns the highest
+/// event ID in the reply, or `None` if the reply has no valid entry.
+///
+/// Each entry has the form `[id, Unix milliseconds, name, [node, …], text]`. `ahead` is the number
+/// of microseconds by which the node's clock is ahead of the observer's, and is subtracted from
+/// each timestamp.
 pub(crate) fn record(
     timeline: &mut Timeline,
     (by, ahead): (NodeId, i64),

@@ -1,4 +1,6 @@
-//! Per-slot key counts and CPU load. Slots are scanned in small batches to limit the load on nodes.
+//! The slot heat map: the key count and CPU load of each hash slot.
+//!
+//! The observer scans the slots continuously, in small batches to limit the load on nodes.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,9 +18,11 @@ const STATS_MAX: u16 = 256;
 const COUNTS_MAX: u16 = 128;
 /// Number of slots per heat map cell.
 const GROUP: usize = 64;
-/// Time budget per slot, so that a full scan takes about 16 seconds.
+/// The pause after a batch of the slot scan, per slot in the batch. A scan of all 16384 slots
+/// therefore takes about 16 seconds.
 const PACE: Duration = Duration::from_millis(1);
-/// Minimum delay between batches, which matters for short slot ranges.
+/// Minimum pause between two batches of the slot scan. Without a minimum, a cluster with many short
+/// slot ranges would be queried in rapid succession.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,15 +34,16 @@ struct SlotUsage {
     load: f64,
 }
 
-/// The slot statistics and the position of the scan.
+/// The statistics of every slot, and the progress of the scan that collects them.
 #[derive(Debug)]
 pub(crate) struct Heat {
     slots: Vec<SlotUsage>,
     next: u16,
     pub(crate) due: Instant,
-    /// Nodes without `CLUSTER SLOT-STATS`, which only provide key counts.
-    plain: BTreeSet<NodeId>,
-    counts_load: bool,
+    /// The nodes that rejected `CLUSTER SLOT-STATS`. They are queried with
+    /// `CLUSTER COUNTKEYSINSLOT` instead, which provides no CPU load.
+    without_slot_stats: BTreeSet<NodeId>,
+    has_cpu_stats: bool,
     known: bool,
     changed: bool,
 }
@@ -49,14 +54,15 @@ impl Heat {
             slots: vec![SlotUsage::default(); usize::from(SLOT_COUNT)],
             next: 0,
             due: now,
-            plain: BTreeSet::new(),
-            counts_load: false,
+            without_slot_stats: BTreeSet::new(),
+            has_cpu_stats: false,
             known: false,
             changed: false,
         }
     }
 
-    /// Advances the scan, and returns the node to query and its queries.
+    /// Advances the slot scan by one batch, and returns the primary that owns the batch and the
+    /// queries to send to that primary. Returns `None` at the end of a scan.
     pub(crate) fn step(
         &mut self,
         now: Instant,
@@ -76,12 +82,19 @@ impl Heat {
             self.due = now + PAUSE_MIN * 20;
             return None;
         };
-        let (first, plain) = (self.next.max(*start), self.plain.contains(node));
-        let most = if plain { COUNTS_MAX } else { STATS_MAX };
+        let (first, without_slot_stats) = (
+            self.next.max(*start),
+            self.without_slot_stats.contains(node),
+        );
+        let most = if without_slot_stats {
+            COUNTS_MAX
+        } else {
+            STATS_MAX
+        };
         let last = (*end).min(first + (most - 1));
         self.next = last + 1;
         self.due = now + (PACE * u32::from(last - first + 1)).max(PAUSE_MIN);
-        let topics = if plain {
+        let topics = if without_slot_stats {
             (first..=last).map(Topic::KeysInSlot).collect()
         } else {
             vec![Topic::SlotStats(first, last)]
@@ -89,10 +102,10 @@ impl Heat {
         Some((*node, topics))
     }
 
-    /// Falls back to per-slot key counts for a node that rejected `CLUSTER SLOT-STATS`, and rewinds
-    /// the scan to `first`.
-    pub(crate) fn refuse_stats(&mut self, node: NodeId, first: u16) {
-        self.plain.insert(node);
+    /// Falls back to `CLUSTER COUNTKEYSINSLOT` for a node that rejected `CLUSTER SLOT-STATS`.
+    /// Rewinds the scan to `first`, the first slot of the rejected query.
+    pub(crate) fn fall_back_to_key_counts(&mut self, node: NodeId, first: u16) {
+        self.without_slot_stats.insert(node);
         self.next = first;
     }
 
@@ -121,7 +134,7 @@ impl Heat {
                             let seconds = now.since(at).as_secs_f64().max(0.001);
                             cpu.saturating_sub(before) as f64 / seconds
                         });
-                        self.counts_load = true;
+                        self.has_cpu_stats = true;
                     }
                     _ => {}
                 }
@@ -160,7 +173,7 @@ impl Heat {
                         .fold(0, |sum, slot| slot.keys.saturating_add(sum))
                 })
                 .collect(),
-            load: if self.counts_load {
+            load: if self.has_cpu_stats {
                 groups.map(load).collect()
             } else {
                 Vec::new()

@@ -9,16 +9,19 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, SlotSet};
 
 use crate::facts::NodeInfo;
 
-/// The state of a node that its line in CLUSTER NODES does not cover.
+/// The state that the observer collects by polling one node directly, such as its `INFO` fields and
+/// its latency.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) contact: Contact,
-    /// Whether `address` is a seed address, rather than one learned from CLUSTER NODES.
+    /// Whether `address` was supplied by the user as a seed, rather than learned from
+    /// `CLUSTER NODES`.
     pub(crate) given: bool,
     /// Whether the node has ever responded.
     pub(crate) reached: bool,
-    /// Round-trip time of the last request that had only cheap queries.
+    /// Round-trip time of the last request that contained only cheap queries. Requests with
+    /// expensive queries are not measured, because they would overstate the latency.
     pub(crate) latency: Option<Duration>,
     pub(crate) facts: Option<NodeInfo>,
     pub(crate) rates: Rates,
@@ -50,10 +53,11 @@ pub(crate) struct Rates {
     pub(crate) output: Option<f64>,
 }
 
-/// One node's view of slot ownership, on which all nodes should agree.
+/// The slot owners according to one node's `CLUSTER NODES` reply. The health checks compare these
+/// views between nodes to detect disagreement.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct SlotView {
-    /// When the view was fetched.
+    /// When the `CLUSTER NODES` reply was received.
     pub(crate) at: Instant,
     /// The config epoch and slot ranges of each primary.
     pub(crate) owners: BTreeMap<NodeId, (Epoch, Vec<(u16, u16)>)>,
@@ -80,7 +84,8 @@ impl Member {
                 output: rate(facts.output, before.output),
             };
         }
-        // The node read its clock mid-request, so an offset within half the round trip is noise.
+        // Assume that the node read its clock halfway through the round trip. The estimate can be
+        // wrong by half the round-trip time, so treat a smaller clock offset as zero.
         let half = i64::try_from(micros(took) / 2).unwrap_or(i64::MAX);
         let ahead = |clock: u64| {
             let ahead = i128::from(clock) - i128::from(now.unix_micros);
@@ -125,7 +130,8 @@ pub(crate) fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Converts slots to the inclusive ranges used in messages.
+/// Converts a slot set to inclusive `(first, last)` ranges, as serialized in a
+/// [`Node`](crate::Node).
 pub(crate) fn ranges(slots: &SlotSet) -> Vec<(u16, u16)> {
     let ranges = slots.ranges();
     ranges

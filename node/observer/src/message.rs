@@ -9,8 +9,10 @@ use shoal_slots::SLOT_COUNT;
 /// A node ID as returned by `CLUSTER MYID`, or the node's address in a simulation.
 pub type NodeId = String;
 
-/// A message in the observer's output stream. A consumer keeps the latest message of each kind, the
-/// latest state of each node, and all events.
+/// A message in the observer's output stream.
+///
+/// To reconstruct the state of the cluster, a consumer keeps the latest state of each node from
+/// `Nodes`, every `Event`, and the latest message of each other variant.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "what", rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -34,11 +36,11 @@ pub enum Message {
 pub struct Cluster {
     /// The timestamp in milliseconds.
     pub at: u64,
-    /// The display name.
+    /// The name under which the cluster is displayed. For a real cluster, the first seed address.
     pub name: String,
     /// Whether the cluster is simulated.
     pub simulated: bool,
-    /// The number of slots that a primary is serving.
+    /// The number of hash slots that are available to clients, out of 16384.
     pub served: usize,
     /// Acknowledged writes per second, in a simulation with writing clients.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,7 +73,8 @@ pub struct Node {
     pub primary: Option<NodeId>,
     /// The node's health, according to its peers and the observer.
     pub health: Health,
-    /// Whether the node serves clients, if `health` leaves that open, as for a suspected node.
+    /// Whether the node responds to clients. A node that its peers flag PFAIL or FAIL may still
+    /// respond, so `health` alone does not determine this. `None` if no problem is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answers: Option<bool>,
     /// The slots that the node owns, as inclusive ranges.
@@ -170,9 +173,9 @@ pub enum Health {
     Well,
     /// The node responds but is still loading its dataset.
     Loading,
-    /// The node does not respond to the observer, but no peer has flagged it.
+    /// The observer cannot reach the node, but the cluster has not flagged it PFAIL or FAIL.
     Silent,
-    /// A peer has flagged the node PFAIL.
+    /// The node is suspected down: a peer has flagged it PFAIL.
     Suspected,
     /// The node is flagged FAIL, which a majority of the primaries agreed on.
     Failed,
@@ -185,13 +188,14 @@ pub struct Event {
     pub at: u64,
     /// The kind of event.
     pub kind: Kind,
-    /// The affected or reporting nodes, as described for each [`Kind`].
+    /// The nodes that the event is about. Each variant of [`Kind`] documents their roles.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<NodeId>,
     /// For [`Kind::Suspected`], the peers that flagged the nodes PFAIL.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub by: Vec<NodeId>,
-    /// Details, as described for each [`Kind`].
+    /// Additional data, such as a log line or a slot count. Each variant of [`Kind`] documents the
+    /// content.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub text: String,
 }
@@ -254,23 +258,25 @@ impl fmt::Display for Event {
 pub enum Kind {
     /// An operator or a simulation scenario performed the action in `text`.
     Done,
-    /// A node rejected an action, for the reason in `text`.
+    /// An action failed on the event's nodes. The event's `text` is the error message.
     Refused,
-    /// A node logged `text`.
+    /// A node wrote a line to its server log. The event's `text` is that line.
     Noted,
-    /// The nodes were flagged PFAIL.
+    /// The event's nodes are suspected down (flagged PFAIL).
     Suspected,
-    /// The nodes were flagged FAIL.
+    /// The event's nodes were marked as failed (flagged FAIL).
     Failed,
     /// The nodes' PFAIL and FAIL flags were cleared.
     Recovered,
-    /// The first node, a replica, requested votes.
+    /// A replica started a failover election by requesting votes. The replica is the event's first
+    /// node.
     Stands,
-    /// The first node voted for the second.
+    /// A primary granted its vote in a failover election. The event's first node is the voter, and
+    /// the second is the candidate.
     Voted,
-    /// The nodes became primaries with slots.
+    /// The event's nodes were promoted: they owned no slots before, and now own some.
     Promoted,
-    /// The nodes lost all their slots.
+    /// The event's nodes lost all their slots, typically to a promoted replica.
     Replaced,
     /// Some slots are not served. `text` is the number of slots that still are.
     Unserved,
@@ -278,7 +284,7 @@ pub enum Kind {
     Served,
     /// The slots listed in `text` moved from the first node to the second.
     Moved,
-    /// All nodes agree, and every replica is connected.
+    /// The cluster is healthy again: all nodes agree, and every replica is connected.
     Well,
 }
 
@@ -287,10 +293,10 @@ pub enum Kind {
 pub struct Heat {
     /// The timestamp in milliseconds.
     pub at: u64,
-    /// Keys in each group.
+    /// The number of keys in each group of 64 slots.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<u64>,
-    /// The load of each group, in commands per second or CPU microseconds per second.
+    /// The load of each group of 64 slots, in commands per second or CPU microseconds per second.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub load: Vec<f64>,
 }
@@ -324,9 +330,9 @@ pub struct Finding {
 pub enum Level {
     /// Clients are affected, or data is at risk.
     Error,
-    /// Another failure would affect clients or data.
+    /// Clients and data are not affected yet, but one more failure could affect them.
     Warning,
-    /// Informational.
+    /// Information that does not indicate a fault.
     Note,
 }
 

@@ -1,4 +1,9 @@
 //! The observer state machine, which schedules queries and turns replies into messages.
+//!
+//! The observer starts from *seeds*, the addresses that the user supplied. It polls every node, but
+//! takes the cluster's topology from the `CLUSTER NODES` reply of a single *reference node*. The
+//! first seed that replies becomes the reference node, and is replaced if it becomes unreachable or
+//! is cut off from the majority.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,9 +26,11 @@ use crate::question::{Answer, Question, Topic};
 use crate::schedule::Schedule;
 use crate::timeline::Timeline;
 
-/// Duration of fast polling after an event; longer than a failover takes.
+/// How long the observer polls at a higher rate after a cluster event. The period is long enough to
+/// cover a failover.
 const FAST_POLL_DURATION: Duration = Duration::from_secs(30);
-/// Minimum time between voluntary changes of the reference node.
+/// Minimum time before the observer again replaces its reference node (the node whose
+/// `CLUSTER NODES` reply it reports) while that node is still reachable.
 const REFERENCE_TERM_MIN: Duration = Duration::from_secs(5);
 const BATCH_DELAY: Duration = Duration::from_millis(200);
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,20 +41,22 @@ const STATS_INTERVAL: Duration = Duration::from_secs(5);
 /// how to drive it.
 #[derive(Debug)]
 pub struct Observer {
-    /// The initial addresses. Other nodes are discovered through CLUSTER NODES.
+    /// The addresses that the user supplied. Other nodes are discovered through `CLUSTER NODES`.
     seeds: Vec<String>,
     next_seed: usize,
     seed_schedule: Schedule,
-    /// The last error from a seed. `refusals` counts consecutive seed failures.
+    /// The last error from querying a seed address or parsing `CLUSTER NODES`.
     refusal: Option<String>,
-    refusals: usize,
+    seed_failures: usize,
     picture: ClusterView,
     schedules: BTreeMap<NodeId, Schedule>,
-    /// The node whose CLUSTER NODES reply is reported as the state of the cluster.
+    /// The reference node: the node whose `CLUSTER NODES` reply the observer reports as the
+    /// topology of the cluster.
     reference: Option<NodeId>,
-    /// Earliest time to switch reference nodes. Prevents flapping when nodes suspect each other.
+    /// Earliest time at which another node may replace a reachable `reference` node. Without this
+    /// delay, the observer would alternate between two nodes that flag each other PFAIL.
     keep_reference_until: Instant,
-    /// End of the fast polling period.
+    /// The time until which nodes are polled at the higher rate that follows a cluster event.
     fast_until: Instant,
     timeline: Timeline,
     heat: Heat,
@@ -73,7 +82,7 @@ impl Observer {
             next_seed: 0,
             seed_schedule: Schedule::new(now),
             refusal: None,
-            refusals: 0,
+            seed_failures: 0,
             picture: ClusterView::default(),
             schedules: BTreeMap::new(),
             reference: None,
@@ -159,7 +168,8 @@ impl Observer {
         }
     }
 
-    /// Handles a closed connection by polling the node immediately, since it may have exited.
+    /// Reports that the node at `address` has closed its connection. The observer then polls the
+    /// node immediately, because the node may have exited.
     pub fn handle_closed(&mut self, now: Now, address: &str) {
         for (id, member) in &self.picture.members {
             if member.address == address
@@ -170,7 +180,8 @@ impl Observer {
         }
     }
 
-    /// Polls faster for the next 30 seconds. Call this when an operator changes the cluster.
+    /// Polls the nodes at a higher rate for the next 30 seconds. Call this when an operator changes
+    /// the cluster, so that the resulting events are reported promptly.
     pub fn look_closely(&mut self, now: Now) {
         let already = self.is_polling_fast(now.instant);
         self.fast_until = now.instant + FAST_POLL_DURATION;
@@ -188,7 +199,8 @@ impl Observer {
         self.messages.pop_front()
     }
 
-    /// Returns messages that describe the complete current state, for a new consumer.
+    /// Returns messages that describe the complete current state of the cluster. Send them to a
+    /// consumer that has missed the earlier output of [`Self::poll_message`].
     #[must_use]
     pub fn picture(&self, now: Now) -> Vec<Message> {
         let at = millis(now);
@@ -219,7 +231,8 @@ impl Observer {
         }
     }
 
-    /// Returns `true` if every reachable node has answered the queries that health checks need.
+    /// Returns `true` once discovery is complete: every reachable node has replied to the queries
+    /// that the health checks need, so [`Self::findings`] is meaningful.
     #[must_use]
     pub fn knows_all(&self) -> bool {
         let mut members = self.picture.members.values();
@@ -231,18 +244,21 @@ impl Observer {
             })
     }
 
-    /// Returns the last error if every seed has failed and no node is known.
+    /// Returns the last error if discovery has failed, which means that every seed address was
+    /// tried and no node is known.
     #[must_use]
     pub fn refusal(&self) -> Option<&str> {
-        let refused = self.picture.members.is_empty() && self.refusals >= self.seeds.len();
+        let refused = self.picture.members.is_empty() && self.seed_failures >= self.seeds.len();
         self.refusal.as_deref().filter(|_| refused)
     }
 
-    /// Finishes a seed request. The next seed is tried immediately, with a pause after each pass.
-    fn end_seed(&mut self, now: Now) {
+    /// Schedules the next discovery attempt after a request to a seed address has completed. The
+    /// next seed is due immediately, but the observer pauses before it restarts from the first
+    /// seed.
+    fn finish_seed_request(&mut self, now: Now) {
         match self.reference {
-            Some(_) => self.refusals = 0,
-            None => self.refusals += 1,
+            Some(_) => self.seed_failures = 0,
+            None => self.seed_failures += 1,
         }
         if self.next_seed.is_multiple_of(self.seeds.len().max(1)) {
             self.seed_schedule.fail(now.instant, false);
@@ -254,7 +270,7 @@ impl Observer {
     fn handle_failure(&mut self, now: Now, question: &Question, why: String) {
         let Some(id) = question.node else {
             self.refusal = Some(format!("{}: {why}", question.address));
-            self.end_seed(now);
+            self.finish_seed_request(now);
             return;
         };
         let fast = self.is_polling_fast(now.instant);
@@ -290,7 +306,8 @@ impl Observer {
         for (topic, frame) in question.topics.iter().zip(frames) {
             match (frame.as_error(), question.node) {
                 (Some(error), node) => {
-                    // LOADING is temporary, so keep polling at the normal interval.
+                    // A rejected query is not retried for several minutes. `LOADING` is a temporary
+                    // error, so it does not count as a rejection.
                     if !error.starts_with(b"LOADING") {
                         refused.push(*topic);
                     }
@@ -300,7 +317,7 @@ impl Observer {
                     }
                     // Fall back to per-slot key counts if the server lacks SLOT-STATS.
                     if let (Topic::SlotStats(first, _), Some(node)) = (topic, node) {
-                        self.heat.refuse_stats(node, *first);
+                        self.heat.fall_back_to_key_counts(node, *first);
                     }
                     if let (Topic::Settings, Some(node)) = (topic, node) {
                         self.record_settings(node, frame);
@@ -311,7 +328,7 @@ impl Observer {
             }
         }
         match question.node {
-            None => self.end_seed(now),
+            None => self.finish_seed_request(now),
             Some(id) => {
                 let is_reference = self.reference == Some(id);
                 if let Some(schedule) = self.schedules.get_mut(&id) {
@@ -322,7 +339,7 @@ impl Observer {
                     let changed = member.is_silent();
                     member.contact = Contact::Answers;
                     member.reached = true;
-                    if question.topics.iter().all(|topic| topic.is_light()) {
+                    if question.topics.iter().all(|topic| topic.is_cheap()) {
                         member.latency = Some(took);
                     }
                     if changed {
@@ -332,7 +349,8 @@ impl Observer {
                 self.note_change(now, id);
             }
         }
-        // Counting is expensive in large clusters, so do it only if the result can change.
+        // Counting the served slots is expensive in a large cluster. Recount only if the topology
+        // may have changed, or if this node has started or stopped serving clients.
         if self.reference == question.node || serves(self) != served {
             self.count_served(now);
         }
@@ -397,7 +415,8 @@ impl Observer {
             .collect();
     }
 
-    /// Handles a seed's CLUSTER NODES reply, and makes that seed the reference node.
+    /// Handles the `CLUSTER NODES` reply from a seed address. The node at that address becomes the
+    /// reference node, whose view of the topology the observer reports.
     fn handle_seed_view(&mut self, now: Now, address: &str, frame: &Frame) {
         let text = String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
         let nodes = match parse_nodes(&text) {
@@ -415,7 +434,8 @@ impl Observer {
         };
         let id = myself.id;
         let member = self.picture.members.entry(id).or_default();
-        // Keep the seed address, because the announced one may be unreachable from here.
+        // Keep using the address that the user supplied, because the address that the node
+        // announces may be unreachable from the observer.
         member.address = address.into();
         member.given = true;
         self.reference = Some(id);
@@ -452,8 +472,9 @@ impl Observer {
             if old.is_some_and(|old| old.slots != line.slots) {
                 self.picture.changed = Some(now.instant);
             }
-            let unlike = |old: &NodeLine| (old.flags, &old.slots) != (line.flags, &line.slots);
-            if old.is_some_and(unlike) {
+            let flags_or_slots_differ =
+                |old: &NodeLine| (old.flags, &old.slots) != (line.flags, &line.slots);
+            if old.is_some_and(flags_or_slots_differ) {
                 self.look_closely(now);
             }
             let member = self.picture.members.entry(*id).or_default();
@@ -462,7 +483,7 @@ impl Observer {
             }
             let schedule = self.schedules.entry(*id);
             let schedule = schedule.or_insert_with(|| Schedule::new(now.instant));
-            schedule.follow(line.primary.unwrap_or(*id));
+            schedule.align_with_shard(line.primary.unwrap_or(*id));
             let differs = |old: &NodeLine| {
                 (old.flags, old.primary, &old.slots) != (line.flags, line.primary, &line.slots)
             };
@@ -482,7 +503,12 @@ impl Observer {
         self.count_served(now);
     }
 
-    /// Returns a replacement if the reference node is in a minority partition or left the cluster.
+    /// Checks whether the reference node's `CLUSTER NODES` reply, `nodes`, still represents the
+    /// cluster. If not, returns a reachable node whose view should be reported instead.
+    ///
+    /// The reference node is in a minority partition if it flags most primaries PFAIL or FAIL
+    /// although the observer can reach them. It has left the cluster if it lists fewer than half of
+    /// the previously known nodes.
     fn better_reference(&self, nodes: &[NodeLine]) -> Option<NodeId> {
         let answers = |id: &NodeId| {
             let member = self.picture.members.get(id);
@@ -498,12 +524,13 @@ impl Observer {
             .lines
             .keys()
             .filter(|id| isolated && answers(id) && !nodes.iter().any(|line| line.id == **id));
-        let divided = suspected.clone().count() * 2 > owners.count();
-        let suspected = suspected.map(|line| &line.id).filter(|_| divided);
+        let in_minority = suspected.clone().count() * 2 > owners.count();
+        let suspected = suspected.map(|line| &line.id).filter(|_| in_minority);
         suspected.chain(missing).next().copied()
     }
 
-    /// Makes `other` the reference node, or any responsive node if `other` is `None`.
+    /// Replaces the reference node, whose view of the topology the observer reports, with `other`.
+    /// If `other` is `None`, picks a reachable node, preferably a primary with slots.
     fn change_reference(&mut self, now: Now, other: Option<NodeId>) {
         if let Some(old) = self.reference.take() {
             self.timeline.disregard(old);
@@ -553,7 +580,8 @@ impl Observer {
         if !self.cluster.as_ref().is_some_and(same) {
             self.cluster = Some(cluster.clone());
             self.messages.push_back(Message::Cluster(cluster));
-            // Publish the pending node changes together with the new slot count.
+            // Publish the pending node updates now instead of batching them further, so that
+            // consumers receive them together with the new count of served slots.
             self.next_batch = now.instant;
         }
     }
@@ -561,7 +589,7 @@ impl Observer {
     fn collect_messages(&mut self, now: Now) {
         let at = millis(now);
         if self.timeline.is_disrupted() {
-            self.timeline.well(at, self.picture.is_well());
+            self.timeline.report_if_healthy(at, self.picture.is_well());
         }
         while let Some(event) = self.timeline.poll() {
             self.messages.push_back(Message::Event(event));

@@ -1,4 +1,7 @@
-//! The observer's view of the cluster: the reference node's CLUSTER NODES, plus each node's state.
+//! The observer's model of the cluster.
+//!
+//! The topology comes from the `CLUSTER NODES` reply of a single node, called the reference node.
+//! Each node's statistics and reachability come from polling that node directly.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +15,14 @@ use crate::message::{self, Health, Move, Role};
 /// The current state of the observed cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterView {
-    /// The reference node's CLUSTER NODES reply.
+    /// The topology of the cluster: the parsed `CLUSTER NODES` reply of the one node that the
+    /// observer uses as its reference.
     pub(crate) lines: BTreeMap<NodeId, NodeLine>,
     /// The polled state of each node in `lines`.
     pub(crate) members: BTreeMap<NodeId, Member>,
     /// When a slot last changed its owner.
     pub(crate) changed: Option<Instant>,
-    /// Whether the reference node reports `cluster_state:fail`.
+    /// Whether the cluster is down, according to `cluster_state:fail` in `CLUSTER INFO`.
     pub(crate) refuses: bool,
 }
 
@@ -102,8 +106,11 @@ impl ClusterView {
         Some(offset(primary)?.saturating_sub(offset(id)?))
     }
 
-    /// Returns the slots that clients can use. A node that has never responded counts as serving,
-    /// because it may be unreachable only for the observer.
+    /// Returns the slots that are available to clients.
+    ///
+    /// A primary that has stopped responding to the observer does not count as serving its slots. A
+    /// primary that has never responded does count, because it may be unreachable only from the
+    /// observer's network.
     pub(crate) fn served(&self) -> SlotSet {
         let mut served = SlotSet::new();
         if self.refuses {
@@ -151,7 +158,7 @@ impl ClusterView {
         member.map_or_else(|| id.to_string(), |member| member.address.clone())
     }
 
-    /// Returns the error from a node that does not respond.
+    /// Returns the error of the last request to a node, or `None` unless that request failed.
     pub(crate) fn silence(&self, id: NodeId) -> Option<&str> {
         match &self.members.get(&id)?.contact {
             Contact::Silent(why) => Some(why),

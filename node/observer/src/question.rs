@@ -42,10 +42,10 @@ impl Question {
     }
 }
 
-/// A single query. See `command` for the command that each variant sends.
+/// One kind of query that the observer sends to a node. [`Self::command`] returns its command.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Topic {
-    /// The node's events after this event ID.
+    /// `CLUSTER EVENTS`, for the events that are newer than this event ID.
     Events(u64),
     Nodes,
     State,
@@ -72,16 +72,18 @@ pub(crate) const SETTINGS: [&str; 6] = [
 ];
 
 impl Topic {
-    /// Returns `true` if the query is cheap enough to measure the node's latency with.
-    pub(crate) const fn is_light(self) -> bool {
+    /// Returns `true` if the query takes so little server time that its round trip is a valid
+    /// measurement of the node's latency.
+    pub(crate) const fn is_cheap(self) -> bool {
         matches!(
             self,
             Self::Events(_) | Self::Nodes | Self::State | Self::Info
         )
     }
 
-    /// Returns `true` if `server` supports the command. Unknown ones would count as errors there.
-    pub(crate) fn is_known_by(self, server: &str) -> bool {
+    /// Returns `true` if `server`, such as `redis 7.2.4`, supports this query. The observer avoids
+    /// sending unsupported commands, because they would increase the node's error statistics.
+    pub(crate) fn is_supported_by(self, server: &str) -> bool {
         let is = |family: &str| server.starts_with(family);
         match self {
             Self::Events(_) => is("shoal"),

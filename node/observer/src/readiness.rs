@@ -3,9 +3,11 @@
 //! A ready node serves clients and, if it is a replica, can take over from its primary. A rolling
 //! restart can therefore stop the next node once the previous one is ready.
 //!
-//! The check requires standard fields only, so it also works with Redis and Valkey. Callers must
-//! send `CLUSTER INFO` before `INFO`: a restarted primary reports `cluster_state:ok` as soon as it
-//! is demoted, and an earlier `INFO` would still show it as a primary.
+//! The check requires standard fields only, so it also works with Redis and Valkey.
+//!
+//! Callers must send `CLUSTER INFO` before `INFO`. A restarted primary reports `cluster_state:ok`
+//! as soon as it is demoted to a replica. In the opposite order, `INFO` could still describe the
+//! node as a primary, and the node would appear ready before it has synchronized.
 
 use crate::Info;
 
@@ -21,8 +23,9 @@ pub fn check_node(info: &Info) -> Result<(), String> {
         return Ok(());
     };
     if link == "up" {
-        // After a full resync the files hold older data until the first rewrite completes. If the
-        // replica were promoted and then crashed, it would restart with that data.
+        // After a full resync, the replica's AOF holds older data until the first AOF rewrite
+        // completes. The replica is not ready before then: if it were promoted and then crashed, it
+        // would restart with the older data.
         return match info.get("aof_awaiting_base") {
             Some("1") => Err("aof_awaiting_base:1 (the AOF is not written yet)".into()),
             _ => Ok(()),
@@ -52,7 +55,8 @@ pub fn check_cluster(cluster_info: &Info) -> Result<(), String> {
     }
 }
 
-/// Returns whether `CLUSTER INFO` describes a new node that knows of no assigned slot.
+/// Returns `true` if `CLUSTER INFO` reports no assigned slots, as it does on a new node before the
+/// cluster is created.
 pub fn awaits_creation(cluster_info: &Info) -> bool {
     cluster_info.get("cluster_slots_assigned") == Some("0")
 }

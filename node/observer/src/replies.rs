@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use shoal_gossip::nodes_conf;
 use shoal_slots::topology;
 
-/// The replies of one server implementation.
+/// The replies captured from one server implementation, such as Redis 7, for use in tests.
 pub(crate) struct Replies {
     /// `INFO` of the first primary.
     pub(crate) primary: &'static str,

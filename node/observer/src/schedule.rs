@@ -22,9 +22,11 @@ const TOPICS: [Topic; 9] = [
 
 /// Retry interval for a command that the node does not support or permit.
 const UNSUPPORTED_RETRY: Duration = Duration::from_secs(300);
-/// Queries due within this window are batched with those due now.
+/// A query that is due within this time is sent early, so that it shares a request with the queries
+/// that are due now.
 const BATCH_WINDOW: Duration = Duration::from_millis(20);
-/// Delay before reconsidering a query that depends on the still unknown server type.
+/// How long to postpone a Shoal- or Valkey-specific query while the node's `INFO` reply has not yet
+/// identified the server.
 const UNKNOWN_SERVER_RETRY: Duration = Duration::from_millis(100);
 const NEVER: Instant = Instant::from_micros(u64::MAX);
 
@@ -35,14 +37,17 @@ pub(crate) struct Schedule {
     in_flight: bool,
     /// Earliest time of the next request, after the node failed to respond.
     not_before: Instant,
-    /// One-off queries to send as soon as possible.
+    /// Non-periodic queries, which come from the slot scan. They are added to the next request.
     pub(crate) extra: Vec<Topic>,
     /// Whether this node is the reference node, whose view of the cluster the observer reports.
     pub(crate) is_reference: bool,
     /// ID of the last `CLUSTER EVENTS` entry received from this node.
     pub(crate) last_event: u64,
-    /// Offset within the polling period. Nodes of one shard are polled together, so that their
-    /// replication offsets are comparable, and shards are staggered.
+    /// The offset of this node's polls within each polling period.
+    ///
+    /// All nodes of a shard have the same offset, so their replication offsets are sampled at the
+    /// same time and yield an accurate replication lag. Different shards have different offsets,
+    /// which spreads the requests over time.
     phase: Duration,
 }
 
@@ -59,8 +64,9 @@ impl Schedule {
         }
     }
 
-    /// Derives the polling phase from the ID of the shard's primary.
-    pub(crate) fn follow(&mut self, primary: NodeId) {
+    /// Sets the offset of this node's polls within the polling period. The offset is derived from
+    /// the ID of the shard's primary, so that all nodes of a shard are polled at the same time.
+    pub(crate) fn align_with_shard(&mut self, primary: NodeId) {
         let [a, b, ..] = *primary.as_bytes();
         // The first two hex digits select one of 256 offsets within a second.
         let digit = |byte: u8| char::from(byte).to_digit(36).unwrap_or(0) % 16;
@@ -92,7 +98,7 @@ impl Schedule {
                 continue;
             }
             // Until the server type is known, send only commands that all servers support.
-            if !topic.is_known_by(server.unwrap_or("redis")) {
+            if !topic.is_supported_by(server.unwrap_or("redis")) {
                 *due = now + server.map_or(UNKNOWN_SERVER_RETRY, |_| UNSUPPORTED_RETRY);
                 continue;
             }
@@ -106,7 +112,8 @@ impl Schedule {
         topics
     }
 
-    /// Reschedules the queries of an answered request.
+    /// Schedules the next poll of each query in `sent`, after the node has replied. Queries in
+    /// `refused` returned an error, and are retried only after [`UNSUPPORTED_RETRY`].
     pub(crate) fn finish(&mut self, now: Instant, sent: &[Topic], refused: &[Topic], fast: bool) {
         self.in_flight = false;
         for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
@@ -116,7 +123,8 @@ impl Schedule {
                 *due = now + UNSUPPORTED_RETRY;
             } else if sent.iter().any(matches_topic) {
                 let period = period(topic, self.is_reference, fast);
-                // Pick the first time in this shard's phase that is at least half a period away.
+                // Polls happen at multiples of the period plus the shard's offset, `phase`. Choose
+                // the first such time that is at least half a period from now.
                 let cycle = micros(period).max(1);
                 let early = micros(self.phase) % cycle;
                 let soon = (now + period / 2).as_micros().saturating_sub(early);
@@ -129,7 +137,8 @@ impl Schedule {
     pub(crate) fn fail(&mut self, now: Instant, fast: bool) {
         self.in_flight = false;
         self.not_before = now + Duration::from_millis(if fast { 250 } else { 2000 });
-        // The node may restart as a different server, so repeat every query.
+        // The node may come back with a different server version or configuration, so repeat every
+        // query on the next attempt.
         self.due = [self.not_before; TOPICS.len()];
         self.last_event = 0;
     }
@@ -138,7 +147,7 @@ impl Schedule {
     pub(crate) fn expedite(&mut self, now: Instant) {
         self.not_before = now;
         for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
-            if topic.is_light() {
+            if topic.is_cheap() {
                 *due = now;
             }
         }

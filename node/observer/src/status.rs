@@ -32,9 +32,11 @@ pub struct Snapshot<N> {
 }
 
 impl<N: Copy + Ord> Snapshot<N> {
-    /// Returns each kind of event that leads from `before` to this state, with the affected nodes.
+    /// Compares this snapshot with the earlier snapshot `before`, and returns each kind of event
+    /// that occurred in between, with the affected nodes.
     ///
-    /// The kinds are in the order of a failover, and the nodes in ascending order.
+    /// The kinds are listed in the order in which they occur during a failover, and the nodes in
+    /// ascending order.
     #[must_use]
     pub fn changes_since(&self, before: &Self) -> Vec<(Kind, Vec<N>)> {
         let nodes: BTreeSet<&N> = self.nodes.keys().chain(before.nodes.keys()).collect();
@@ -63,15 +65,15 @@ impl<N> Default for Snapshot<N> {
     }
 }
 
-/// The properties of a node whose changes are events.
+/// The failure flags and slot ownership of a node. A change of any field produces an event.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Status {
-    /// Whether some node flags it PFAIL.
+    /// Whether the node is suspected down, that is, flagged PFAIL by at least one peer.
     pub suspected: bool,
-    /// Whether some node flags it FAIL.
+    /// Whether the node is marked as failed, that is, flagged FAIL by at least one peer.
     pub failed: bool,
-    /// Whether it is a primary with slots.
+    /// Whether the node is a primary that owns slots.
     pub owns_slots: bool,
 }
 
@@ -82,7 +84,7 @@ impl Status {
         self.suspected || self.failed
     }
 
-    /// Returns the events that lead from `before` to this status.
+    /// Returns the events that occurred if a node's status changed from `before` to `self`.
     pub(crate) fn changes_since(self, before: Self) -> impl Iterator<Item = Kind> {
         let rules = RULES.into_iter();
         rules.filter_map(move |(kind, applies)| applies(before, self).then_some(kind))
@@ -99,7 +101,8 @@ impl From<&NodeLine> for Status {
     }
 }
 
-/// An event, and the condition on the old and the new status under which it occurs.
+/// An event kind, and a predicate on a node's old and new status that returns `true` if that event
+/// has occurred.
 type Rule = (Kind, fn(Status, Status) -> bool);
 
 const RULES: [Rule; 5] = [

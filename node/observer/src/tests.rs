@@ -12,11 +12,11 @@ use crate::replies::{REDIS_7, REDIS_8, Replies, SHOAL, VALKEY_9};
 use crate::{Answer, Info, Observer};
 
 /// A mock cluster and its observer.
-struct Servers {
+struct MockCluster {
     infos: BTreeMap<String, String>,
     nodes: String,
     settings: BTreeMap<String, Vec<(&'static str, &'static str)>>,
-    silent: Vec<String>,
+    unreachable: Vec<String>,
     /// `CLUSTER EVENTS` entries: time, reporting node, event name and affected node.
     record: Vec<(u64, String, &'static str, Option<String>)>,
     state: &'static str,
@@ -26,7 +26,7 @@ struct Servers {
     questions: usize,
 }
 
-impl Servers {
+impl MockCluster {
     fn new(replies: &Replies) -> Self {
         let now = Now {
             instant: Instant::from_micros(1),
@@ -47,7 +47,7 @@ impl Servers {
             infos,
             nodes: replies.nodes.to_owned(),
             settings: BTreeMap::new(),
-            silent: Vec::new(),
+            unreachable: Vec::new(),
             record: Vec::new(),
             state: "cluster_state:ok\r\n",
             now,
@@ -75,14 +75,16 @@ impl Servers {
         let error = Frame::error("ERR unknown command");
         match topic {
             Topic::Nodes => {
-                // Flag the queried node as `myself`.
+                // In a real `CLUSTER NODES` reply, the line of the node that was queried has the
+                // `myself` flag.
                 let lines = self.nodes.lines().map(|line| {
                     let line = line.replace("myself,", "");
                     if crate::tests::address(&line) == address {
                         line.replace(" master ", " myself,master ")
                             .replace(" slave ", " myself,slave ")
                     } else {
-                        // A node lists only its own open slots.
+                        // A node reports migrating and importing slots only on its own line, so
+                        // remove them from the lines of other nodes.
                         line.split(" [").next().unwrap().to_owned()
                     }
                 });
@@ -121,7 +123,7 @@ impl Servers {
             while let Some(question) = self.observer.poll_question(self.now) {
                 self.questions += 1;
                 assert_eq!(question.commands().len(), question.topics.len());
-                let answer = if self.silent.contains(&question.address) {
+                let answer = if self.unreachable.contains(&question.address) {
                     Answer::Silence("connection timed out".into())
                 } else {
                     Answer::Replies {
@@ -195,9 +197,9 @@ fn clock(info: &str) -> u64 {
 }
 
 #[test]
-fn healthy_cluster_is_reported_for_each_server_type() {
+fn healthy_redis_valkey_or_shoal_cluster_yields_node_state_and_no_events() {
     for family in [&REDIS_7, &REDIS_8, &VALKEY_9, &SHOAL] {
-        let mut servers = Servers::new(family);
+        let mut servers = MockCluster::new(family);
         servers.run(Duration::from_secs(20));
         assert_eq!(servers.events(), Vec::<&Event>::new());
         let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
@@ -223,26 +225,28 @@ fn healthy_cluster_is_reported_for_each_server_type() {
 
 #[test]
 fn idle_nodes_are_polled_once_per_second() {
-    let mut servers = Servers::new(&REDIS_7);
+    let mut servers = MockCluster::new(&REDIS_7);
     servers.run(Duration::from_secs(40));
     let before = servers.questions;
     servers.run(Duration::from_secs(30));
     let asked = servers.questions - before;
-    // One request per second to each of four nodes, plus the slot scan.
+    // The expected requests are one per second to each of four nodes (120 in total), plus those
+    // that collect slot statistics.
     assert!((120..500).contains(&asked), "{asked}");
 }
 
 #[test]
-fn failover_emits_events_in_order() {
-    let mut servers = Servers::new(&VALKEY_9);
+fn primary_failure_emits_outage_pfail_fail_promotion_and_recovery_in_order() {
+    let mut servers = MockCluster::new(&VALKEY_9);
     let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
-    // Use another primary as the reference node.
+    // Discover the cluster through a primary that stays up, so that the observer follows the
+    // failover in that primary's `CLUSTER NODES`.
     let other = servers.at(" 5461-10922");
     servers.observer = Observer::new(vec![other], servers.now);
     servers.run(Duration::from_secs(5));
     let old = servers.nodes.clone();
 
-    servers.silent.push(primary.clone());
+    servers.unreachable.push(primary.clone());
     servers.observer.handle_closed(servers.now, &primary);
     servers.run(Duration::from_millis(500));
     assert_eq!(servers.kinds(), [Kind::Unserved]);
@@ -281,7 +285,7 @@ fn failover_emits_events_in_order() {
     assert!((1000..1500).contains(&took), "{took}");
 
     // The old primary returns as a replica.
-    servers.silent.clear();
+    servers.unreachable.clear();
     let promoted = servers
         .nodes
         .lines()
@@ -303,7 +307,7 @@ fn failover_emits_events_in_order() {
 
 #[test]
 fn cluster_events_of_all_nodes_merge_into_one_timeline() {
-    let mut servers = Servers::new(&SHOAL);
+    let mut servers = MockCluster::new(&SHOAL);
     let ports = [" 0-5460", " 5461-10922", " slave "].map(|pattern| servers.at(pattern));
     let ids = ports.clone().map(|port| {
         let line = servers.nodes.lines().find(|line| address(line) == port);
@@ -345,7 +349,7 @@ fn cluster_events_of_all_nodes_merge_into_one_timeline() {
 
 #[test]
 fn slot_owner_change_emits_moved_event() {
-    let mut servers = Servers::new(&SHOAL);
+    let mut servers = MockCluster::new(&SHOAL);
     servers.run(Duration::from_secs(2));
     servers.nodes = servers
         .nodes
@@ -357,9 +361,9 @@ fn slot_owner_change_emits_moved_event() {
 }
 
 #[test]
-fn single_host_cluster_reports_only_topology_findings() {
+fn healthy_cluster_on_one_host_reports_only_missing_replicas_and_shared_host() {
     for family in [&REDIS_7, &REDIS_8, &VALKEY_9, &SHOAL] {
-        let mut servers = Servers::new(family);
+        let mut servers = MockCluster::new(family);
         let findings = servers.findings().findings;
         let titles: Vec<&str> = findings
             .iter()
@@ -374,7 +378,7 @@ fn single_host_cluster_reports_only_topology_findings() {
 
 #[test]
 fn unassigned_slots_are_reported() {
-    let mut servers = Servers::new(&REDIS_7);
+    let mut servers = MockCluster::new(&REDIS_7);
     servers.nodes = servers.nodes.replace(" 0-5460", " 0-99 200-5460");
     servers.state = "cluster_state:fail\r\n";
     servers.expect(Level::Error, "100 slots have no owner: 100-199");
@@ -383,9 +387,9 @@ fn unassigned_slots_are_reported() {
 
 #[test]
 fn slots_of_failed_primary_are_reported() {
-    let mut servers = Servers::new(&REDIS_7);
+    let mut servers = MockCluster::new(&REDIS_7);
     let other = servers.at(" 5461-10922");
-    servers.silent.push(other.clone());
+    servers.unreachable.push(other.clone());
     let lines = servers.nodes.lines().map(|line| {
         if address(line) == other {
             line.replace("master", "master,fail")
@@ -404,19 +408,19 @@ fn slots_of_failed_primary_are_reported() {
 
 #[test]
 fn failed_primary_without_address_is_named_by_id() {
-    let mut servers = Servers::new(&REDIS_7);
+    let mut servers = MockCluster::new(&REDIS_7);
     let line = servers.nodes.lines().find(|it| it.contains(" 5461-10922"));
     let fields: Vec<&str> = line.unwrap().split(' ').take(3).collect();
     let (id, before) = (fields[0].to_owned(), fields.join(" "));
     let after = format!("{id} :0@0 master,fail,noaddr");
     servers.nodes = servers.nodes.replace(&before, &after);
-    servers.silent.push(":0".into());
+    servers.unreachable.push(":0".into());
     servers.expect(Level::Error, &format!("because primary {id} has failed"));
 }
 
 #[test]
 fn migrating_slot_is_reported() {
-    let mut servers = Servers::new(&VALKEY_9);
+    let mut servers = MockCluster::new(&VALKEY_9);
     let (first, other) = (
         servers.at(" 0-5460"),
         servers.nodes.lines().next().unwrap()[..40].to_owned(),
@@ -439,8 +443,8 @@ fn migrating_slot_is_reported() {
 }
 
 #[test]
-fn importing_slot_advice_warns_of_stale_copies() {
-    let mut servers = Servers::new(&VALKEY_9);
+fn warning_about_importing_slot_recommends_cluster_flushslot() {
+    let mut servers = MockCluster::new(&VALKEY_9);
     let first = servers.at(" 0-5460");
     let other = servers.nodes.lines().next().unwrap()[..40].to_owned();
     let marked = format!(" 0-5460 [9000-<-{other}]");
@@ -454,14 +458,14 @@ fn importing_slot_advice_warns_of_stale_copies() {
 
 #[test]
 fn primary_without_replica_is_reported() {
-    let mut servers = Servers::new(&REDIS_8);
-    let bare = servers.at(" 5461-10922");
-    servers.expect(Level::Warning, &format!("failover of {bare}"));
+    let mut servers = MockCluster::new(&REDIS_8);
+    let unreplicated = servers.at(" 5461-10922");
+    servers.expect(Level::Warning, &format!("failover of {unreplicated}"));
 }
 
 #[test]
 fn lagging_or_disconnected_replica_is_reported() {
-    let mut servers = Servers::new(&REDIS_8);
+    let mut servers = MockCluster::new(&REDIS_8);
     let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
     servers.change(&primary, "master_repl_offset", "99000000");
     servers.expect(
@@ -478,7 +482,7 @@ fn lagging_or_disconnected_replica_is_reported() {
 
 #[test]
 fn replica_on_same_host_as_primary_is_reported() {
-    let mut servers = Servers::new(&SHOAL);
+    let mut servers = MockCluster::new(&SHOAL);
     let other = servers.at(" 5461-10922");
     let moved = other.replace("127.0.0.1", "10.0.0.2");
     let info = servers.infos[&other].clone();
@@ -494,7 +498,7 @@ fn replica_on_same_host_as_primary_is_reported() {
 
 #[test]
 fn clock_disk_memory_and_client_problems_are_reported() {
-    let mut servers = Servers::new(&REDIS_7);
+    let mut servers = MockCluster::new(&REDIS_7);
     let node = servers.at(" 5461-10922");
     let late = clock(REDIS_7.primary) - 90_000_000;
     servers.change(&node, "server_time_usec", &late.to_string());
@@ -519,7 +523,7 @@ fn clock_disk_memory_and_client_problems_are_reported() {
 
 #[test]
 fn differing_versions_and_settings_are_reported() {
-    let mut servers = Servers::new(&VALKEY_9);
+    let mut servers = MockCluster::new(&VALKEY_9);
     let (node, primary, replica) = (
         servers.at(" 5461-10922"),
         servers.at(" 0-5460"),
@@ -557,10 +561,10 @@ fn differing_versions_and_settings_are_reported() {
 }
 
 #[test]
-fn node_unreachable_only_for_observer_is_reported() {
-    let mut servers = Servers::new(&SHOAL);
+fn node_unreachable_only_from_observer_causes_warning_but_no_outage() {
+    let mut servers = MockCluster::new(&SHOAL);
     let node = servers.at(" 5461-10922");
-    servers.silent.push(node.clone());
+    servers.unreachable.push(node.clone());
     servers.expect(Level::Warning, &format!("{node} is unreachable from here"));
     // Clients may still reach the node, so its slots count as served.
     assert!(!servers.kinds().contains(&Kind::Unserved));

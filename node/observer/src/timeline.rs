@@ -13,32 +13,37 @@ use crate::status::{Status, coverage_change};
 
 /// Maximum number of PFAIL reporters tracked per node. In a large cluster, every node reports.
 const REPORTERS_MAX: usize = 8;
-/// Milliseconds after a PFAIL or FAIL report during which a view without the flag does not count as
-/// a recovery, because the flag may still be spreading.
+/// Milliseconds after a PFAIL or FAIL report during which the node cannot count as recovered. The
+/// flag takes time to spread, so a peer that does not show the flag yet is no evidence of a
+/// recovery.
 const RECOVERY_DELAY_MS: u64 = 1000;
 
-/// The deduplicated event queue and the per-node state behind it.
+/// A queue of deduplicated cluster events, and the per-node state that is used to recognize
+/// duplicates.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     events: VecDeque<Event>,
     nodes: BTreeMap<NodeId, Record>,
     /// The start of the current outage, and the fewest slots served during it.
     outage: Option<(u64, usize)>,
-    /// Whether a disruption has occurred since the last `Kind::Well` event.
+    /// Whether a failure, failover or outage has occurred since the cluster was last reported
+    /// healthy with a `Kind::Well` event.
     disrupted: bool,
-    /// When observation began. Nodes also report earlier events.
+    /// When observation began, in Unix milliseconds. `CLUSTER EVENTS` can also return events from
+    /// before this time.
     began: u64,
 }
 
-/// The accepted reports about one node.
+/// The current status of one node, and the failure reports that led to that status.
 #[derive(Debug, Default)]
 struct Record {
     status: Status,
-    /// The nodes that flag it PFAIL.
+    /// The peers that currently flag this node PFAIL.
     by: BTreeSet<NodeId>,
     /// The time of the latest PFAIL or FAIL report.
     since: u64,
-    /// The time of its recovery, unless it was flagged again. Older reports are ignored.
+    /// When the node recovered, or `None` if it has been flagged again since. PFAIL and FAIL
+    /// reports from before this time are ignored.
     recovered: Option<u64>,
 }
 
@@ -65,10 +70,12 @@ impl Timeline {
         }
     }
 
-    /// Records that `by` flags `node` PFAIL. Unlike other events, this one repeats per reporter.
+    /// Records that node `by` flags `node` PFAIL. Emits one event for each reporting node, whereas
+    /// other status changes are emitted only once.
     pub(crate) fn suspected(&mut self, at: u64, node: NodeId, by: NodeId) {
         let record = self.nodes.entry(node).or_default();
-        // Nodes are polled in turn, so accept an earlier PFAIL report that arrives after the FAIL.
+        // Ignore a PFAIL report that is newer than the FAIL. An older PFAIL report is still
+        // accepted: nodes are polled one after another, so it can arrive after the FAIL.
         let late = record.status.failed && at >= record.since;
         if late || record.recovered.is_some_and(|recovered| at <= recovered) {
             return;
@@ -103,7 +110,8 @@ impl Timeline {
         }
     }
 
-    /// Records that `by` does not flag `node`, which may mean that `node` has recovered.
+    /// Records that node `by` flags `node` neither PFAIL nor FAIL. Reports a recovery if `node` was
+    /// marked FAIL or `by` was the last peer to suspect it, unless the flag is very recent.
     pub(crate) fn trusted(&mut self, at: u64, node: NodeId, by: NodeId) {
         let Some(record) = self.nodes.get_mut(&node) else {
             return;
@@ -115,23 +123,26 @@ impl Timeline {
         }
     }
 
-    /// Drops the PFAIL reports of `by`, whose view is no longer tracked.
+    /// Discards the PFAIL reports made by node `by`, because the observer no longer follows that
+    /// node's `CLUSTER NODES`.
     pub(crate) fn disregard(&mut self, by: NodeId) {
         for record in self.nodes.values_mut() {
             record.by.remove(&by);
         }
     }
 
-    /// Records that a node owns slots, which is a promotion if it had none.
+    /// Records that a node owns slots. Emits a promotion event if the node owned none before.
     pub(crate) fn promoted(&mut self, at: u64, node: NodeId) {
         if at < self.began {
-            // The first view may already show the result of this promotion.
+            // The promotion happened before observation began, so the initial status may already
+            // show the node as a slot owner. Reset that status, or no event would be emitted.
             self.nodes.entry(node).or_default().status.owns_slots = false;
         }
         self.update(at, node, |status| status.owns_slots = true);
     }
 
-    /// Initializes the statuses from the first view, without emitting events.
+    /// Initializes the status of each node from the first `CLUSTER NODES` reply, without emitting
+    /// events.
     pub(crate) fn begin(&mut self, at: u64, view: &BTreeMap<NodeId, NodeLine>) {
         self.began = at;
         for (id, line) in view {
@@ -141,7 +152,8 @@ impl Timeline {
         }
     }
 
-    /// Emits the events for the change from `before` to `after`, the latest view of node `by`.
+    /// Compares two consecutive `CLUSTER NODES` replies and emits an event for each change. `after`
+    /// is the newer reply, and comes from node `by`.
     pub(crate) fn compare(
         &mut self,
         at: u64,
@@ -163,7 +175,9 @@ impl Timeline {
             }
         }
         for id in before.keys() {
-            // A node that has just reported its election has no slots in either view.
+            // Require that the node owned slots in `before`. A replica that has just reported its
+            // promotion through `CLUSTER EVENTS` may have no slots in either reply yet, and must
+            // not be reported as having lost them.
             if owns(before, id) && !owns(after, id) {
                 self.update(at, *id, |status| status.owns_slots = false);
             }
@@ -173,7 +187,8 @@ impl Timeline {
                 continue;
             }
             for (to, new) in after.iter().filter(|(to, _)| *to != from) {
-                // A failover was already reported as a promotion, not as a slot move.
+                // Slots also change their owner in a failover. That case was already reported as a
+                // promotion, so do not report it again as a slot migration.
                 let is_failover = !owns(before, to) && !owns(after, from);
                 let slots = old.slots.intersection(&new.slots);
                 if !is_failover && !slots.is_empty() {
@@ -183,7 +198,8 @@ impl Timeline {
         }
     }
 
-    /// Records the served slots. During an outage, only a new minimum and the end are events.
+    /// Records which slots are currently served. Emits an event when an outage begins, when the
+    /// number of served slots reaches a new low during the outage, and when the outage ends.
     pub(crate) fn served(&mut self, at: u64, slots: &SlotSet) {
         let (since, fewest) = self.outage.unwrap_or((at, usize::from(SLOT_COUNT)));
         match coverage_change(fewest, slots.len()) {
@@ -201,9 +217,9 @@ impl Timeline {
     }
 
     /// Emits `Kind::Well` if the cluster is healthy again after a disruption.
-    pub(crate) fn well(&mut self, at: u64, well: bool) {
+    pub(crate) fn report_if_healthy(&mut self, at: u64, is_healthy: bool) {
         let flagged = self.nodes.values().any(|node| node.status.is_flagged());
-        if self.disrupted && well && !flagged && self.outage.is_none() {
+        if self.disrupted && is_healthy && !flagged && self.outage.is_none() {
             self.disrupted = false;
             self.emit(at, Kind::Well, &[], String::new());
         }

@@ -107,8 +107,9 @@ async fn check(
     Ok(cluster.and(replication).map(|()| answer))
 }
 
-/// Sends a command. Prints a warning and returns `None` if an ACL or `rename-command` forbids it,
-/// so that a probe whose user may only send `PING` still passes.
+/// Sends a command and parses its reply as `INFO` fields. If an ACL or `rename-command` forbids the
+/// command, prints a warning and returns `None`. A readiness probe therefore still passes if its
+/// ACL user may only send `PING`.
 async fn ask_if_allowed(
     client: &mut Client,
     node: &Address,

@@ -1,7 +1,7 @@
-//! Cluster health checks.
+//! Cluster health checks, whose findings `shoal doctor` and the dashboard display.
 //!
-//! Each rule is a function that inspects the cluster view and reports findings. The advice uses the
-//! commands that the manual documents.
+//! Each check is a function that inspects the observed cluster state and appends a [`Finding`] for
+//! each problem. A finding's advice names only commands that the manual documents.
 
 mod nodes;
 mod settings;
@@ -17,7 +17,7 @@ const NAMES_MAX: usize = 5;
 
 type Findings = Vec<Finding>;
 
-/// Runs all rules and returns the findings, most severe first.
+/// Runs all health checks and returns the findings, most severe first.
 pub(crate) fn run_checks(picture: &ClusterView, now: Instant) -> Findings {
     let rules: [fn(&ClusterView, Instant, &mut Findings); 16] = [
         slots::without_owner,

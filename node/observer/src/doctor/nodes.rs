@@ -92,7 +92,7 @@ pub(super) fn disks(picture: &ClusterView, _: Instant, findings: &mut Findings) 
 
 pub(super) fn memory(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for (id, facts) in facts(picture) {
-        // A node with an eviction policy is expected to be full.
+        // Skip a node with an eviction policy, because reaching `maxmemory` is normal for it.
         let (Some(used), Some(max), false) = (facts.memory, facts.memory_max, facts.evicts) else {
             continue;
         };

@@ -28,7 +28,8 @@ pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings)
             .members
             .iter()
             .filter_map(|(id, member)| Some((member.settings.get(name)?.clone(), *id)));
-        // Shards may differ in size, but a replica must be able to hold its primary's data.
+        // Compare `maxmemory` only within a shard. Different shards may have different limits, but
+        // a replica must be able to hold its primary's data.
         let groups: Vec<Vec<(String, NodeId)>> = match name {
             "maxmemory" => {
                 let mut shards: BTreeMap<NodeId, Vec<(String, NodeId)>> = BTreeMap::new();
@@ -59,8 +60,10 @@ pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings)
     }
 }
 
-/// Returns a description of the differing values and the nodes that deviate from the most common
-/// one, or `None` if all values are equal.
+/// Compares the value that each node reports for one setting.
+///
+/// Returns `None` if all values are equal. Otherwise returns a description of the values, and the
+/// nodes whose value is not the most common one.
 fn differences(
     picture: &ClusterView,
     values: impl Iterator<Item = (String, NodeId)>,

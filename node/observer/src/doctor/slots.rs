@@ -11,7 +11,8 @@ use crate::member::is;
 use crate::message::Level;
 use crate::picture::ClusterView;
 
-/// Time that nodes are given to agree after a slot changes its owner.
+/// Grace period after a slot changes its owner, during which nodes may disagree about the owner
+/// without causing a warning.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(3);
 
 pub(super) fn without_owner(picture: &ClusterView, _: Instant, findings: &mut Findings) {
@@ -91,7 +92,9 @@ pub(super) fn open(picture: &ClusterView, _: Instant, findings: &mut Findings) {
         let address = picture.address(*id);
         let fix = format!("redis-cli --cluster fix {address}");
         let finish = format!("If no resharding is in progress, finish the migration: {fix}");
-        // `fix` would make the copies of a failed atomic migration live, and restore deleted keys.
+        // An interrupted atomic migration (`CLUSTER MIGRATESLOTS`) can leave stale copies of keys
+        // on the importing node. `redis-cli --cluster fix` would make those copies live, and so
+        // restore keys that were deleted since. The advice therefore differs for importing slots.
         let discard_or_finish = format!(
             "If CLUSTER MIGRATESLOTS was interrupted, the keys here are stale copies: send CLUSTER \
              FLUSHSLOT and CLUSTER SETSLOT ... STABLE for each slot to the primary of this shard. \
@@ -123,7 +126,8 @@ pub(super) fn disagreement(picture: &ClusterView, now: Instant, findings: &mut F
     {
         return;
     }
-    // Ignore views fetched before the grace period ended, which may be outdated.
+    // Ignore `CLUSTER NODES` replies that were fetched before the grace period ended. Such a reply
+    // may predate the moment at which the node learned of the last change of owner.
     let since = picture.changed.map(|changed| changed + CONVERGENCE_TIME);
     let views = picture.members.iter().filter_map(|(id, member)| {
         let view = member.view.as_ref()?;

@@ -37,9 +37,10 @@ pub const QUESTIONS: [&[&str]; 10] = [
     &["COMMANDLOG", "LEN", "large-reply"],
 ];
 
-/// Renders the Prometheus page from the `replies` to [`QUESTIONS`]. `now` is Unix time in seconds.
+/// Renders the body of a Prometheus `/metrics` response from the `replies` to [`COMMANDS`]. `now`
+/// is Unix time in seconds.
 ///
-/// Series whose query failed are omitted. `redis_up` is 0 if `INFO` failed.
+/// Series whose command failed are omitted. `redis_up` is 0 if `INFO` failed.
 #[must_use]
 pub fn page(now: u64, replies: &[Frame]) -> String {
     let mut page = Page::default();
@@ -87,7 +88,8 @@ impl Page {
         self.families.add(Counter, &redis(name), labels, value);
     }
 
-    /// Adds the series for a numeric field, if the field has one.
+    /// Adds the metric that corresponds to a field of `INFO` or `CLUSTER INFO`. Skips a field that
+    /// has no metric or whose value is not numeric.
     fn add_field(&mut self, field: &str, value: &str) {
         if let (Some((kind, name)), Some(value)) = (series(field), number(value)) {
             self.families.add(kind, &redis(name), &[], value);
@@ -112,7 +114,8 @@ impl Page {
                 self.add_field(field, value);
             }
         }
-        // Percentiles need the call counts, so add them in a second pass.
+        // A latency summary includes the call count from the command's `cmdstat_*` field. Add the
+        // summaries in a second pass, when all of those fields have been read.
         for (field, value) in info.fields() {
             if let Some(command) = field.strip_prefix("latency_percentiles_usec_") {
                 self.add_percentiles(command, value);

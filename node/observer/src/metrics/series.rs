@@ -2,7 +2,8 @@
 
 use super::families::Kind::{self, Counter, Gauge};
 
-/// Each field with its metric type and its name without `redis_`. Sorted for binary search.
+/// Each `INFO` field with its Prometheus metric type and its metric name without the `redis_`
+/// prefix. Sorted by field for binary search.
 #[rustfmt::skip]
 const SERIES: &[(&str, Kind, &str)] = &[
     ("acl_access_denied_auth", Counter, "acl_access_denied_auth_total"),

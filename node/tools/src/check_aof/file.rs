@@ -21,7 +21,7 @@ pub(super) enum Mode {
     TruncateTo(i64),
 }
 
-/// The result for a file that can be loaded.
+/// The outcome of checking an AOF file that the server can load, possibly after truncation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Checked {
     Valid,

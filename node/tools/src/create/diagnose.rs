@@ -12,15 +12,17 @@ use super::member::Member;
 
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 /// The options that must be equal on all nodes for the cluster bus to work.
-const SHARED: [&str; 3] = ["tls-cluster", "cluster-name", "cluster-auth"];
+const BUS_OPTIONS: [&str; 3] = ["tls-cluster", "cluster-name", "cluster-auth"];
 
-/// Returns a diagnosis for `missing`, the index pairs `(a, b)` where `a` is not connected to `b`.
+/// Returns a message that explains why nodes are not connected over the cluster bus. Each pair
+/// `(a, b)` in `missing` means that `members[a]` is not connected to `members[b]`.
 pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) -> String {
     let mut unreachable: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     for (one, other) in missing {
         unreachable.entry(*other).or_default().push(*one);
     }
-    // Report only the nodes that the most peers cannot reach. Other gaps are likely a consequence.
+    // Diagnose only the nodes that the largest number of peers cannot reach. The other missing
+    // connections are probably a consequence of the same problem.
     let most = unreachable.values().map(Vec::len).max().unwrap_or(0);
     unreachable.retain(|_, by| by.len() == most);
     let mut causes = Vec::new();
@@ -35,7 +37,8 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
         let target = address(&target).unwrap_or_default();
         causes.push((cause, format!("  {who} cannot connect to {target}: ")));
     }
-    // Both directions of a broken link may have one cause, so omit guesses if a cause was found.
+    // A broken link appears twice, once per direction, and often only one direction reveals the
+    // cause. If any specific cause was found, omit the generic advice for the other entries.
     let found = causes.iter().any(|(cause, _)| cause.is_ok());
     let lines = causes.into_iter().filter_map(|(cause, who)| match cause {
         Ok(cause) => Some(who + &cause),
@@ -48,7 +51,8 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
     )
 }
 
-/// Returns why the nodes in `by` cannot reach `target`, or general advice as `Err` if unknown.
+/// Determines why the nodes at the indices `by` cannot reach the node at index `target`. Returns
+/// `Ok` with a specific cause, or `Err` with generic advice if no cause was found.
 async fn cause(members: &mut [Member], target: usize, by: &[usize]) -> Result<String, String> {
     let node = members.get(target).ok_or_else(String::new)?;
     let (ip, port) = (node.ip, node.bus_port());
@@ -86,14 +90,15 @@ async fn cause(members: &mut [Member], target: usize, by: &[usize]) -> Result<St
     ))
 }
 
-/// Returns the first [`SHARED`] option that differs between two nodes, with both values.
+/// Compares the [`BUS_OPTIONS`] options of node `target` and the first node in `by`. Returns the name of
+/// the first option that differs, followed by its values on those two nodes.
 async fn difference(
     members: &mut [Member],
     target: usize,
     by: &[usize],
 ) -> Option<(&'static str, String, String)> {
     let other = by.first().copied()?;
-    for name in SHARED {
+    for name in BUS_OPTIONS {
         // An option that a node does not support counts as empty.
         let theirs = members.get_mut(target)?.option(name).await;
         let ours = members.get_mut(other)?.option(name).await;

@@ -20,17 +20,19 @@ use crate::remote::may_retry;
 use crate::terminal::print;
 
 const STEP_MAX: Duration = Duration::from_secs(30);
-/// The time without progress after which a diagnosis is printed. Nodes that can reach each other
-/// connect in a tenth of this time.
+/// How long the nodes may make no progress in connecting to each other before a diagnosis is
+/// printed. Nodes that can reach each other connect in a tenth of this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The largest cluster in which every pair of nodes gets a `CLUSTER MEET`. Larger ones use gossip.
+/// The largest cluster in which every pair of nodes is connected with `CLUSTER MEET`. In a larger
+/// cluster, only the first node meets the others, which then discover each other through gossip.
 const FULL_MESH_MAX: usize = 16;
 
 /// Creates a new cluster in which `primaries` of the members are primaries.
 pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Result<(), String> {
     for (index, member) in members.iter_mut().enumerate() {
         if member.nodes.len() == 1 {
-            // Distinct epochs avoid collisions. A node that has an epoch rejects this command.
+            // Give each node a distinct config epoch to avoid epoch collisions. Ignore the error
+            // from a node that already has an epoch.
             let _ = member
                 .ask(&["CLUSTER", "SET-CONFIG-EPOCH", &(index + 1).to_string()])
                 .await;
@@ -99,7 +101,8 @@ fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
     }
     for line in view {
         let shard = shards.get_mut(&line.primary.unwrap_or(line.id));
-        // A node does not always know its own address.
+        // Prefer the IP address at which this tool reached the node, because a node does not always
+        // list its own address in `CLUSTER NODES`.
         let known = members.iter().find(|member| member.id == line.id);
         let ip = known.map(|member| member.ip);
         let ip = ip.or_else(|| line.ip.as_str().parse().ok());
@@ -199,9 +202,11 @@ async fn replicate(members: &mut [Member], replicas: Vec<(usize, NodeId)>) -> Re
     Ok(())
 }
 
-/// Assigns unowned slots to primaries without slots, which completes an interrupted run.
+/// Completes an interrupted `shoal create` by assigning the unowned slots to the primaries that
+/// have none.
 ///
-/// Fails if any node has keys, because slots may then have been lost and the operator must decide.
+/// Fails if slots are unowned and any node has keys. The slots may then have been lost from a
+/// cluster in use, and the operator must decide how to repair it.
 async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
     refresh(members).await?;
     let mut free = SlotSet::full();
@@ -263,7 +268,8 @@ pub(crate) fn has_shard_data(info: &Info) -> bool {
     info.get("role") == Some("master") || info.get("master_link_status") == Some("up")
 }
 
-/// Polls every node with a command until its reply satisfies `is_met`.
+/// Sends the command `args` to each node repeatedly until the reply satisfies `is_met`. `what`
+/// names the expected state in the timeout error.
 async fn all(
     members: &mut [Member],
     what: &str,

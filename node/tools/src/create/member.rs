@@ -18,7 +18,8 @@ pub(super) const POLL: Duration = Duration::from_millis(50);
 pub(crate) struct Member {
     /// The address that the user specified.
     pub(super) address: Address,
-    /// The resolved address, which is sent to other nodes because they may not resolve host names.
+    /// The resolved IP address. `CLUSTER MEET` is sent with this address, because other nodes may
+    /// be unable to resolve the host name.
     pub(super) ip: IpAddr,
     access: Access,
     client: Option<Client>,
@@ -106,8 +107,8 @@ impl Member {
         result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
     }
 
-    /// Selects database `db`. Sends nothing as long as only database 0 is used, so that the user
-    /// needs no permission for `SELECT` then.
+    /// Selects database `db`. Skips `SELECT` as long as only database 0 has been used, so that an
+    /// ACL user without permission for `SELECT` can still work with database 0.
     pub(crate) async fn select(&mut self, db: &str) -> Result<(), String> {
         if db != "0" || self.has_selected {
             self.ask(&["SELECT", db]).await?;
@@ -124,14 +125,16 @@ impl Member {
         result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
     }
 
-    /// Sends an encoded command once, without the usual time limit.
+    /// Sends an already encoded command, without retrying and without the 2-second timeout for
+    /// single commands. Used for `MIGRATE`, which can take longer.
     pub(crate) async fn send(&mut self, request: &[u8]) -> Result<(), String> {
         let replies = async { self.client()?.exchange(request, 1).await }.await;
         let result = replies.and_then(|replies| replies.iter().try_for_each(Failure::check));
         result.map_err(|failure| format!("{}: {failure}", self.address))
     }
 
-    /// Sends `command` followed by the bounds of each range of `slots`, and then `suffix`.
+    /// Sends `command` with the first and last slot of each range in `slots` appended as arguments,
+    /// followed by the arguments in `suffix`.
     pub(crate) async fn ask_with_ranges(
         &mut self,
         command: &[&str],

@@ -19,7 +19,7 @@ use crate::terminal::{options, plural, print, run};
 pub(crate) use form::{add_replica, form_cluster, has_shard_data, wait_until_up};
 pub(crate) use member::Member;
 
-/// The number of nodes from which `--replicas` defaults to 1.
+/// The minimum cluster size for which `--replicas` defaults to 1 instead of 0.
 const REPLICAS_FROM: usize = 6;
 /// The minimum number of primaries for a majority to remain after one fails.
 const MAJORITY_FROM: usize = 3;
@@ -107,7 +107,8 @@ fn primaries(nodes: usize, replicas: Option<u16>) -> Result<usize, String> {
     Ok(primaries)
 }
 
-/// Rejects a mix of loopback and other addresses, because each address is sent to all other nodes.
+/// Fails if some nodes have loopback addresses and others do not. Each address is passed to the
+/// other nodes with `CLUSTER MEET`, and a remote node cannot reach a peer at a loopback address.
 fn check_addresses(members: &[Member]) -> Result<(), String> {
     let local = members.iter().find(|member| member.ip.is_loopback());
     let elsewhere = members.iter().find(|member| !member.ip.is_loopback());
@@ -121,7 +122,8 @@ fn check_addresses(members: &[Member]) -> Result<(), String> {
     }
 }
 
-/// Fails if a new node has keys: replication would erase them, or they may not match its slots.
+/// Fails if a node that is about to join the cluster has keys. As a replica the node would lose
+/// those keys, and as a primary it might not own their slots.
 async fn expect_empty(members: &mut [Member]) -> Result<(), String> {
     for member in members.iter_mut().filter(|member| member.is_alone()) {
         let keys = member.ask(&["DBSIZE"]).await?;
@@ -186,7 +188,8 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the role of a node for a table, followed by its slots or the `name` of its primary.
+/// Returns two table cells for a node: its role, and either its slots (for a primary) or its
+/// primary, formatted with `name` (for a replica).
 pub(crate) fn role_columns(
     line: &NodeLine,
     view: &[NodeLine],

@@ -62,7 +62,8 @@ pub(super) fn assign_replicas(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec
         }
         assignments.push(index);
     }
-    // The greedy pass leaves the last replicas no choice, so swap pairs where that helps.
+    // The greedy loop above can leave the last replicas only a shard that already has a node on
+    // their host. Swap the shards of two replicas wherever that reduces such sharing of hosts.
     for one in 0..new.len() {
         for other in 0..one {
             swap_if_better(shards, new, &mut assignments, one, other);
@@ -96,7 +97,9 @@ fn swap_if_better(
             .get(shard)
             .map_or(0, |shard| count_on_host(shard, host))
     };
-    // Each replica counts itself in `now`, so add 2 to `then` to make the sums comparable.
+    // Count the nodes that share a host and a shard with the two replicas, before the swap (`now`)
+    // and after it (`then`). `now` includes the two replicas themselves, so add 2 to `then` as
+    // well.
     let now = count(a, host_a) + count(b, host_b);
     let then = count(a, host_b) + count(b, host_a) + 2;
     if then >= now {
@@ -121,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn plan_on_single_host_assigns_roles_in_order() {
+    fn plan_on_single_host_makes_first_nodes_primaries_and_the_rest_replicas() {
         let plan = plan(&hosts(&[1; 6]), 3);
         assert_eq!(plan.primaries, [0, 1, 2]);
         assert_eq!(plan.replicas, [(3, 0), (4, 1), (5, 2)]);
@@ -162,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn plan_with_zero_primaries_still_selects_one() {
+    fn plan_for_zero_requested_primaries_still_has_one_primary() {
         let plan = plan(&hosts(&[1]), 0);
         assert_eq!((plan.primaries, plan.replicas), (vec![0], vec![]));
     }

@@ -1,4 +1,7 @@
-//! Broadcasts one [`Watcher`]'s messages to all browsers. Nodes are not polled without subscribers.
+//! Broadcasts the cluster monitor's messages to all connected browsers, called subscribers.
+//!
+//! One [`Watcher`] polls the nodes on behalf of all subscribers. Polling stops while there are
+//! none.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +18,16 @@ use crate::remote::Watcher;
 const LINGER: Duration = Duration::from_secs(30);
 /// The number of unread messages at which a subscriber is disconnected and must resubscribe.
 const LAG_MAX: usize = 1024;
-/// The base interval between snapshots of all nodes for the history.
-const SAMPLE: Duration = Duration::from_secs(2);
-/// The snapshot interval grows by one [`SAMPLE`] for each group of this many nodes.
+/// The interval at which the state of all nodes is saved to the history that new subscribers
+/// receive. Large clusters use a multiple of this interval.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// Large clusters are sampled less often. A cluster of up to this many nodes is sampled every
+/// [`SAMPLE_INTERVAL`], one of up to twice as many nodes at twice that interval, and so on.
 const NODES_PER_SAMPLE: u32 = 30;
 
 pub(super) struct Subscription {
-    /// The missed history, followed by the current state.
+    /// The messages to send before the live ones: the history that the subscriber has missed,
+    /// followed by the current state of the cluster.
     pub(super) before: Vec<Entry>,
     pub(super) live: broadcast::Receiver<Entry>,
 }
@@ -89,7 +95,9 @@ impl FeedTask {
             requests,
             subscribers: broadcast::Sender::new(LAG_MAX),
             history: History::default(),
-            // Starting from the current time keeps IDs increasing across restarts.
+            // Start the message IDs at the current time, so that they keep increasing across a
+            // restart of the dashboard. A reconnecting browser requests the messages after the last
+            // ID that it saw.
             id: unix_micros(),
             subscribed_at: None,
             sample: Instant::now(),
@@ -145,7 +153,9 @@ impl FeedTask {
         let Some(entry) = self.entry(&message) else {
             return;
         };
-        // Node history comes from periodic snapshots, and other messages matter only while current.
+        // Store only events and cluster summaries in the history. Node states are stored separately
+        // at a fixed interval, and a new subscriber needs only the latest of the remaining
+        // messages.
         if let Message::Event(_) | Message::Cluster(_) = message {
             let now = unix_micros() / 1000;
             self.history.push(now, entry.clone());
@@ -156,7 +166,7 @@ impl FeedTask {
     fn take_sample(&mut self) {
         let nodes = self.watcher.nodes();
         let count = u32::try_from(nodes.nodes.len()).unwrap_or(u32::MAX);
-        self.sample = Instant::now() + SAMPLE * count.div_ceil(NODES_PER_SAMPLE).max(1);
+        self.sample = Instant::now() + SAMPLE_INTERVAL * count.div_ceil(NODES_PER_SAMPLE).max(1);
         let at = nodes.at;
         if let Some(entry) = self.entry(&Message::Nodes(nodes)) {
             self.history.push(at, entry);

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 
 const TOKEN: &str = "x-shoal-token";
 
-/// The status and body of the response to a rejected request.
+/// The HTTP status and body of the response to a rejected request.
 type Rejection = (StatusCode, &'static str);
 
 #[derive(Debug)]
@@ -90,7 +90,8 @@ impl Guard {
                 ))
             };
         }
-        // Browsers set `Origin` reliably, and other clients cannot be used for cross-site requests.
+        // Reject cross-site requests (CSRF). A web page cannot forge the `Origin` header. A client
+        // that is not a browser can, but another website cannot make such a client send requests.
         let origin = header(ORIGIN.as_str()).and_then(|origin| origin.split_once("://"));
         if !origin.is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host)) {
             return Err((
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_listener_rejects_other_host_headers() {
+    fn loopback_listener_rejects_non_loopback_host_header() {
         let guard = Guard::new("127.0.0.1".parse().unwrap(), false).unwrap();
         for (host, answer) in [
             ("localhost:7980", Ok(())),

@@ -18,7 +18,8 @@ use crate::remote::{Access, Address, Seeds};
 use crate::terminal::{options, print, run};
 pub(crate) use server::Dashboard;
 
-/// The default port. If it is in use, the following ports are tried, [`PORTS`] in total.
+/// The dashboard's default port. If this port is in use, the next higher ones are tried, up to
+/// [`PORTS`] ports in total.
 const PORT: u16 = 7980;
 const PORTS: u16 = 100;
 
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn listen_with_bare_port_binds_loopback() {
+    fn listen_option_with_only_a_port_uses_loopback_address() {
         let expected = SocketAddr::from((Ipv4Addr::LOCALHOST, 7990));
         assert_eq!(listen_address("7990"), Ok(expected));
         assert!(listen_address("70000").is_err());

@@ -51,7 +51,9 @@ pub(crate) fn live(token: &str) -> String {
     format!("{before}<meta name=\"shoal-token\" content=\"{token}\">{after}")
 }
 
-/// Returns the HTML before and after a recording, which is `{"messages":[…]}` without any `<`.
+/// Returns the HTML that goes before and after the recorded messages of a simulation. The caller
+/// writes JSON of the form `{"messages":[…]}` in between. The JSON must not contain `<`, which
+/// could close the enclosing script element.
 pub(crate) fn around_recording() -> (String, String) {
     let (before, after) = &*DOCUMENT;
     (

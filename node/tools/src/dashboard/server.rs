@@ -58,7 +58,7 @@ impl Dashboard {
             result = TcpListener::bind((address.ip(), port)).await;
         }
         let listener = result.map_err(|error| format!("cannot listen on {address}: {error}"))?;
-        let guard = Guard::new(address.ip(), access.is_secret())?;
+        let guard = Guard::new(address.ip(), access.has_credentials())?;
         let feed = Feed::start(Watcher::new(access.clone(), &nodes));
         let operator = Operator::new(access, nodes, feed.clone());
         let site = Arc::new(Site {

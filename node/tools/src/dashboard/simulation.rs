@@ -78,7 +78,8 @@ pub(super) async fn run(text: &str) -> Result<String, String> {
             TIME_MAX.as_secs()
         )
     })??;
-    // Ignore the exit status, because a failed scenario also produces a page.
+    // Ignore the exit status. The simulator exits with an error if the simulated cluster fails a
+    // check, but it still writes a replay of that run.
     let page = std::fs::read_to_string(&page).map_err(failed)?;
     let complete = page.trim_end().ends_with("</html>");
     complete

@@ -1,16 +1,19 @@
-//! Limits the size of the replies to one pipeline of DUMP commands.
+//! Limits the total size of the replies to one pipeline of `DUMP` commands.
 //!
-//! Replies count against a server's `maxmemory`, so an unbounded pipeline makes it evict keys.
+//! Replies in a client's output buffer count against the server's `maxmemory`, so an unbounded
+//! pipeline could make the server evict keys.
 
 use shoal_resp::{Frame, write_command};
 
-/// Replies of this size fit into the buffer that every connection has anyway.
+/// The smallest limit on the reply bytes of one pipeline. Replies of this size need no additional
+/// server memory, because they fit into the fixed output buffer of the connection.
 const BYTES_MIN: u64 = 12 << 10;
 const BYTES_MAX: u64 = 2 << 20;
 /// The size assumed for a value that cannot be measured, on a server without a memory limit.
 const UNKNOWN_SIZE: u64 = 16 << 10;
 
-/// The reply bytes that one pipeline may request from a server.
+/// The limit on the total size of the replies to one pipeline, derived from the server's free
+/// memory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
     /// The bytes left below the server's `maxmemory`; `None` if it has no limit.
@@ -22,14 +25,16 @@ impl Budget {
     pub(super) const SMALLEST: Self = Self { free: Some(0) };
 
     pub(super) fn bytes(self) -> u64 {
-        // Allocator overhead and other clients need their share of the free memory.
+        // Use only a quarter of the free memory, to leave room for allocator overhead and other
+        // clients.
         self.free
             .map_or(BYTES_MAX, |free| (free / 4).clamp(BYTES_MIN, BYTES_MAX))
     }
 
-    /// Writes the command whose reply [`Self::size_in`] reads.
+    /// Appends a `MEMORY USAGE` command for `key` to `out`. Pass the reply to [`Self::size_in`].
     pub(super) fn measure(key: &[u8], out: &mut Vec<u8>) {
-        // Sampling would miss a few large elements among small ones.
+        // `SAMPLES 0` measures every element. Sampling could miss a few large elements among many
+        // small ones, and underestimate the size.
         write_command(out, &[b"MEMORY", b"USAGE", key, b"SAMPLES", b"0"]);
     }
 
@@ -43,7 +48,8 @@ impl Budget {
         }
     }
 
-    /// Returns how many of the first values go into one pipeline. An oversized value goes alone.
+    /// Returns how many values from the start of `sizes` fit into one pipeline. The first value is
+    /// always included, so a value that exceeds the limit gets a pipeline of its own.
     pub(super) fn fitting(self, sizes: impl IntoIterator<Item = u64>) -> usize {
         let mut total = 0_u64;
         let fitting = sizes.into_iter().enumerate().take_while(|(index, size)| {
@@ -59,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pipeline_stays_within_budget_and_oversized_value_goes_alone() {
+    fn dump_pipeline_respects_size_limit_and_requests_oversized_value_alone() {
         let budget = Budget {
             free: Some(400_000),
         };

@@ -15,11 +15,13 @@ use crate::terminal::{plural, print};
 
 /// The number of comparisons after which an import that still finds differences fails.
 const ROUNDS: u32 = 3;
-/// The tolerance for TTL differences, since the two sides are queried at different times.
+/// The largest difference between a key's TTL in the source and in the target that still counts as
+/// equal. The two servers are queried at slightly different times.
 const TTL_SLACK_MS: i64 = 2000;
 
 impl Import {
-    /// Compares until a pass copies nothing, at most [`ROUNDS`] times. Returns the last pass.
+    /// Compares the target with the source and copies the differing keys. Repeats until a pass
+    /// finds nothing to copy, at most [`ROUNDS`] times. Returns the counters of the last pass.
     pub(super) async fn converge(&mut self, source: &mut Source) -> Result<Tally, String> {
         let only_db0 = self.databases == Databases::Skip;
         source.rewind(only_db0).await?;
@@ -35,7 +37,8 @@ impl Import {
         Ok(tally)
     }
 
-    /// Returns the reasons why the copy is incomplete after the comparison `last`.
+    /// Returns an error message for each reason why the import is incomplete, given the counters of
+    /// the `last` comparison pass.
     pub(super) fn failures(&self, last: &Tally) -> Vec<String> {
         let mut failures: Vec<String> = self.refused.report().into_iter().collect();
         if last.written > 0 {
@@ -64,7 +67,8 @@ impl Import {
 
     async fn compare(&mut self, source: &mut Source) -> Result<Tally, String> {
         let (began, mut equal, mut tally) = (Instant::now(), 0, Tally::default());
-        // This pass encounters every rejected key again.
+        // Clear the list of keys that could not be copied. This pass retries all of them, so they
+        // would otherwise be counted twice.
         self.refused = Refusals::default();
         let bar = self.begin_pass("comparing", source)?;
         let budget = self.target.budget().await?;
@@ -103,7 +107,9 @@ impl Import {
         mut entries: &[Entry],
         budget: Budget,
     ) -> Result<Vec<Entry>, String> {
-        // The target's values may be much larger than those of the source.
+        // If the target has a `maxmemory` limit, measure its values before requesting them with
+        // `DUMP`. A value in the target may be much larger than the source's value for the same
+        // key.
         let mut sizes = vec![0; entries.len()];
         if budget.free.is_some() {
             let replies = self
@@ -147,7 +153,8 @@ fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
             };
             in_time && is_same(&entry.payload, payload)
         }
-        // The key is missing, which is correct if it or all of its fields are about to expire.
+        // The target does not have the key. That is not a difference if the key is about to expire,
+        // or if it is a hash whose fields are all about to expire.
         _ => {
             let no_fields_left = || {
                 let value = dump::read(&entry.payload, &Limits::default());
@@ -171,7 +178,8 @@ fn is_same(one: &[u8], other: &[u8]) -> bool {
     matches!((read(one), read(other)), (Ok(one), Ok(other)) if one.holds_same(&other))
 }
 
-/// Removes the hash fields that expire by `until`: a server may or may not have deleted them yet.
+/// Removes the hash fields that expire at or before `until`, in Unix milliseconds. Comparisons
+/// ignore those fields, because one server may already have deleted them while the other has not.
 fn drop_expiring(mut value: Value, until: i64) -> Value {
     if let Value::TimedHash(fields) = &mut value {
         fields.retain(|TimedField { expire_at, .. }| expire_at.is_none_or(|at| at > until));

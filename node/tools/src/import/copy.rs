@@ -18,7 +18,7 @@ use crate::terminal::{plural, print};
 const EVICTION_CHECK: Duration = Duration::from_secs(1);
 
 impl Import {
-    /// Copies all keys, resuming from the position in the journal.
+    /// Copies all keys to the target, resuming from the position in the state file if there is one.
     pub(super) async fn copy(
         &mut self,
         source: &mut Source,
@@ -36,7 +36,8 @@ impl Import {
                      beginning"));
                 journal.copied = 0;
             }
-            // Saved before the first write, so that any interruption can be resumed.
+            // Create the state file before the first key is written, so that the import can be
+            // resumed wherever it is interrupted.
             None => journal.record(Position::Start)?,
         }
         let (began, before) = (Instant::now(), journal.copied);
@@ -70,7 +71,8 @@ impl Import {
         Ok(())
     }
 
-    /// Adapts to the databases that the source has now, and returns a progress bar.
+    /// Prepares a pass over the source and returns its progress bar, labeled `what`. Rechecks that
+    /// the source's databases fit the target, because clients may have written to new ones.
     pub(super) fn begin_pass(
         &mut self,
         what: &'static str,
@@ -113,8 +115,9 @@ impl Import {
             entries.retain(|entry| !names.is_shadowed(entry));
             tally.shadowed += (before - entries.len()) as u64;
         }
-        // Redis and Valkey encode hash field TTLs differently, and one cluster may contain both.
-        // Shoal reads either encoding.
+        // Redis and Valkey serialize hash field TTLs differently, and one cluster may contain both
+        // servers. If a node rejects a hash with field TTLs, retry in Valkey's format. Shoal
+        // accepts either format.
         let mut for_valkey = Vec::new();
         for (entry, error) in self.restore(entries, tally).await? {
             let version = Family::Valkey.version_with_timed_fields();
@@ -178,8 +181,11 @@ impl Import {
         Ok(rejected)
     }
 
-    /// Sends the `width` commands that `write` produces for each entry's index and target name.
-    /// Returns their replies per entry, after the reply to SELECT if that is needed.
+    /// Sends `width` commands per entry to the target, and returns the replies grouped by entry.
+    ///
+    /// `write` appends the commands, given the entry's index and its key name in the target. If the
+    /// import keeps database numbers and the target has several databases, each group of commands
+    /// starts with an additional `SELECT`, and each group of replies with its reply.
     pub(super) async fn ask(
         &mut self,
         entries: &[Entry],

@@ -13,13 +13,15 @@ pub(super) const LIST: [&str; 3] = ["FUNCTION", "LIST", "WITHCODE"];
 pub(super) struct Outcome {
     /// The number of libraries that every primary now has.
     pub(super) copied: usize,
-    /// The error replies for libraries that the target has with other code.
+    /// The error replies for libraries that already exist in the target with different code.
     pub(super) taken: Vec<String>,
-    /// The error replies for libraries that the target rejects for another reason.
+    /// The error replies for libraries that the target rejects for a reason other than an existing
+    /// library of the same name.
     pub(super) refused: Vec<String>,
 }
 
-/// Returns the code of each library in a reply to [`LIST`], or `None` if it is no such reply.
+/// Returns the source code of each library in a `FUNCTION LIST WITHCODE` reply, or `None` if the
+/// reply has a different format.
 pub(super) fn parse_list(reply: &Frame) -> Option<Vec<Bytes>> {
     let code = reply.as_items()?.iter().map(|library| {
         let code = field(library, "library_code")?.as_bytes()?;
@@ -40,8 +42,9 @@ pub(super) async fn copy(
     }
     let lists = target.broadcast(&LIST.map(str::as_bytes)).await?;
     let present: Vec<_> = lists.iter().map(parse_list).collect();
-    // A function that has moved to another library can be loaded only after its old library has
-    // been replaced, so failed libraries are retried as long as others succeed.
+    // Function names are unique across libraries. If a function has moved from one library to
+    // another, the new library can be loaded only after the old one has been replaced. Therefore
+    // retry the failed libraries until a round loads none.
     loop {
         let before = outcome.copied;
         let mut failed = Vec::new();
@@ -63,7 +66,8 @@ pub(super) async fn copy(
     }
 }
 
-/// Loads one library. Returns the first error of a primary that did not have this code already.
+/// Loads one library on every primary, and returns the first error reply. Ignores errors from
+/// primaries that already have identical code according to `present`.
 async fn load(
     target: &mut Target,
     code: &Bytes,

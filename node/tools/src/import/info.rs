@@ -19,7 +19,8 @@ pub(super) fn predates_functions(info: &Info) -> bool {
     major.parse::<u32>().is_ok_and(|major| major < 7)
 }
 
-/// Returns why the server may lack part of its data set, if it may.
+/// Returns an error message if the server may not have its whole dataset, because it is still
+/// loading or is a replica that is not in sync.
 pub(super) fn incompleteness(info: &Info) -> Option<&'static str> {
     if info.get("loading") == Some("1") {
         return Some("is still loading its data. Run the command again when it has finished");
@@ -40,7 +41,7 @@ mod tests {
     }
 
     #[test]
-    fn free_memory_is_measured_against_maxmemory() {
+    fn free_memory_is_maxmemory_minus_used_memory() {
         let free = |limit| free_memory(&info(&["maxmemory_human:1K", limit, "used_memory:700"]));
         assert_eq!(free("maxmemory:1000"), Some(300));
         assert_eq!(free("maxmemory:600"), Some(0));
@@ -48,14 +49,14 @@ mod tests {
     }
 
     #[test]
-    fn loading_or_unsynced_server_is_incomplete() {
+    fn loading_server_or_unsynced_replica_is_reported_as_having_incomplete_data() {
         let incomplete = |line| incompleteness(&info(&[line])).is_some();
         assert!(incomplete("loading:1") && incomplete("master_link_status:down"));
         assert!(!incomplete("loading:0") && !incomplete("master_link_status:up"));
     }
 
     #[test]
-    fn only_versions_below_7_predate_functions() {
+    fn only_redis_versions_below_7_are_treated_as_lacking_functions() {
         let predates = |line| predates_functions(&info(&[line]));
         assert!(predates("redis_version:6.2.14"));
         assert!(!predates("redis_version:7.0.0") && !predates("redis_version:10.0.0"));

@@ -12,18 +12,20 @@ use super::source::Position;
 /// The minimum interval between saves while keys are being copied.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A file with three lines: the [`Rules`], the number of copied keys, and the resume position.
+/// The state file of an import. Its three lines hold the saved options ([`SavedOptions`]), the number of
+/// keys copied, and the position in the source from which to resume.
 pub(super) struct Journal {
     path: PathBuf,
-    pub(super) rules: Rules,
+    pub(super) rules: SavedOptions,
     pub(super) copied: u64,
     pub(super) position: Option<Position>,
     written: Option<Instant>,
 }
 
-/// The choices of the latest run. They apply to the next run unless its options differ.
+/// The options of an import that are saved in its state file. A resumed import reuses them unless
+/// the command line overrides them.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) struct Rules {
+pub(super) struct SavedOptions {
     pub(super) databases: Databases,
     /// Whether existing keys in the target are kept.
     pub(super) keep: bool,
@@ -69,7 +71,7 @@ impl Journal {
         })
     }
 
-    pub(super) fn new(path: &Path, rules: Rules) -> Self {
+    pub(super) fn new(path: &Path, rules: SavedOptions) -> Self {
         Self {
             path: path.to_owned(),
             rules,
@@ -99,7 +101,7 @@ impl Journal {
         let mut temp_path = self.path.clone().into_os_string();
         temp_path.push(".new");
         let mut file = std::fs::File::create(&temp_path).map_err(with_context)?;
-        let Rules { databases, keep } = self.rules;
+        let SavedOptions { databases, keep } = self.rules;
         let databases = databases.to_possible_value();
         let databases = databases.as_ref().map_or("", |value| value.get_name());
         writeln!(file, "{databases} {keep}\n{}\n{position}", self.copied).map_err(with_context)?;
@@ -110,10 +112,10 @@ impl Journal {
     }
 }
 
-fn parse(text: &str) -> Option<(Rules, u64, Position)> {
+fn parse(text: &str) -> Option<(SavedOptions, u64, Position)> {
     let mut lines = text.lines();
     let (databases, keep) = lines.next()?.split_once(' ')?;
-    let rules = Rules {
+    let rules = SavedOptions {
         databases: Databases::from_str(databases, false).ok()?,
         keep: keep.parse().ok()?,
     };
@@ -129,11 +131,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn journal_round_trips_and_rejects_malformed_file() {
+    fn state_file_round_trips_and_malformed_file_is_rejected() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("state").join("import");
         assert!(Journal::read(&path).unwrap().is_none());
-        let rules = Rules {
+        let rules = SavedOptions {
             databases: Databases::Prefix,
             keep: true,
         };

@@ -144,13 +144,14 @@ async fn import(options: &Options) -> Result<(), String> {
     Ok(())
 }
 
-/// The result of one pass over the source.
+/// The counters of one copy or comparison pass over the source.
 #[derive(Debug, Default)]
 struct Tally {
     written: u64,
     /// Keys not written because they already exist in the target.
     taken: u64,
-    /// Keys not written because a lower source database has a key of the same name.
+    /// The number of keys that were skipped under `--databases merge`, because a lower-numbered
+    /// source database has a key of the same name.
     shadowed: u64,
     /// Whether slots of the source changed their primary during the pass.
     resharded: bool,

@@ -1,14 +1,16 @@
-//! Decides which source key gets a name when `--databases merge` joins several databases.
+//! Resolves key name collisions when `--databases merge` copies several databases into database 0.
+//! The key from the lowest-numbered database wins.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 
 use super::entry::Entry;
 
-/// The lowest source database in which each key name has been seen.
+/// The lowest-numbered source database in which each key name has been seen.
 ///
-/// The target cannot answer this: a key there may be an outdated copy of the very key that is being
-/// imported. Names are stored as 128-bit hashes, so memory does not depend on their length.
+/// Collisions cannot be detected by checking whether the key exists in the target, because an
+/// existing key may just be an outdated copy of the key that is being imported. Names are stored as
+/// 128-bit hashes, so memory usage does not depend on their length.
 #[derive(Debug, Default)]
 pub(super) struct MergedNames {
     hasher: RandomState,

@@ -8,12 +8,12 @@ use indicatif::HumanCount;
 
 use super::Options;
 use super::entry::Databases;
-use super::journal::{Journal, Rules};
+use super::journal::{Journal, SavedOptions};
 use super::source::{Position, Source};
 use super::target::Target;
 use crate::terminal::{plural, print};
 
-/// The treatment of keys that the target has already.
+/// How the import handles keys that already exist in the target.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Existing {
     Replace,
@@ -22,10 +22,11 @@ pub(super) enum Existing {
     Fail,
 }
 
-/// Decides whether the state file at `path` applies, and how existing keys are treated.
+/// Decides whether to resume from the state file at `path`, and how to handle keys that already
+/// exist in the target.
 ///
-/// The command line overrules the state file. The file never permits overwriting, because clients
-/// may have written to the target since it was saved.
+/// Command-line options override the state file. The state file alone never permits overwriting
+/// keys, because clients may have written to the target since the file was saved.
 pub(super) async fn plan(
     options: &Options,
     path: &Path,
@@ -67,13 +68,14 @@ pub(super) async fn plan(
         }
         None => {
             let databases = choose(options.databases, &databases, target_databases)?;
-            Journal::new(path, Rules { databases, keep })
+            Journal::new(path, SavedOptions { databases, keep })
         }
     };
     Ok((journal, existing))
 }
 
-/// Fails if `chosen` needs more databases than the `available` ones of the target.
+/// Fails if the import keeps database numbers (`--databases same`) and the source has keys in a
+/// database that the target lacks. `available` is the target's number of databases.
 pub(super) fn check_fit(
     chosen: Databases,
     databases: &[(u32, u64)],

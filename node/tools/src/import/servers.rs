@@ -16,40 +16,42 @@ use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, refusal};
 use super::target::{connect, connect_seed, slot_map};
 use crate::remote::{Access, Address, Client, Failure};
 
-/// The largest COUNT of a SCAN.
+/// The maximum `COUNT` argument of a `SCAN` command.
 const KEYS: u64 = 1000;
-/// The bytes of the budget that SCAN may use for each key name.
+/// The assumed size of one key name in a `SCAN` reply, in bytes. The reply size limit divided by
+/// this size gives the `COUNT` argument.
 const NAME_BYTES: u64 = 256;
 
-/// The databases of one or more servers, read one after the other.
+/// The source servers of an import. Their databases are scanned one at a time.
 pub(super) struct Servers {
     access: Access,
     nodes: Vec<(Address, Info)>,
     /// The slot map of a cluster; empty for a standalone server.
     slots: SlotMap,
     /// The databases that are still to be read, lowest first. The first one is being read.
-    parts: VecDeque<Part>,
+    source_dbs: VecDeque<SourceDatabase>,
     scan: Scan,
 }
 
 struct Scan {
-    /// A connection on which the database is selected.
+    /// The connection to the source server, with the database that is being scanned already
+    /// selected.
     client: Option<Client>,
-    /// The cursor that produced `waiting`.
+    /// The cursor of the `SCAN` call that returned the keys in `waiting`.
     cursor: Bytes,
-    /// The next cursor; `None` at the end.
+    /// The cursor for the next `SCAN` call, or `None` if the scan is complete.
     next: Option<Bytes>,
     /// Keys that are still to be read, each with its size in bytes.
     waiting: VecDeque<(Bytes, u64)>,
     budget: Budget,
 }
 
-/// A database of a server.
+/// One database on one source server, which is the unit that a `SCAN` iterates over.
 #[derive(Clone, Debug)]
-struct Part {
+struct SourceDatabase {
     node: Address,
     /// The server's `run_id`. It changes on restart, which invalidates saved cursors.
-    run: String,
+    run_id: String,
     database: u32,
     keys: u64,
 }
@@ -70,7 +72,7 @@ impl Servers {
                 return Err(format!("The source cluster at {seed} serves no slots"));
             }
         }
-        let (mut nodes, mut parts) = (Vec::new(), Vec::new());
+        let (mut nodes, mut source_dbs) = (Vec::new(), Vec::new());
         for node in addresses {
             let mut client = connect(&access, &node).await?;
             let with_context = |failure: Failure| format!("{node}: {failure}");
@@ -82,20 +84,20 @@ impl Servers {
             if let Some(reason) = reason {
                 return Err(format!("The source {node} {reason}"));
             }
-            parts.extend(info.databases().map(|(database, keys)| Part {
+            source_dbs.extend(info.databases().map(|(database, keys)| SourceDatabase {
                 node: node.clone(),
-                run: info.get("run_id").unwrap_or_default().to_owned(),
+                run_id: info.get("run_id").unwrap_or_default().to_owned(),
                 database,
                 keys,
             }));
             nodes.push((node, info));
         }
-        parts.sort_by_key(|part| (part.database, part.node.to_string()));
+        source_dbs.sort_by_key(|source_db| (source_db.database, source_db.node.to_string()));
         Ok(Self {
             access,
             nodes,
             slots,
-            parts: parts.into(),
+            source_dbs: source_dbs.into(),
             scan: Scan::at(START),
         })
     }
@@ -110,14 +112,17 @@ impl Servers {
         self.nodes.iter().map(|(_, info)| evicted_keys(info)).sum()
     }
 
-    /// Returns the database number and key count of each remaining [`Part`].
+    /// Returns the number and key count of each database that is still to be read, with one entry
+    /// per server that has the database.
     pub(super) fn databases(&self) -> Vec<(u32, u64)> {
-        let parts = self.parts.iter();
-        parts.map(|part| (part.database, part.keys)).collect()
+        let source_dbs = self.source_dbs.iter();
+        source_dbs
+            .map(|source_db| (source_db.database, source_db.keys))
+            .collect()
     }
 
     pub(super) fn keep_only_db0(&mut self) {
-        self.parts.retain(|part| part.database == 0);
+        self.source_dbs.retain(|source_db| source_db.database == 0);
     }
 
     /// Skips to `position`. Returns `false` if it is no longer valid, as after a server restart.
@@ -125,9 +130,12 @@ impl Servers {
         let Position::Scan { server, cursor } = position else {
             return false;
         };
-        let found = self.parts.iter().position(|part| part.text() == *server);
+        let found = self
+            .source_dbs
+            .iter()
+            .position(|source_db| source_db.text() == *server);
         if let Some(found) = found {
-            self.parts.drain(..found);
+            self.source_dbs.drain(..found);
             self.scan = Scan::at(cursor.clone().into());
         }
         found.is_some()
@@ -135,23 +143,23 @@ impl Servers {
 
     /// Reads the next batch of keys and values. Returns `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, String> {
-        while let Some(part) = self.parts.front() {
+        while let Some(source_db) = self.source_dbs.front() {
             let scan = &mut self.scan;
             if scan.waiting.is_empty() && scan.next.is_none() {
-                self.parts.pop_front();
+                self.source_dbs.pop_front();
                 *scan = Scan::at(START);
                 continue;
             }
             let with_context = |failure: Failure| {
-                let node = &part.node;
+                let node = &source_db.node;
                 format!("{node}: {failure}. Run the same command to resume the import")
             };
             let mut client = match scan.client.take() {
                 Some(client) => client,
                 None => {
-                    let mut client = connect(&self.access, &part.node).await?;
-                    if part.database != 0 {
-                        let database = part.database.to_string();
+                    let mut client = connect(&self.access, &source_db.node).await?;
+                    if source_db.database != 0 {
+                        let database = source_db.database.to_string();
                         client
                             .ask(&["SELECT", &database])
                             .await
@@ -166,8 +174,10 @@ impl Servers {
             let keys = scan.take_keys();
             let mut request = Vec::new();
             for key in &keys {
-                // DUMP is last: a server evicts before a command, so none may follow a value that
-                // exceeds the budget while that value is in the output buffer.
+                // Send `DUMP` after `PTTL`. A value that exceeds the reply size limit is requested
+                // alone, and can push the server over `maxmemory` while it is in the output buffer.
+                // A server evicts keys before executing a command, so no command may follow that
+                // `DUMP`.
                 write_command(&mut request, &[b"PTTL", key]);
                 write_command(&mut request, &[b"DUMP", key]);
             }
@@ -175,7 +185,7 @@ impl Servers {
             let frames = frames.map_err(with_context)?;
             scan.client = Some(client);
             if !keys.is_empty() {
-                return part.batch(&scan.cursor, keys, &frames).map(Some);
+                return source_db.batch(&scan.cursor, keys, &frames).map(Some);
             }
         }
         Ok(None)
@@ -203,15 +213,17 @@ impl Servers {
     }
 }
 
-/// Returns why the primaries of a cluster may not hold all of its keys, if they may not.
+/// Returns an error message if scanning the cluster's primaries could miss keys, because the
+/// cluster is down or a slot is migrating.
 ///
-/// A server that denies these commands is not checked.
+/// The check is skipped if the server denies `CLUSTER INFO` or `CLUSTER NODES`.
 async fn cluster_incompleteness(client: &mut Client) -> Option<&'static str> {
     let state = client.info(&["CLUSTER", "INFO"]).await.unwrap_or_default();
     if state.get("cluster_state") == Some("fail") {
         return Some("reports that its cluster is down. Run the command again when it is up");
     }
-    // Search the text, so that the check also works on lines that a parser would reject.
+    // Search the raw reply for the marker of a migrating slot, so that the check also works on
+    // lines that the `CLUSTER NODES` parser would reject.
     let nodes = client.ask(&["CLUSTER", "NODES"]).await.unwrap_or_default();
     nodes
         .contains("->-")
@@ -229,7 +241,8 @@ impl Scan {
         }
     }
 
-    /// Runs one SCAN, measures the keys that it returns, and adapts the budget to the free memory.
+    /// Runs one `SCAN` call and queues the returned keys with their sizes from `MEMORY USAGE`. Also
+    /// updates the reply size limit from the server's current free memory.
     async fn find_keys(&mut self, client: &mut Client) -> Result<(), Failure> {
         let Some(cursor) = self.next.take() else {
             return Ok(());
@@ -263,7 +276,8 @@ impl Scan {
         Ok(())
     }
 
-    /// Takes the waiting keys whose values fit into the budget, and at least one.
+    /// Dequeues the keys for the next `DUMP` pipeline: as many as fit into the reply size limit,
+    /// but at least one.
     fn take_keys(&mut self) -> Vec<Bytes> {
         let count = self
             .budget
@@ -275,13 +289,14 @@ impl Scan {
 /// The cursor that starts a `SCAN`, and that the server returns at its end.
 const START: Bytes = Bytes::from_static(b"0");
 
-impl Part {
+impl SourceDatabase {
     /// Returns the identifier of this database in the state file.
     fn text(&self) -> String {
-        format!("{} {} {}", self.node, self.run, self.database)
+        format!("{} {} {}", self.node, self.run_id, self.database)
     }
 
-    /// Builds a batch from the replies to PTTL and DUMP for `keys`, which `cursor` produced.
+    /// Builds a batch from `frames`, the replies to `PTTL` and `DUMP` for each of `keys`. `cursor`
+    /// is the cursor of the `SCAN` call that returned those keys.
     fn batch(&self, cursor: &[u8], keys: Vec<Bytes>, frames: &[Frame]) -> Result<Batch, String> {
         let (mut entries, mut refused) = (Vec::with_capacity(keys.len()), Vec::new());
         let read = keys.len();
@@ -315,7 +330,9 @@ impl Part {
                 Err(error) => refused.push(refusal(self.database, &key, &error.to_string())),
             }
         }
-        // A resumed import repeats this cursor, because more of its keys may be waiting.
+        // Save the cursor that returned these keys, not the next cursor. The same `SCAN` call may
+        // have returned more keys that are not copied yet, so a resumed import must repeat the
+        // call.
         Ok(Batch {
             entries,
             refused,
@@ -347,16 +364,16 @@ mod tests {
 
     #[test]
     fn batch_skips_key_that_pttl_reports_missing() {
-        let part = Part {
+        let source_db = SourceDatabase {
             node: Address::local(6379),
-            run: String::new(),
+            run_id: String::new(),
             database: 0,
             keys: 0,
         };
         let value = || Frame::Bulk(dump::string(b"x", VERSION, false).into());
         let frames = [Frame::Integer(-2), value(), Frame::Integer(-1), value()];
         let keys = vec!["gone".into(), "there".into()];
-        let batch = part.batch(&START, keys, &frames).unwrap();
+        let batch = source_db.batch(&START, keys, &frames).unwrap();
         let entries = batch
             .entries
             .iter()

@@ -38,7 +38,8 @@ struct Items {
     /// The current entry, whose value may continue in further chunks.
     open: Option<(Bytes, Value, Attributes)>,
     functions: Vec<Bytes>,
-    /// Error messages for the values of newer servers that Shoal does not support.
+    /// An error message for each key whose value has a type from a newer server that Shoal does not
+    /// support.
     unsupported: Vec<String>,
     ended: bool,
 }
@@ -200,14 +201,14 @@ impl Items {
             if let Some(item) = self.reader.next().map_err(|error| error.to_string())? {
                 return Ok(Some(item));
             }
-            let mut piece = vec![0; 1 << 18];
-            let read = self.file.read(&mut piece);
+            let mut chunk = vec![0; 1 << 18];
+            let read = self.file.read(&mut chunk);
             match read.map_err(|error| error.to_string())? {
                 0 => {
                     self.reader.finish().map_err(|error| error.to_string())?;
                     return Ok(None);
                 }
-                read => self.reader.feed(piece.get(..read).unwrap_or_default()),
+                read => self.reader.feed(chunk.get(..read).unwrap_or_default()),
             }
         }
     }

@@ -11,7 +11,8 @@ use super::servers::Servers;
 use super::snapshot::Snapshot;
 use crate::remote::{Access, Address};
 
-/// The RDB version of payloads, readable since Redis 7.0. Hashes with field TTLs use version 12.
+/// The RDB version of the `RESTORE` payloads that the import sends, which Redis 7.0 and later
+/// accept. Hashes with field TTLs need version 12 instead.
 pub(super) const VERSION: u16 = 10;
 
 /// The default maximum size of a command argument, in bytes. A server closes the connection on a
@@ -32,7 +33,8 @@ pub(super) struct Batch {
 /// A position in the source from which an import can resume.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Position {
-    /// The beginning. The first keys may already have been written.
+    /// The import has started but has saved no progress. Some keys may already have been written to
+    /// the target.
     Start,
     /// All keys were copied, and only the comparison remains.
     End,
@@ -142,10 +144,11 @@ impl Source {
         }
     }
 
-    /// Returns to the beginning, and repeats the checks of [`Self::open`] for servers.
+    /// Restarts reading from the first key. For a live source, also reconnects and repeats the
+    /// checks of [`Self::open`].
     ///
-    /// Returns `false` if slots have changed their primary, so that the last pass may have missed
-    /// keys.
+    /// Returns `false` if a slot of the source cluster has changed its primary. The previous pass
+    /// may then have missed keys.
     pub(super) async fn rewind(&mut self, only_db0: bool) -> Result<bool, String> {
         let mut stable = true;
         match self {
@@ -191,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn position_round_trips_through_text() {
+    fn resume_position_round_trips_through_text() {
         for position in [
             Position::Start,
             Position::End,

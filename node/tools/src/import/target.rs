@@ -15,7 +15,8 @@ use super::budget::Budget;
 use super::info::{evicted_keys, free_memory};
 use crate::remote::{Access, Address, Client, Failure, encode, field, text_of};
 
-/// The time without progress after which the import fails. A failover takes less.
+/// How long commands are retried without any success before the import fails. The timeout is longer
+/// than a failover takes.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before retrying after a redirection or a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -89,8 +90,9 @@ impl Target {
         slot_map(&mut client, &self.access, address).await
     }
 
-    /// Sends the `width` commands that `write` produces for each key to the key's primary, and
-    /// returns the replies per key. Retries after redirections and transient errors.
+    /// Sends `width` commands per key to the primary that owns the key, and returns the replies
+    /// grouped by key. `write` appends the commands for the key at the given index. Retries after
+    /// redirections and transient errors.
     ///
     /// # Errors
     /// Fails if no key succeeds for [`RETRY_TIMEOUT`].
@@ -213,7 +215,8 @@ impl Target {
         Ok(databases.map(|(_, keys)| keys).sum())
     }
 
-    /// Returns the budget of the primary with the least free memory.
+    /// Returns a limit on the reply size of a pipeline that is safe for every primary, based on the
+    /// primary with the least free memory.
     pub(super) async fn budget(&mut self) -> Result<Budget, String> {
         let infos = self.info("memory").await?;
         let free = infos.iter().filter_map(|(_, info)| free_memory(info)).min();
@@ -269,7 +272,9 @@ pub(super) async fn slot_map(
     Ok(SlotMap::from_topology(&topology, &node.host, tls))
 }
 
-/// Sends a pipeline on `idle` or on a new connection. The connection is dropped on failure.
+/// Sends a pipeline of commands and reads `count` replies. Uses the pooled connection `idle` if
+/// there is one, and otherwise connects. Returns the connection for reuse, unless the request
+/// failed.
 async fn exchange(
     idle: Option<Client>,
     access: &Access,

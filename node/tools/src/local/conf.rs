@@ -17,7 +17,8 @@ cluster-node-timeout 2000
 
 /// Appends missing options to the redis.conf in `home`, keeping existing lines. Returns its path.
 pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
-    // The node canonicalizes `dir` too, so the value still matches after `CONFIG REWRITE`.
+    // `CONFIG REWRITE` saves `dir` as a canonical path. Write the same form here, so that the next
+    // start finds the option unchanged and does not append it again.
     let home = home.canonicalize()?;
     let path = home.join("redis.conf");
     let (old, mut more) = match std::fs::read(&path) {
@@ -39,7 +40,8 @@ pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns a line for each required option whose last occurrence in `old` is absent or differs.
+/// Returns the lines to append to the redis.conf content `old`: one for each required option that
+/// is absent or whose last occurrence has a different value.
 fn missing(old: &[u8], port: u16, home: &Path) -> Vec<u8> {
     let port = port.to_string();
     let wanted: [(&str, &[u8]); 6] = [
@@ -82,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn complete_is_idempotent_and_keeps_existing_lines() {
+    fn adding_required_options_to_redis_conf_is_idempotent_and_keeps_existing_lines() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("redis.conf");
         std::fs::write(&path, "Port 1\nmaxclients 7\ncluster-enabled \"yes\"").unwrap();

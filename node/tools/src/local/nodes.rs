@@ -128,7 +128,8 @@ fn spawn(args: &[String]) -> Result<Child, String> {
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
-        // A separate process group keeps Ctrl-C from reaching the nodes before `Nodes::stop`.
+        // Start the node in its own process group, so that Ctrl-C in the terminal signals only this
+        // process, which then stops the nodes in `Nodes::stop`.
         .process_group(0)
         .spawn()
         .map_err(|error| format!("Cannot start a node: {error}"))

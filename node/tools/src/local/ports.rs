@@ -29,10 +29,12 @@ pub(super) fn range(base: u16, count: u32) -> Result<Vec<u16>, String> {
     }
 }
 
-/// Returns the first of 7000, 7100, ... from which `count` client and bus ports are free.
+/// Returns the first base port of 7000, 7100, ... at which `count` consecutive client ports and
+/// their cluster bus ports are free.
 ///
-/// If `dir` already holds a cluster, returns that cluster's base port, whether free or not: other
-/// ports would start an empty cluster next to its data.
+/// If `dir` already holds a cluster, returns that cluster's base port even if it is in use. Node
+/// directories are named after their ports, so a different base port would start a new, empty
+/// cluster instead of the existing one.
 ///
 /// # Errors
 /// Fails if no range is free.
@@ -46,7 +48,8 @@ pub(super) fn choose_base(
     if let Some(base) = bases.clone().find(has_cluster) {
         return Ok(base);
     }
-    // Report a cluster that is too large as such, not as a lack of free ports.
+    // Check first that `count` ports fit below the highest port number, so that an oversized
+    // cluster gets that error instead of one about ports being in use.
     range(DEFAULT_BASE, count)?;
     let is_pair_free = |port: &u16| is_free(*port) && is_free(port + BUS_OFFSET);
     let found = bases.find(|base| range(*base, count).is_ok_and(|it| it.iter().all(is_pair_free)));
@@ -60,7 +63,8 @@ pub(super) fn choose_base(
 
 /// Returns `true` if no socket listens on `port` of the loopback interface.
 pub(super) fn is_free(port: u16) -> bool {
-    // BSD lets a socket bind the loopback address while another listens on the wildcard address.
+    // Test both addresses. On BSD, binding the loopback address succeeds even while another socket
+    // listens on the wildcard address with the same port.
     [Ipv4Addr::LOCALHOST, Ipv4Addr::UNSPECIFIED]
         .into_iter()
         .all(|ip| {
@@ -100,13 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn choose_base_without_free_ports_names_the_option() {
+    fn choose_base_without_free_ports_returns_error_that_suggests_base_port_option() {
         let error = choose_base(6, None, |_| false).unwrap_err();
         assert!(error.contains("--base-port"), "{error}");
     }
 
     #[test]
-    fn range_beyond_the_last_bus_port_is_refused() {
+    fn port_range_is_rejected_if_bus_port_would_exceed_65535() {
         assert_eq!(range(55_534, 2), Ok(vec![55_534, 55_535]));
         assert!(range(55_535, 2).is_err() && range(0, 1).is_err());
     }

@@ -1,4 +1,4 @@
-//! The tables of nodes that `shoal applied` prints.
+//! The tables of nodes that `shoal local` prints.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,12 +51,12 @@ pub(super) async fn show_state(nodes: &mut Nodes) {
         let memory = info.get("used_memory_human")?;
         let keys = info.get("db0").and_then(|db| Info::subfield(db, "keys"));
         let keys = keys.unwrap_or("0");
-        let speed = info.get("instantaneous_ops_per_sec").unwrap_or("0");
-        let behind = match line.primary.and_then(offset).zip(offset(line.id)) {
+        let ops_per_sec = info.get("instantaneous_ops_per_sec").unwrap_or("0");
+        let lag = match line.primary.and_then(offset).zip(offset(line.id)) {
             Some((end, applied)) => format!("{} bytes", end.saturating_sub(applied)),
             None => String::new(),
         };
-        Some(format!("{keys:>8} {speed:>8} {memory:>8}   {behind}"))
+        Some(format!("{keys:>8} {ops_per_sec:>8} {memory:>8}   {lag}"))
     };
     print("\n  port   role     slots or primary       keys  ops/sec   memory   replication lag");
     for line in &view {
@@ -72,7 +72,8 @@ async fn sorted_view(nodes: &mut Nodes) -> Vec<NodeLine> {
     view
 }
 
-/// Formats the columns that both tables have: port, role, and slots or primary.
+/// Formats the leading columns of a node's row in the startup and status tables: port, role, and
+/// slots or primary.
 fn first_columns(line: &NodeLine, view: &[NodeLine]) -> String {
     let (role, about) = role_columns(line, view, |primary| primary.port.to_string());
     format!("  {:<6} {role:<8} {about:<18}", line.port)

@@ -53,7 +53,8 @@ pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
     };
     loop {
         let pause = if watch.lost.is_empty() { IDLE } else { POLL };
-        // Poll immediately when a child exits, and periodically for the other nodes' reaction.
+        // Wake up immediately when a node's process exits. Also wake up periodically, to observe
+        // how the remaining nodes react.
         tokio::select! {
             _ = child_exits.recv() => {}
             () = sleep(pause) => {}
@@ -125,7 +126,8 @@ impl Watch {
         }
     }
 
-    /// Probes a key of each outage, and reports the outage as over once the probe succeeds.
+    /// Checks whether the slots of each stopped primary are served again, by sending a command for
+    /// a key in those slots. Prints a message when an outage ends or has lasted too long.
     async fn report_failovers(&mut self, nodes: &mut Nodes) {
         for mut lost in std::mem::take(&mut self.lost) {
             let took = lost.at.elapsed();
@@ -134,7 +136,8 @@ impl Watch {
             if let Some(promoted) = owner.filter(|port| *port != lost.port) {
                 lost.promoted.get_or_insert((promoted, took));
             }
-            // `TYPE` changes nothing, and does not count as an access to the key.
+            // Probe with `TYPE`, because it modifies nothing and does not update the key's LRU or
+            // LFU data.
             if let Some(node) = owner.and_then(|port| nodes.running(port))
                 && node.ask(&["TYPE", &lost.key]).await.is_ok()
             {
@@ -206,16 +209,16 @@ impl Outage {
     /// Returns the message to print when the slots are served again.
     fn recovery_message(&self) -> String {
         let Self { port, slots, .. } = self;
-        let away = format!(
+        let outage = format!(
             "slots {slots} were unavailable for {:.1} s",
             self.at.elapsed().as_secs_f64()
         );
         match &self.promoted {
             Some((promoted, took)) => {
                 let took = took.as_secs_f64();
-                format!("{promoted} took over from {port} after {took:.1} s; {away}")
+                format!("{promoted} took over from {port} after {took:.1} s; {outage}")
             }
-            None => format!("{port} has recovered; {away}"),
+            None => format!("{port} has recovered; {outage}"),
         }
     }
 }

@@ -5,7 +5,8 @@ use shoal_config::{Config, SetContext};
 use shoal_platform::tls::Contexts;
 use tokio_rustls::TlsConnector;
 
-/// The environment variable for the password, as in redis-cli. Other users can read command lines.
+/// The environment variable that holds the password, as in redis-cli. It is safer than `-a`,
+/// because other users can read a process's command line.
 const PASSWORD: &str = "REDISCLI_AUTH";
 
 /// The command-line options for authentication and TLS.
@@ -55,8 +56,9 @@ impl Access {
         }
     }
 
-    /// Returns `true` if a password or TLS is used, so that cluster access may be restricted.
-    pub(crate) const fn is_secret(&self) -> bool {
+    /// Returns `true` if a password or TLS is configured. The cluster then restricts access, so the
+    /// dashboard must require its token for reads too.
+    pub(crate) const fn has_credentials(&self) -> bool {
         self.password.is_some() || self.connector.is_some()
     }
 

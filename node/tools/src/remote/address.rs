@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn bare_port_parses_as_local_port() {
+    fn port_without_host_parses_as_loopback_address() {
         assert_eq!("7100".parse(), Ok(Address::local(7100)));
         for text in ["0", "65536", "2130706433"] {
             let error = text.parse::<Address>().unwrap_err();
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn bare_number_as_host_is_rejected() {
+    fn host_that_looks_like_a_port_number_is_rejected() {
         for text in ["7100:7100", "[7100]", "7100 "] {
             let error = text.parse::<Address>().unwrap_err();
             assert!(error.contains("neither a host name"), "{text}: {error}");

@@ -239,7 +239,8 @@ async fn exchange(
             let address: Address = question.address.parse()?;
             let connected = Client::connect(access, &address).await;
             let client = client.insert(connected.map_err(|failure| failure.to_string())?);
-            // The name is optional, so ignore an ACL error.
+            // Ignore errors: an ACL may forbid `CLIENT SETNAME`, and monitoring works without a
+            // name.
             let _ = client.ask(&["CLIENT", "SETNAME", CLIENT_NAME]).await;
             client
         }

@@ -24,10 +24,12 @@ const ALLOCATOR: &str = "_RJEM_MALLOC_CONF";
 /// The run time after which a progress indicator appears on a terminal.
 const QUIET_FOR: Duration = Duration::from_secs(1);
 
-/// Re-executes the process with transparent huge pages enabled in jemalloc.
+/// Re-executes the process with jemalloc configured for large simulations, unless jemalloc's
+/// environment variable is already set.
 ///
-/// A thousand nodes access gigabytes at random, so TLB misses take half the time with small pages.
-/// Freed memory is soon reused, so it is never returned to the system.
+/// Transparent huge pages are enabled, because a thousand simulated nodes access gigabytes of
+/// memory at random, and with small pages TLB misses take half of the run time. Returning freed
+/// memory to the system is disabled, because that memory is soon reused.
 fn use_huge_pages() {
     if std::env::var_os(ALLOCATOR).is_some() {
         return;
@@ -35,7 +37,8 @@ fn use_huge_pages() {
     if let Ok(program) = std::env::current_exe() {
         let mut again = Command::new(program);
         again.args(std::env::args_os().skip(1));
-        // `exec` returns only on failure. The simulation then runs more slowly.
+        // `exec` returns only if it fails. In that case, continue without huge pages, which is
+        // merely slower.
         let _ = again
             .env(
                 ALLOCATOR,
@@ -130,7 +133,8 @@ pub fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Describes the node timeout, on which all times depend, and the server's default if different.
+/// Formats the `cluster-node-timeout` of the simulation, which determines how long failovers take.
+/// Also mentions the server's default if the simulation uses a different value.
 fn timeout(assumed: Duration) -> String {
     let (assumed, default) = (assumed, Config::new().cluster_node_timeout());
     let line = format!("cluster-node-timeout {}", assumed.as_millis());
@@ -142,7 +146,8 @@ fn timeout(assumed: Duration) -> String {
     }
 }
 
-/// Returns `false` for log lines and election steps, which only the trace and the page include.
+/// Returns whether an event is printed to the terminal. Server log lines, vote requests and votes
+/// appear only in the `--trace` and `--view` files.
 const fn is_printed(moment: &Moment) -> bool {
     !matches!(
         moment.what,

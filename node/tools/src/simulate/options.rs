@@ -36,7 +36,8 @@ pub(super) struct Options {
     /// Number of clients that write and wait for a replica's acknowledgment.
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1000))]
     clients: Option<u32>,
-    /// Disable rosters, so that every node pings all others, as in Redis.
+    /// Disable the roster heartbeat extension (cluster-rosters no), so that every node pings all
+    /// others, as in Redis.
     #[arg(long)]
     without_rosters: bool,
     /// Write all events to this file, as one JSON object per line.
@@ -87,7 +88,8 @@ impl Options {
             Source::File(scenario) => (**scenario).clone(),
             Source::Named(_) => {
                 let mut usual = Scenario::default();
-                // A low `hz` suffices, because no built-in scenario measures rates or expires keys.
+                // Run the nodes' periodic tasks only once per second (`hz 1`). That is enough,
+                // because no built-in scenario measures rates or expires keys.
                 usual.options.conf.push_str("hz 1\n");
                 usual
             }

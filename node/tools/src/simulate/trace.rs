@@ -31,7 +31,7 @@ fn quoted(text: &str) -> String {
             '"' => quoted.push_str("\\\""),
             '\\' => quoted.push_str("\\\\"),
             char if char.is_control() => {
-                // All control characters lie below 0x10000.
+                // Four hex digits are enough, because all control characters are below U+10000.
                 let _ = write!(quoted, "\\u{:04x}", u32::from(char));
             }
             char => quoted.push(char),

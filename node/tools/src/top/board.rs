@@ -26,7 +26,8 @@ const HEADINGS: [&str; 7] = [
 pub(super) struct Board {
     cluster: Option<Cluster>,
     nodes: BTreeMap<NodeId, Node>,
-    /// The latest events, each with the start time of its incident in Unix milliseconds.
+    /// The latest events, each with the Unix time in milliseconds at which its incident began. An
+    /// incident begins with the first event after the cluster was last reported healthy.
     events: VecDeque<(u64, Event)>,
     findings: Vec<Finding>,
 }
@@ -139,11 +140,11 @@ impl Board {
             .strftime("%H:%M:%S%.3f")
             .to_string();
         let after = event.at.saturating_sub(began) as f64 / 1000.0;
-        format!("  {time} {after:>+9.3} s  {}", self.sentence(event))
+        format!("  {time} {after:>+9.3} s  {}", self.describe_event(event))
     }
 
     /// Describes an event, with addresses instead of node IDs.
-    fn sentence(&self, event: &Event) -> String {
+    fn describe_event(&self, event: &Event) -> String {
         let mut event = event.clone();
         for id in event.nodes.iter_mut().chain(&mut event.by) {
             if let Some(node) = self.nodes.get(id) {
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn board_renders_shards_and_events() {
+    fn top_output_lists_nodes_by_shard_followed_by_events() {
         let mut board = Board::default();
         board.take(Message::Nodes(Nodes {
             nodes: vec![

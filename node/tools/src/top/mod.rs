@@ -15,7 +15,8 @@ use crate::remote::Seeds;
 use crate::terminal::{options, print, print_raw, run};
 use board::Board;
 
-/// The time needed to poll each node twice, which the command rate requires.
+/// How long to collect data before printing once. The ops/sec figure is the difference between two
+/// `INFO` replies, so each node must be polled twice.
 const SAMPLING_TIME: Duration = Duration::from_millis(2200);
 const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 

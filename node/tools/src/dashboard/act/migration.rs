@@ -14,12 +14,12 @@ use crate::remote::{Access, encode, field, text_of};
 /// The interval between checks of an atomic migration's state.
 const POLL: Duration = Duration::from_millis(200);
 const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
-const KEYS_AT_ONCE: &str = "100";
+const KEYS_PER_MIGRATE: &str = "100";
 /// The timeout of `MIGRATE`, in milliseconds.
-const MIGRATE_MAX: &str = "10000";
+const MIGRATE_TIMEOUT_MS: &str = "10000";
 
-/// Selects the highest `count` slots of `from`, so that the remaining ones stay in few ranges. Also
-/// returns a message for the user.
+/// Selects the slots to migrate: the `count` highest slots of `from`, so that its remaining slots
+/// stay in few ranges. Also returns a progress message for the user.
 pub(super) fn choose(from: &Node, to: &Node, count: u16) -> Result<(SlotSet, String), String> {
     for node in [from, to] {
         if node.role != Role::Primary {
@@ -54,7 +54,8 @@ pub(super) async fn migrate(
         let server = node.server.as_deref().unwrap_or_default();
         server.split(' ').next().map(str::to_owned)
     };
-    // Shoal and Valkey both have `CLUSTER MIGRATESLOTS`, but their protocols are incompatible.
+    // Try atomic migration only between servers of the same implementation. Shoal and Valkey both
+    // have `CLUSTER MIGRATESLOTS`, but their migration protocols are incompatible.
     let migrated = family(from) == family(to) && migrate_slots(&mut source, to, slots).await?;
     if !migrated {
         move_keys(access, &mut source, from, to, slots).await?;
@@ -110,7 +111,8 @@ async fn move_keys(
 ) -> Result<(), String> {
     let mut target = find(access, &to.address).await?;
     check_databases(source, &mut target, to, slots).await?;
-    // Use the source's address for the target, which may differ from the dashboard's.
+    // `MIGRATE` connects from the source to the target, so use the target's address as listed in
+    // the source's `CLUSTER NODES`. The dashboard may reach the target at a different address.
     let endpoint = source.nodes.iter().find(|line| line.id.as_str() == to.id);
     let endpoint = endpoint.map(|line| (line.ip.as_str().to_owned(), line.port.to_string()));
     let (host, port) = endpoint.ok_or("The target is not listed in CLUSTER NODES of the source")?;
@@ -164,14 +166,16 @@ async fn move_slot(
     source
         .ask(&["CLUSTER", "SETSLOT", slot, "MIGRATING", &to.id])
         .await?;
-    // The source deletes the keys of a slot that it loses, so repeat until no database has any.
+    // When the source gives up the slot, it deletes the keys that it still has in that slot. Repeat
+    // until no database on the source has such a key.
     loop {
         let databases = databases_with_keys(source, slot).await?;
         if databases.is_empty() {
             break;
         }
         for db in databases {
-            // If the target refuses `SELECT`, Valkey's `MIGRATE` writes to another database.
+            // Check first that the target has this database. If the target rejects the `SELECT`
+            // that Valkey's `MIGRATE` sends, the keys are written to the wrong database.
             target.select(&db).await?;
             move_database(access, source, (host, port), slot, &db).await?;
         }
@@ -185,7 +189,7 @@ async fn move_slot(
     Ok(())
 }
 
-/// Moves the keys that one database has in an open slot.
+/// Moves all keys of database `db` in the migrating slot `slot` to the target, with `MIGRATE`.
 async fn move_database(
     access: &Access,
     source: &mut Member,
@@ -195,7 +199,7 @@ async fn move_database(
 ) -> Result<(), String> {
     loop {
         let keys = source
-            .ask_in(db, &["CLUSTER", "GETKEYSINSLOT", slot, KEYS_AT_ONCE])
+            .ask_in(db, &["CLUSTER", "GETKEYSINSLOT", slot, KEYS_PER_MIGRATE])
             .await?;
         let keys: Vec<&[u8]> = keys
             .as_items()
@@ -207,7 +211,7 @@ async fn move_database(
             return Ok(());
         }
         let login = access.auth_args();
-        let mut args: Vec<&[u8]> = ["MIGRATE", host, port, "", db, MIGRATE_MAX]
+        let mut args: Vec<&[u8]> = ["MIGRATE", host, port, "", db, MIGRATE_TIMEOUT_MS]
             .map(str::as_bytes)
             .into();
         args.extend(login.iter().map(String::as_bytes));
@@ -217,7 +221,8 @@ async fn move_database(
     }
 }
 
-/// Fails if `slots` have keys in a database that the target lacks, before any slot is opened.
+/// Fails if any of `slots` has keys in a database that the target does not have. Called before the
+/// migration starts, so that no slot is left in the migrating state.
 async fn check_databases(
     source: &mut Member,
     target: &mut Member,
@@ -267,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn choose_selects_highest_slots() {
+    fn slot_migration_selects_highest_slots_and_rejects_invalid_requests() {
         let mut from = Node::new("a", "10.0.0.1:7000");
         from.slots = vec![(0, 99), (200, 209)];
         let to = Node::new("b", "10.0.0.2:7000");

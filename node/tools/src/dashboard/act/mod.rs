@@ -98,7 +98,8 @@ impl Operator {
         self.feed.publish(kind, nodes, text.clone()).await;
     }
 
-    /// Queries the current state of all nodes, because the feed is stale without subscribers.
+    /// Queries the current state of all nodes. The dashboard's cached state is used only for their
+    /// addresses, because it is not updated while no browser is connected.
     async fn nodes(&self) -> Result<Vec<Node>, String> {
         let known = self.feed.nodes().await;
         let addresses = known.iter().filter_map(|node| node.address.parse().ok());
