@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, SLOT_COUNT, Slot};
 
+use crate::cluster_view::ClusterView;
 use crate::message;
-use crate::picture::ClusterView;
-use crate::question::Topic;
+use crate::request::Topic;
 
 /// Maximum number of slots per `CLUSTER SLOT-STATS` query.
 const STATS_MAX: u16 = 256;

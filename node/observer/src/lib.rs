@@ -1,21 +1,21 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod costs;
+mod cluster_view;
+mod command_stats;
 mod doctor;
 mod events;
-mod facts;
 mod heat;
 mod info;
 mod member;
 mod message;
 pub mod metrics;
+mod node_info;
 mod observer;
-mod picture;
-mod question;
 pub mod readiness;
 #[cfg(test)]
 mod replies;
+mod request;
 mod schedule;
 mod status;
 #[cfg(test)]
@@ -28,5 +28,5 @@ pub use message::{
     Message, Move, Node, NodeId, Nodes, Role,
 };
 pub use observer::Observer;
-pub use question::{Answer, CLIENT_NAME, Question};
+pub use request::{Answer, CLIENT_NAME, Question};
 pub use status::{Snapshot, Status};

@@ -7,7 +7,7 @@ use shoal_gossip::nodes_conf::{NodeLine, SlotMark};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Epoch, Instant, NodeId, Now, SlotSet};
 
-use crate::facts::NodeInfo;
+use crate::node_info::NodeInfo;
 
 /// The state that the observer collects by polling one node directly, such as its `INFO` fields and
 /// its latency.

@@ -13,16 +13,16 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, Now};
 
-use crate::costs::{Costs, List};
+use crate::cluster_view::ClusterView;
+use crate::command_stats::{Costs, List};
 use crate::doctor;
 use crate::events;
-use crate::facts::NodeInfo;
 use crate::heat::Heat;
 use crate::info::Info;
 use crate::member::{Contact, SlotView, is};
 use crate::message::{Cluster, Findings, Message, Nodes};
-use crate::picture::ClusterView;
-use crate::question::{Answer, Question, Topic};
+use crate::node_info::NodeInfo;
+use crate::request::{Answer, Question, Topic};
 use crate::schedule::Schedule;
 use crate::timeline::Timeline;
 

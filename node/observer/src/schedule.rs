@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_slots::{Instant, NodeId};
 
 use crate::member::micros;
-use crate::question::Topic;
+use crate::request::Topic;
 
 /// The queries that are sent periodically.
 const TOPICS: [Topic; 9] = [

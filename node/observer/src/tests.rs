@@ -7,8 +7,8 @@ use shoal_resp::Frame;
 use shoal_slots::{Instant, Now};
 
 use crate::message::{Event, Findings, Health, Kind, Level, Message, Node};
-use crate::question::Topic;
 use crate::replies::{REDIS_7, REDIS_8, Replies, SHOAL, VALKEY_9};
+use crate::request::Topic;
 use crate::{Answer, Info, Observer};
 
 /// A mock cluster and its observer.

@@ -10,8 +10,8 @@ mod slots;
 
 use shoal_slots::{Instant, NodeId};
 
+use crate::cluster_view::ClusterView;
 use crate::message::{Finding, Level};
-use crate::picture::ClusterView;
 
 const NAMES_MAX: usize = 5;
 

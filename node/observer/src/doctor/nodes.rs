@@ -4,10 +4,10 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
 use super::{Findings, cli, finding, names};
-use crate::facts::NodeInfo;
+use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
-use crate::picture::ClusterView;
+use crate::node_info::NodeInfo;
 
 /// Maximum clock skew in microseconds. Skew matters because keys expire by each node's own clock.
 const CLOCK_SKEW_MAX: i64 = 1_000_000;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use shoal_slots::{Instant, NodeId};
 
 use super::{Findings, finding, names, plural};
+use crate::cluster_view::ClusterView;
 use crate::message::Level;
-use crate::picture::ClusterView;
-use crate::question::SETTINGS;
+use crate::request::SETTINGS;
 
 pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let versions = picture.members.iter().filter_map(|(id, member)| {

@@ -6,9 +6,9 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
 use super::{Findings, cli, finding, host, names, plural};
+use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
-use crate::picture::ClusterView;
 
 /// Replication lag in bytes above which a replica is reported, because a failover would lose data.
 const LAG_MAX: u64 = 16 << 20;

@@ -7,9 +7,9 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
 use super::{Findings, cli, finding, names, plural};
+use crate::cluster_view::ClusterView;
 use crate::member::is;
 use crate::message::Level;
-use crate::picture::ClusterView;
 
 /// Grace period after a slot changes its owner, during which nodes may disagree about the owner
 /// without causing a warning.

@@ -6,7 +6,7 @@ use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
 use crate::message::{Command, Commands, HotKey};
-use crate::question::CLIENT_NAME;
+use crate::request::CLIENT_NAME;
 
 const ROWS_MAX: usize = 30;
 /// Maximum displayed length of a command or key.

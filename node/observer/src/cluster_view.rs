@@ -30,7 +30,7 @@ impl ClusterView {
     pub(crate) fn node(&self, id: NodeId) -> Option<message::Node> {
         let (line, member) = (self.lines.get(&id)?, self.members.get(&id)?);
         let facts = member.facts.as_ref().filter(|_| !member.is_silent());
-        let number = |field: fn(&crate::facts::NodeInfo) -> Option<u64>| facts.and_then(field);
+        let number = |field: fn(&crate::node_info::NodeInfo) -> Option<u64>| facts.and_then(field);
         let is_replica = line.primary.is_some();
         let rates = member.rates;
         let health = self.health(id);

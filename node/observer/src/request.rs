@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_resp::Frame;
 use shoal_slots::NodeId;
 
-use crate::facts::SECTIONS;
+use crate::node_info::SECTIONS;
 
 /// A batch of commands to pipeline to one node on one connection.
 #[derive(Clone, Debug, Eq, PartialEq)]
