@@ -18,23 +18,23 @@ pub(crate) struct ClusterView {
     /// The topology of the cluster: the parsed `CLUSTER NODES` reply of the one node that the
     /// observer uses as its reference.
     pub(crate) lines: BTreeMap<NodeId, NodeLine>,
-    /// The polled state of each node in `lines`.
+    /// The state collected by polling each known node directly.
     pub(crate) members: BTreeMap<NodeId, Member>,
     /// When a slot last changed its owner.
     pub(crate) changed: Option<Instant>,
     /// Whether the cluster is down, according to `cluster_state:fail` in `CLUSTER INFO`.
-    pub(crate) refuses: bool,
+    pub(crate) is_down: bool,
 }
 
 impl ClusterView {
     pub(crate) fn node(&self, id: NodeId) -> Option<message::Node> {
         let (line, member) = (self.lines.get(&id)?, self.members.get(&id)?);
-        let facts = member.facts.as_ref().filter(|_| !member.is_silent());
-        let number = |field: fn(&crate::node_info::NodeInfo) -> Option<u64>| facts.and_then(field);
+        let info = member.info.as_ref().filter(|_| !member.is_unreachable());
+        let number = |field: fn(&crate::node_info::NodeInfo) -> Option<u64>| info.and_then(field);
         let is_replica = line.primary.is_some();
         let rates = member.rates;
         let health = self.health(id);
-        let rate = |rate: Option<f64>| rate.filter(|_| facts.is_some()).map(tenths);
+        let rate = |rate: Option<f64>| rate.filter(|_| info.is_some()).map(tenths);
         Some(message::Node {
             id: id.to_string(),
             address: member.address.clone(),
@@ -46,20 +46,20 @@ impl ClusterView {
             primary: line.primary.map(|primary| primary.to_string()),
             health,
             answers: (health != Health::Well)
-                .then_some(!member.is_silent() && !member.is_loading()),
+                .then_some(!member.is_unreachable() && !member.is_loading()),
             slots: ranges(&line.slots),
             moving: self.moving(member),
-            connected: facts.and_then(|facts| facts.link_up).filter(|_| is_replica),
+            connected: info.and_then(|info| info.link_up).filter(|_| is_replica),
             lag: self.lag(id),
-            memory: number(|facts| facts.memory),
-            memory_max: number(|facts| facts.memory_max),
-            keys: number(|facts| Some(facts.keys)),
-            clients: number(|facts| facts.clients),
+            memory: number(|info| info.memory),
+            memory_max: number(|info| info.memory_max),
+            keys: number(|info| Some(info.keys)),
+            clients: number(|info| info.clients),
             rate: rate(rates.commands),
             input: rate(rates.input),
             output: rate(rates.output),
-            latency: member.latency.filter(|_| facts.is_some()).map(micros),
-            server: member.facts.as_ref().and_then(|facts| facts.server.clone()),
+            latency: member.latency.filter(|_| info.is_some()).map(micros),
+            server: member.info.as_ref().and_then(|info| info.server.clone()),
         })
     }
 
@@ -83,7 +83,7 @@ impl ClusterView {
             Health::Failed
         } else if flagged(NodeFlags::PFAIL) {
             Health::Suspected
-        } else if member.is_some_and(Member::is_silent) {
+        } else if member.is_some_and(Member::is_unreachable) {
             Health::Silent
         } else if member.is_some_and(Member::is_loading) {
             Health::Loading
@@ -97,9 +97,9 @@ impl ClusterView {
         let offset = |id| {
             let member: &Member = self.members.get(&id)?;
             member
-                .facts
+                .info
                 .as_ref()
-                .filter(|_| !member.is_silent())?
+                .filter(|_| !member.is_unreachable())?
                 .offset
         };
         let primary = self.lines.get(&id)?.primary?;
@@ -113,12 +113,13 @@ impl ClusterView {
     /// observer's network.
     pub(crate) fn served(&self) -> SlotSet {
         let mut served = SlotSet::new();
-        if self.refuses {
+        if self.is_down {
             return served;
         }
         for (id, line) in &self.lines {
-            let gone =
-                |member: &Member| (member.is_silent() && member.reached) || member.is_loading();
+            let gone = |member: &Member| {
+                (member.is_unreachable() && member.reached) || member.is_loading()
+            };
             let gone = self.members.get(id).is_some_and(gone);
             if !gone && !is(line, NodeFlags::FAIL) {
                 served.union_with(&line.slots);
@@ -128,14 +129,14 @@ impl ClusterView {
     }
 
     /// Returns `true` if all slots are served and all nodes are healthy and replicating.
-    pub(crate) fn is_well(&self) -> bool {
-        let well = |id: &NodeId| {
+    pub(crate) fn is_healthy(&self) -> bool {
+        let healthy = |id: &NodeId| {
             let member = self.members.get(id);
-            let facts = member.and_then(|member| member.facts.as_ref());
-            let link_up = facts.is_some_and(|facts| facts.link_up != Some(false));
+            let info = member.and_then(|member| member.info.as_ref());
+            let link_up = info.is_some_and(|info| info.link_up != Some(false));
             self.health(*id) == Health::Well && link_up
         };
-        self.served().is_full() && self.lines.keys().all(well)
+        self.served().is_full() && self.lines.keys().all(healthy)
     }
 
     pub(crate) fn replicas(&self, primary: NodeId) -> impl Iterator<Item = NodeId> + '_ {
@@ -159,9 +160,9 @@ impl ClusterView {
     }
 
     /// Returns the error of the last request to a node, or `None` unless that request failed.
-    pub(crate) fn silence(&self, id: NodeId) -> Option<&str> {
+    pub(crate) fn request_error(&self, id: NodeId) -> Option<&str> {
         match &self.members.get(&id)?.contact {
-            Contact::Silent(why) => Some(why),
+            Contact::Failed(why) => Some(why),
             _ => None,
         }
     }

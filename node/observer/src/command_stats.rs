@@ -22,13 +22,13 @@ pub(crate) enum List {
 
 /// The latest command logs and hot keys of each node.
 #[derive(Debug, Default)]
-pub(crate) struct Costs {
+pub(crate) struct CommandStats {
     commands: BTreeMap<(NodeId, List), Vec<Command>>,
     hot_keys: BTreeMap<NodeId, Vec<HotKey>>,
     changed: bool,
 }
 
-impl Costs {
+impl CommandStats {
     /// Records a `SLOWLOG GET` or `COMMANDLOG GET` reply, omitting the observer's own commands.
     ///
     /// Each entry has the form `[id, Unix seconds, cost, [argument, …], client address, client
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_escapes_and_truncates_bytes() {
+    fn displayed_key_escapes_control_and_invalid_bytes_and_is_truncated() {
         assert_eq!(text("käse\0\n\u{7f}".as_bytes()), "käse\\x00\\x0a\\x7f");
         assert_eq!(text(b"a\xffb"), "a\\xffb");
         assert_eq!(text(&[b'x'; 1000]).len(), TEXT_MAX);
@@ -161,18 +161,18 @@ mod tests {
         };
         let row = |at| row_of("", at);
         let [one, two] = [b'1', b'2'].map(|digit| NodeId::parse(&[digit; 40]).unwrap());
-        let mut costs = Costs::default();
-        costs.record_commands(
+        let mut command_stats = CommandStats::default();
+        command_stats.record_commands(
             one,
             List::Slow,
             &Frame::array([row(8), row_of(CLIENT_NAME, 7), row(3)]),
         );
-        costs.record_commands(two, List::Slow, &Frame::array([row(5)]));
-        let commands = costs.take_changed(9).unwrap();
+        command_stats.record_commands(two, List::Slow, &Frame::array([row(5)]));
+        let commands = command_stats.take_changed(9).unwrap();
         let times: Vec<u64> = commands.slow.iter().map(|row| row.at).collect();
         assert_eq!(times, [8000, 5000, 3000]);
         assert_eq!(commands.slow[0].text, "GET k");
-        costs.record_commands(two, List::Slow, &Frame::array([row(5)]));
-        assert_eq!(costs.take_changed(9), None);
+        command_stats.record_commands(two, List::Slow, &Frame::array([row(5)]));
+        assert_eq!(command_stats.take_changed(9), None);
     }
 }

@@ -6,7 +6,7 @@ use shoal_slots::NodeId;
 use crate::message::Kind;
 use crate::timeline::Timeline;
 
-/// Age in milliseconds above which events are ignored.
+/// The maximum age of a `CLUSTER EVENTS` entry, in milliseconds. Older entries are not reported.
 const AGE_MAX: u64 = 3_600_000;
 
 /// Adds the entries of a `CLUSTER EVENTS` reply from node `by` to the timeline. Returns the highest

@@ -10,7 +10,7 @@ use shoal_slots::{Instant, NodeId, SLOT_COUNT, Slot};
 
 use crate::cluster_view::ClusterView;
 use crate::message;
-use crate::request::Topic;
+use crate::request::Query;
 
 /// Maximum number of slots per `CLUSTER SLOT-STATS` query.
 const STATS_MAX: u16 = 256;
@@ -66,9 +66,9 @@ impl Heat {
     pub(crate) fn step(
         &mut self,
         now: Instant,
-        picture: &ClusterView,
-    ) -> Option<(NodeId, Vec<Topic>)> {
-        let ranges = picture.owners().flat_map(|line| {
+        cluster: &ClusterView,
+    ) -> Option<(NodeId, Vec<Query>)> {
+        let ranges = cluster.owners().flat_map(|line| {
             let ranges = line.slots.ranges();
             ranges.map(|range| (range.end().get(), range.start().get(), line.id))
         });
@@ -94,12 +94,12 @@ impl Heat {
         let last = (*end).min(first + (most - 1));
         self.next = last + 1;
         self.due = now + (PACE * u32::from(last - first + 1)).max(PAUSE_MIN);
-        let topics = if without_slot_stats {
-            (first..=last).map(Topic::KeysInSlot).collect()
+        let queries = if without_slot_stats {
+            (first..=last).map(Query::KeysInSlot).collect()
         } else {
-            vec![Topic::SlotStats(first, last)]
+            vec![Query::SlotStats(first, last)]
         };
-        Some((*node, topics))
+        Some((*node, queries))
     }
 
     /// Falls back to `CLUSTER COUNTKEYSINSLOT` for a node that rejected `CLUSTER SLOT-STATS`.
@@ -159,7 +159,7 @@ impl Heat {
         self.message(at).filter(|_| changed)
     }
 
-    /// Returns the heat map, or `None` before the first data is published.
+    /// Returns the slot heat map, or `None` if no slot statistics have been published yet.
     pub(crate) fn message(&self, at: u64) -> Option<message::Heat> {
         let groups = self.slots.chunks(GROUP);
         let load = |group: &[SlotUsage]| group.iter().map(|slot| slot.load).sum::<f64>().round();

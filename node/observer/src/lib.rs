@@ -3,6 +3,7 @@
 
 mod cluster_view;
 mod command_stats;
+mod compat;
 mod doctor;
 mod events;
 mod heat;
@@ -22,11 +23,14 @@ mod status;
 mod tests;
 mod timeline;
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "re-exports the old names")]
+pub use compat::{Answer, Question};
 pub use info::Info;
 pub use message::{
     Cluster, Command, Commands, Event, Finding, Findings, Health, Heat, HotKey, Kind, Level,
     Message, Move, Node, NodeId, Nodes, Role,
 };
 pub use observer::Observer;
-pub use request::{Answer, CLIENT_NAME, Question};
+pub use request::{CLIENT_NAME, Request, Response};
 pub use status::{Snapshot, Status};

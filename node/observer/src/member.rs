@@ -17,13 +17,13 @@ pub(crate) struct Member {
     pub(crate) contact: Contact,
     /// Whether `address` was supplied by the user as a seed, rather than learned from
     /// `CLUSTER NODES`.
-    pub(crate) given: bool,
+    pub(crate) is_seed: bool,
     /// Whether the node has ever responded.
     pub(crate) reached: bool,
     /// Round-trip time of the last request that contained only cheap queries. Requests with
     /// expensive queries are not measured, because they would overstate the latency.
     pub(crate) latency: Option<Duration>,
-    pub(crate) facts: Option<NodeInfo>,
+    pub(crate) info: Option<NodeInfo>,
     pub(crate) rates: Rates,
     /// Offset of the node's clock from the observer's, in microseconds.
     pub(crate) clock_ahead: Option<i64>,
@@ -40,9 +40,9 @@ pub(crate) enum Contact {
     /// The node has not been queried yet.
     #[default]
     None,
-    Answers,
+    Responded,
     /// The node did not respond, for this reason.
-    Silent(String),
+    Failed(String),
 }
 
 /// A node's commands, input bytes and output bytes per second.
@@ -67,10 +67,10 @@ pub(crate) struct SlotView {
 
 impl Member {
     /// Records an INFO reply, and updates the rates and the clock offset.
-    pub(crate) fn record_info(&mut self, now: Now, took: Duration, facts: NodeInfo) {
-        let before = self.facts.replace(facts);
+    pub(crate) fn record_info(&mut self, now: Now, took: Duration, info: NodeInfo) {
+        let before = self.info.replace(info);
         let passed = self.measured.replace(now.instant);
-        let Some(facts) = &self.facts else { return };
+        let Some(info) = &self.info else { return };
         if let Some((before, passed)) = before.zip(passed) {
             let seconds = now.instant.since(passed).as_secs_f64();
             let rate = |after: Option<u64>, before: Option<u64>| {
@@ -79,9 +79,9 @@ impl Member {
                 (seconds > 0.0).then(|| more as f64 / seconds)
             };
             self.rates = Rates {
-                commands: rate(facts.commands, before.commands),
-                input: rate(facts.input, before.input),
-                output: rate(facts.output, before.output),
+                commands: rate(info.commands, before.commands),
+                input: rate(info.input, before.input),
+                output: rate(info.output, before.output),
             };
         }
         // Assume that the node read its clock halfway through the round trip. The estimate can be
@@ -96,19 +96,19 @@ impl Member {
                 ahead
             })
         };
-        self.clock_ahead = facts.clock.and_then(ahead);
+        self.clock_ahead = info.clock.and_then(ahead);
     }
 
     pub(crate) fn server(&self) -> Option<&str> {
-        self.facts.as_ref()?.server.as_deref()
+        self.info.as_ref()?.server.as_deref()
     }
 
-    pub(crate) fn is_silent(&self) -> bool {
-        matches!(self.contact, Contact::Silent(_))
+    pub(crate) fn is_unreachable(&self) -> bool {
+        matches!(self.contact, Contact::Failed(_))
     }
 
     pub(crate) fn is_loading(&self) -> bool {
-        self.facts.as_ref().is_some_and(|facts| facts.loading)
+        self.info.as_ref().is_some_and(|info| info.loading)
     }
 }
 

@@ -169,7 +169,7 @@ pub enum Role {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Health {
-    /// The node responds and is not flagged.
+    /// The node is healthy: it responds, and is flagged neither PFAIL nor FAIL.
     Well,
     /// The node responds but is still loading its dataset.
     Loading,

@@ -49,7 +49,8 @@ pub(crate) struct NodeInfo {
 
 impl NodeInfo {
     pub(crate) fn read(info: &Info) -> Self {
-        // Shoal and Valkey also report a `redis_version`.
+        // Look for `redis_version` last, because Shoal and Valkey report that field in addition to
+        // their own.
         let server = ["shoal", "valkey", "redis"].into_iter().find_map(|name| {
             let version = info.get(&format!("{name}_version"))?;
             Some(format!("{name} {version:.VERSION_MAX$}"))

@@ -14,7 +14,7 @@ use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, Now};
 
 use crate::cluster_view::ClusterView;
-use crate::command_stats::{Costs, List};
+use crate::command_stats::{CommandStats, List};
 use crate::doctor;
 use crate::events;
 use crate::heat::Heat;
@@ -22,7 +22,7 @@ use crate::info::Info;
 use crate::member::{Contact, SlotView, is};
 use crate::message::{Cluster, Findings, Message, Nodes};
 use crate::node_info::NodeInfo;
-use crate::request::{Answer, Question, Topic};
+use crate::request::{Query, Request, Response};
 use crate::schedule::Schedule;
 use crate::timeline::Timeline;
 
@@ -46,9 +46,9 @@ pub struct Observer {
     next_seed: usize,
     seed_schedule: Schedule,
     /// The last error from querying a seed address or parsing `CLUSTER NODES`.
-    refusal: Option<String>,
+    last_error: Option<String>,
     seed_failures: usize,
-    picture: ClusterView,
+    cluster: ClusterView,
     schedules: BTreeMap<NodeId, Schedule>,
     /// The reference node: the node whose `CLUSTER NODES` reply the observer reports as the
     /// topology of the cluster.
@@ -60,8 +60,8 @@ pub struct Observer {
     fast_until: Instant,
     timeline: Timeline,
     heat: Heat,
-    costs: Costs,
-    cluster: Option<Cluster>,
+    command_stats: CommandStats,
+    summary: Option<Cluster>,
     findings: Findings,
     /// Nodes that changed since the last `Message::Nodes`.
     changed: BTreeSet<NodeId>,
@@ -81,17 +81,17 @@ impl Observer {
             seeds,
             next_seed: 0,
             seed_schedule: Schedule::new(now),
-            refusal: None,
+            last_error: None,
             seed_failures: 0,
-            picture: ClusterView::default(),
+            cluster: ClusterView::default(),
             schedules: BTreeMap::new(),
             reference: None,
             keep_reference_until: now,
             fast_until: now,
             timeline: Timeline::default(),
             heat: Heat::new(now),
-            costs: Costs::default(),
-            cluster: None,
+            command_stats: CommandStats::default(),
+            summary: None,
             findings: Findings::default(),
             changed: BTreeSet::new(),
             gone: Vec::new(),
@@ -103,46 +103,46 @@ impl Observer {
     }
 
     /// Returns the next request to send. Each request must be completed with
-    /// [`Self::handle_answer`], and a node has at most one in flight.
+    /// [`Self::handle_response`], and a node has at most one in flight.
     #[must_use]
-    pub fn poll_question(&mut self, now: Now) -> Option<Question> {
+    pub fn poll_request(&mut self, now: Now) -> Option<Request> {
         let now = now.instant;
         if self.reference.is_none() && !self.seed_schedule.begin(now, None).is_empty() {
             let address = self.seeds.get(self.next_seed % self.seeds.len().max(1))?;
             self.next_seed += 1;
-            return Some(Question {
+            return Some(Request {
                 address: address.clone(),
                 node: None,
-                topics: vec![Topic::Nodes],
+                queries: vec![Query::Nodes],
             });
         }
         if now >= self.heat.due
-            && let Some((node, topics)) = self.heat.step(now, &self.picture)
+            && let Some((node, queries)) = self.heat.step(now, &self.cluster)
             && let Some(schedule) = self.schedules.get_mut(&node)
         {
-            schedule.extra = topics;
+            schedule.extra = queries;
         }
         for (id, schedule) in &mut self.schedules {
-            let Some(member) = self.picture.members.get(id) else {
+            let Some(member) = self.cluster.members.get(id) else {
                 continue;
             };
             // Port 0 means that the node's address is unknown.
             if member.address.ends_with(":0") {
                 continue;
             }
-            let topics = schedule.begin(now, member.server());
-            if !topics.is_empty() {
-                return Some(Question {
+            let queries = schedule.begin(now, member.server());
+            if !queries.is_empty() {
+                return Some(Request {
                     address: member.address.clone(),
                     node: Some(*id),
-                    topics,
+                    queries,
                 });
             }
         }
         None
     }
 
-    /// Returns when to call [`Self::poll_question`] and [`Self::poll_message`] again, if no reply
+    /// Returns when to call [`Self::poll_request`] and [`Self::poll_message`] again, if no reply
     /// arrives first.
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
@@ -161,17 +161,17 @@ impl Observer {
     }
 
     /// Handles the replies to a request, or its failure.
-    pub fn handle_answer(&mut self, now: Now, question: &Question, answer: Answer) {
-        match answer {
-            Answer::Silence(why) => self.handle_failure(now, question, why),
-            Answer::Replies { frames, took } => self.handle_replies(now, question, &frames, took),
+    pub fn handle_response(&mut self, now: Now, request: &Request, response: Response) {
+        match response {
+            Response::Silence(why) => self.handle_failure(now, request, why),
+            Response::Replies { frames, took } => self.handle_replies(now, request, &frames, took),
         }
     }
 
     /// Reports that the node at `address` has closed its connection. The observer then polls the
     /// node immediately, because the node may have exited.
     pub fn handle_closed(&mut self, now: Now, address: &str) {
-        for (id, member) in &self.picture.members {
+        for (id, member) in &self.cluster.members {
             if member.address == address
                 && let Some(schedule) = self.schedules.get_mut(id)
             {
@@ -182,7 +182,7 @@ impl Observer {
 
     /// Polls the nodes at a higher rate for the next 30 seconds. Call this when an operator changes
     /// the cluster, so that the resulting events are reported promptly.
-    pub fn look_closely(&mut self, now: Now) {
+    pub fn boost_polling(&mut self, now: Now) {
         let already = self.is_polling_fast(now.instant);
         self.fast_until = now.instant + FAST_POLL_DURATION;
         for schedule in self.schedules.values_mut().filter(|_| !already) {
@@ -202,20 +202,20 @@ impl Observer {
     /// Returns messages that describe the complete current state of the cluster. Send them to a
     /// consumer that has missed the earlier output of [`Self::poll_message`].
     #[must_use]
-    pub fn picture(&self, now: Now) -> Vec<Message> {
+    pub fn current_state(&self, now: Now) -> Vec<Message> {
         let at = millis(now);
-        let nodes = self.picture.lines.keys();
-        let nodes = nodes.filter_map(|id| self.picture.node(*id)).collect();
+        let nodes = self.cluster.lines.keys();
+        let nodes = nodes.filter_map(|id| self.cluster.node(*id)).collect();
         let gone = Vec::new();
         let mut messages: Vec<Message> = self
-            .cluster
+            .summary
             .clone()
             .map(Message::Cluster)
             .into_iter()
             .collect();
         messages.extend([
             Message::Nodes(Nodes { at, nodes, gone }),
-            Message::Commands(self.costs.message(at)),
+            Message::Commands(self.command_stats.message(at)),
             Message::Findings(self.findings.clone()),
         ]);
         messages.extend(self.heat.message(at).map(Message::Heat));
@@ -227,29 +227,29 @@ impl Observer {
     pub fn findings(&self, now: Now) -> Findings {
         Findings {
             at: millis(now),
-            findings: doctor::run_checks(&self.picture, now.instant),
+            findings: doctor::run_checks(&self.cluster, now.instant),
         }
     }
 
     /// Returns `true` once discovery is complete: every reachable node has replied to the queries
     /// that the health checks need, so [`Self::findings`] is meaningful.
     #[must_use]
-    pub fn knows_all(&self) -> bool {
-        let mut members = self.picture.members.values();
-        !self.picture.members.is_empty()
+    pub fn is_discovery_complete(&self) -> bool {
+        let mut members = self.cluster.members.values();
+        !self.cluster.members.is_empty()
             && members.all(|member| {
                 let asked =
-                    member.view.is_some() && member.facts.is_some() && member.settings_fetched;
-                asked || member.is_silent() || member.address.ends_with(":0")
+                    member.view.is_some() && member.info.is_some() && member.settings_fetched;
+                asked || member.is_unreachable() || member.address.ends_with(":0")
             })
     }
 
     /// Returns the last error if discovery has failed, which means that every seed address was
     /// tried and no node is known.
     #[must_use]
-    pub fn refusal(&self) -> Option<&str> {
-        let refused = self.picture.members.is_empty() && self.seed_failures >= self.seeds.len();
-        self.refusal.as_deref().filter(|_| refused)
+    pub fn discovery_error(&self) -> Option<&str> {
+        let refused = self.cluster.members.is_empty() && self.seed_failures >= self.seeds.len();
+        self.last_error.as_deref().filter(|_| refused)
     }
 
     /// Schedules the next discovery attempt after a request to a seed address has completed. The
@@ -267,9 +267,9 @@ impl Observer {
         }
     }
 
-    fn handle_failure(&mut self, now: Now, question: &Question, why: String) {
-        let Some(id) = question.node else {
-            self.refusal = Some(format!("{}: {why}", question.address));
+    fn handle_failure(&mut self, now: Now, request: &Request, why: String) {
+        let Some(id) = request.node else {
+            self.last_error = Some(format!("{}: {why}", request.address));
             self.finish_seed_request(now);
             return;
         };
@@ -277,14 +277,14 @@ impl Observer {
         if let Some(schedule) = self.schedules.get_mut(&id) {
             schedule.fail(now.instant, fast);
         }
-        let Some(member) = self.picture.members.get_mut(&id) else {
+        let Some(member) = self.cluster.members.get_mut(&id) else {
             return;
         };
-        let changed = !member.is_silent();
-        member.contact = Contact::Silent(why);
+        let changed = !member.is_unreachable();
+        member.contact = Contact::Failed(why);
         member.view = None;
         if changed {
-            self.look_closely(now);
+            self.boost_polling(now);
         }
         if self.reference == Some(id) {
             self.change_reference(now, None);
@@ -293,57 +293,57 @@ impl Observer {
         self.count_served(now);
     }
 
-    fn handle_replies(&mut self, now: Now, question: &Question, frames: &[Frame], took: Duration) {
+    fn handle_replies(&mut self, now: Now, request: &Request, frames: &[Frame], took: Duration) {
         let fast = self.is_polling_fast(now.instant);
         let serves = |observer: &Self| {
-            let member = question
+            let member = request
                 .node
-                .and_then(|id| observer.picture.members.get(&id));
-            member.is_some_and(|member| !member.is_silent() && !member.is_loading())
+                .and_then(|id| observer.cluster.members.get(&id));
+            member.is_some_and(|member| !member.is_unreachable() && !member.is_loading())
         };
         let served = serves(self);
         let mut refused = Vec::new();
-        for (topic, frame) in question.topics.iter().zip(frames) {
-            match (frame.as_error(), question.node) {
+        for (query, frame) in request.queries.iter().zip(frames) {
+            match (frame.as_error(), request.node) {
                 (Some(error), node) => {
                     // A rejected query is not retried for several minutes. `LOADING` is a temporary
                     // error, so it does not count as a rejection.
                     if !error.starts_with(b"LOADING") {
-                        refused.push(*topic);
+                        refused.push(*query);
                     }
                     if node.is_none() {
                         let error = String::from_utf8_lossy(error);
-                        self.refusal = Some(format!("{}: {error}", question.address));
+                        self.last_error = Some(format!("{}: {error}", request.address));
                     }
                     // Fall back to per-slot key counts if the server lacks SLOT-STATS.
-                    if let (Topic::SlotStats(first, _), Some(node)) = (topic, node) {
+                    if let (Query::SlotStats(first, _), Some(node)) = (query, node) {
                         self.heat.fall_back_to_key_counts(node, *first);
                     }
-                    if let (Topic::Settings, Some(node)) = (topic, node) {
+                    if let (Query::Settings, Some(node)) = (query, node) {
                         self.record_settings(node, frame);
                     }
                 }
-                (None, None) => self.handle_seed_view(now, &question.address, frame),
-                (None, Some(node)) => self.handle_reply(now, node, *topic, frame, took),
+                (None, None) => self.handle_seed_view(now, &request.address, frame),
+                (None, Some(node)) => self.handle_reply(now, node, *query, frame, took),
             }
         }
-        match question.node {
+        match request.node {
             None => self.finish_seed_request(now),
             Some(id) => {
                 let is_reference = self.reference == Some(id);
                 if let Some(schedule) = self.schedules.get_mut(&id) {
                     schedule.is_reference = is_reference;
-                    schedule.finish(now.instant, &question.topics, &refused, fast);
+                    schedule.finish(now.instant, &request.queries, &refused, fast);
                 }
-                if let Some(member) = self.picture.members.get_mut(&id) {
-                    let changed = member.is_silent();
-                    member.contact = Contact::Answers;
+                if let Some(member) = self.cluster.members.get_mut(&id) {
+                    let changed = member.is_unreachable();
+                    member.contact = Contact::Responded;
                     member.reached = true;
-                    if question.topics.iter().all(|topic| topic.is_cheap()) {
+                    if request.queries.iter().all(|query| query.is_cheap()) {
                         member.latency = Some(took);
                     }
                     if changed {
-                        self.look_closely(now);
+                        self.boost_polling(now);
                     }
                 }
                 self.note_change(now, id);
@@ -351,7 +351,7 @@ impl Observer {
         }
         // Counting the served slots is expensive in a large cluster. Recount only if the topology
         // may have changed, or if this node has started or stopped serving clients.
-        if self.reference == question.node || serves(self) != served {
+        if self.reference == request.node || serves(self) != served {
             self.count_served(now);
         }
     }
@@ -360,49 +360,56 @@ impl Observer {
         &mut self,
         now: Now,
         node: NodeId,
-        topic: Topic,
+        query: Query,
         frame: &Frame,
         took: Duration,
     ) {
         let text = || String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
-        match topic {
-            Topic::Nodes => match parse_nodes(&text()) {
+        match query {
+            Query::Nodes => match parse_nodes(&text()) {
                 Ok(nodes) => self.handle_view(now, node, nodes),
-                Err(error) => self.refusal = Some(format!("CLUSTER NODES: {error}")),
+                Err(error) => self.last_error = Some(format!("CLUSTER NODES: {error}")),
             },
-            Topic::State => {
+            Query::State => {
                 if self.reference == Some(node) {
-                    self.picture.refuses = Info::from(frame).get("cluster_state") == Some("fail");
+                    self.cluster.is_down = Info::from(frame).get("cluster_state") == Some("fail");
                 }
             }
-            Topic::Info => {
-                if let Some(member) = self.picture.members.get_mut(&node) {
+            Query::Info => {
+                if let Some(member) = self.cluster.members.get_mut(&node) {
                     member.record_info(now, took, NodeInfo::read(&frame.into()));
                 }
             }
-            Topic::Events(_) => {
-                let member = self.picture.members.get(&node);
+            Query::Events(_) => {
+                let member = self.cluster.members.get(&node);
                 let ahead = member.and_then(|member| member.clock_ahead).unwrap_or(0);
                 let last = events::record(&mut self.timeline, (node, ahead), millis(now), frame);
                 if let Some((schedule, last)) = self.schedules.get_mut(&node).zip(last) {
                     schedule.last_event = last;
                 }
             }
-            Topic::Settings => self.record_settings(node, frame),
-            Topic::Slow => self.costs.record_commands(node, List::Slow, frame),
-            Topic::LargeRequests => self.costs.record_commands(node, List::LargeRequests, frame),
-            Topic::LargeReplies => self.costs.record_commands(node, List::LargeReplies, frame),
-            Topic::HotKeys => self.costs.record_hot_keys(node, frame),
-            Topic::SlotStats(..) => self.heat.record_stats(now.instant, frame),
-            Topic::KeysInSlot(slot) => self.heat.record_count(slot, frame),
+            Query::Settings => self.record_settings(node, frame),
+            Query::Slow => self.command_stats.record_commands(node, List::Slow, frame),
+            Query::LargeRequests => {
+                self.command_stats
+                    .record_commands(node, List::LargeRequests, frame)
+            }
+            Query::LargeReplies => {
+                self.command_stats
+                    .record_commands(node, List::LargeReplies, frame)
+            }
+            Query::HotKeys => self.command_stats.record_hot_keys(node, frame),
+            Query::SlotStats(..) => self.heat.record_stats(now.instant, frame),
+            Query::KeysInSlot(slot) => self.heat.record_count(slot, frame),
         }
     }
 
     fn record_settings(&mut self, node: NodeId, frame: &Frame) {
-        let Some(member) = self.picture.members.get_mut(&node) else {
+        let Some(member) = self.cluster.members.get_mut(&node) else {
             return;
         };
-        // Set this even if CONFIG GET was rejected, which leaves no settings to compare.
+        // Mark the settings as fetched even if the node rejected `CONFIG GET`. Otherwise discovery
+        // would never complete.
         member.settings_fetched = true;
         let text = |frame: &Frame| {
             frame
@@ -422,22 +429,22 @@ impl Observer {
         let nodes = match parse_nodes(&text) {
             Ok(nodes) => nodes,
             Err(error) => {
-                self.refusal = Some(format!("{address}: CLUSTER NODES: {error}"));
+                self.last_error = Some(format!("{address}: CLUSTER NODES: {error}"));
                 return;
             }
         };
         let Some(myself) = nodes.iter().find(|line| is(line, NodeFlags::MYSELF)) else {
-            self.refusal = Some(format!(
+            self.last_error = Some(format!(
                 "{address}: CLUSTER NODES has no line with the myself flag"
             ));
             return;
         };
         let id = myself.id;
-        let member = self.picture.members.entry(id).or_default();
+        let member = self.cluster.members.entry(id).or_default();
         // Keep using the address that the user supplied, because the address that the node
         // announces may be unreachable from the observer.
         member.address = address.into();
-        member.given = true;
+        member.is_seed = true;
         self.reference = Some(id);
         self.handle_view(now, id, nodes);
     }
@@ -445,7 +452,7 @@ impl Observer {
     fn handle_view(&mut self, now: Now, by: NodeId, mut nodes: Vec<NodeLine>) {
         // Nodes in the handshake state have temporary random IDs.
         nodes.retain(|line| !is(line, NodeFlags::HANDSHAKE));
-        if let Some(member) = self.picture.members.get_mut(&by) {
+        if let Some(member) = self.cluster.members.get_mut(&by) {
             member.view = Some(SlotView::of(now.instant, &nodes));
         }
         if self.reference != Some(by) {
@@ -461,7 +468,7 @@ impl Observer {
         let lines: BTreeMap<NodeId, NodeLine> =
             nodes.into_iter().map(|line| (line.id, line)).collect();
         let at = millis(now);
-        let before = core::mem::take(&mut self.picture.lines);
+        let before = core::mem::take(&mut self.cluster.lines);
         if before.is_empty() {
             self.timeline.begin(at, &lines);
         } else {
@@ -470,15 +477,15 @@ impl Observer {
         for (id, line) in &lines {
             let old = before.get(id);
             if old.is_some_and(|old| old.slots != line.slots) {
-                self.picture.changed = Some(now.instant);
+                self.cluster.changed = Some(now.instant);
             }
             let flags_or_slots_differ =
                 |old: &NodeLine| (old.flags, &old.slots) != (line.flags, &line.slots);
             if old.is_some_and(flags_or_slots_differ) {
-                self.look_closely(now);
+                self.boost_polling(now);
             }
-            let member = self.picture.members.entry(*id).or_default();
-            if !member.given {
+            let member = self.cluster.members.entry(*id).or_default();
+            if !member.is_seed {
                 member.address = address_of(line);
             }
             let schedule = self.schedules.entry(*id);
@@ -493,13 +500,13 @@ impl Observer {
         }
         for id in before.keys().filter(|id| !lines.contains_key(id)) {
             self.gone.push(*id);
-            self.picture.members.remove(id);
+            self.cluster.members.remove(id);
             self.schedules.remove(id);
             self.changed.remove(id);
-            self.costs.forget(*id);
+            self.command_stats.forget(*id);
             self.timeline.forget(*id);
         }
-        self.picture.lines = lines;
+        self.cluster.lines = lines;
         self.count_served(now);
     }
 
@@ -510,20 +517,20 @@ impl Observer {
     /// although the observer can reach them. It has left the cluster if it lists fewer than half of
     /// the previously known nodes.
     fn better_reference(&self, nodes: &[NodeLine]) -> Option<NodeId> {
-        let answers = |id: &NodeId| {
-            let member = self.picture.members.get(id);
-            member.is_some_and(|member| member.contact == Contact::Answers)
+        let responds = |id: &NodeId| {
+            let member = self.cluster.members.get(id);
+            member.is_some_and(|member| member.contact == Contact::Responded)
         };
         let owners = nodes.iter().filter(|line| !line.slots.is_empty());
         let suspected = owners.clone().filter(|line| {
-            line.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL) && answers(&line.id)
+            line.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL) && responds(&line.id)
         });
-        let isolated = nodes.len() * 2 < self.picture.lines.len();
+        let isolated = nodes.len() * 2 < self.cluster.lines.len();
         let missing = self
-            .picture
+            .cluster
             .lines
             .keys()
-            .filter(|id| isolated && answers(id) && !nodes.iter().any(|line| line.id == **id));
+            .filter(|id| isolated && responds(id) && !nodes.iter().any(|line| line.id == **id));
         let in_minority = suspected.clone().count() * 2 > owners.count();
         let suspected = suspected.map(|line| &line.id).filter(|_| in_minority);
         suspected.chain(missing).next().copied()
@@ -538,13 +545,13 @@ impl Observer {
                 schedule.is_reference = false;
             }
         }
-        let answers = |id: &&NodeId| {
-            let member = self.picture.members.get(id);
-            member.is_some_and(|member| member.contact == Contact::Answers)
+        let responds = |id: &&NodeId| {
+            let member = self.cluster.members.get(id);
+            member.is_some_and(|member| member.contact == Contact::Responded)
         };
-        let owners = self.picture.owners().map(|line| &line.id);
-        let mut others = owners.chain(self.picture.lines.keys());
-        self.reference = other.or_else(|| others.find(answers).copied());
+        let owners = self.cluster.owners().map(|line| &line.id);
+        let mut others = owners.chain(self.cluster.lines.keys());
+        self.reference = other.or_else(|| others.find(responds).copied());
         let schedule = self.reference.and_then(|id| self.schedules.get_mut(&id));
         if let Some(schedule) = schedule {
             schedule.is_reference = true;
@@ -564,22 +571,22 @@ impl Observer {
     }
 
     fn count_served(&mut self, now: Now) {
-        if self.picture.lines.is_empty() {
+        if self.cluster.lines.is_empty() {
             return;
         }
-        let served = self.picture.served();
+        let served = self.cluster.served();
         self.timeline.served(millis(now), &served);
-        let cluster = Cluster {
+        let summary = Cluster {
             at: millis(now),
             name: self.seeds.first().cloned().unwrap_or_default(),
             simulated: false,
             served: served.len(),
             writes: None,
         };
-        let same = |old: &Cluster| old.served == cluster.served;
-        if !self.cluster.as_ref().is_some_and(same) {
-            self.cluster = Some(cluster.clone());
-            self.messages.push_back(Message::Cluster(cluster));
+        let same = |old: &Cluster| old.served == summary.served;
+        if !self.summary.as_ref().is_some_and(same) {
+            self.summary = Some(summary.clone());
+            self.messages.push_back(Message::Cluster(summary));
             // Publish the pending node updates now instead of batching them further, so that
             // consumers receive them together with the new count of served slots.
             self.next_batch = now.instant;
@@ -589,11 +596,12 @@ impl Observer {
     fn collect_messages(&mut self, now: Now) {
         let at = millis(now);
         if self.timeline.is_disrupted() {
-            self.timeline.report_if_healthy(at, self.picture.is_well());
+            self.timeline
+                .report_if_healthy(at, self.cluster.is_healthy());
         }
         while let Some(event) = self.timeline.poll() {
             self.messages.push_back(Message::Event(event));
-            self.look_closely(now);
+            self.boost_polling(now);
             self.next_batch = now.instant;
         }
         if (!self.changed.is_empty() || !self.gone.is_empty()) && now.instant >= self.next_batch {
@@ -601,14 +609,14 @@ impl Observer {
             let gone = core::mem::take(&mut self.gone).into_iter();
             self.messages.push_back(Message::Nodes(Nodes {
                 at,
-                nodes: changed.filter_map(|id| self.picture.node(id)).collect(),
+                nodes: changed.filter_map(|id| self.cluster.node(id)).collect(),
                 gone: gone.map(|id| id.to_string()).collect(),
             }));
         }
         if now.instant >= self.next_health_check {
             self.next_health_check = now.instant + HEALTH_CHECK_INTERVAL;
             let findings = self.findings(now);
-            if self.knows_all() && findings.findings != self.findings.findings {
+            if self.is_discovery_complete() && findings.findings != self.findings.findings {
                 self.findings = findings.clone();
                 self.messages.push_back(Message::Findings(findings));
             }
@@ -616,7 +624,7 @@ impl Observer {
         if now.instant >= self.next_stats {
             self.next_stats = now.instant + STATS_INTERVAL;
             let heat = self.heat.take_changed(at).map(Message::Heat);
-            let commands = self.costs.take_changed(at).map(Message::Commands);
+            let commands = self.command_stats.take_changed(at).map(Message::Commands);
             self.messages.extend(heat.into_iter().chain(commands));
         }
     }

@@ -31,7 +31,7 @@ pub(crate) const VALKEY_9: Replies = replies!("valkey-9");
 pub(crate) const SHOAL: Replies = replies!("shoal");
 
 #[test]
-fn gossip_and_slots_parsers_agree_on_cluster_nodes() {
+fn cluster_nodes_parsers_of_gossip_and_slots_crates_give_same_result() {
     for replies in [REDIS_7, REDIS_8, VALKEY_9, SHOAL] {
         let lines = nodes_conf::parse_nodes(replies.nodes).unwrap();
         let mut unmatched: BTreeMap<_, _> = lines.iter().map(|line| (line.id, line)).collect();

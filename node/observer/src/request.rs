@@ -9,21 +9,21 @@ use crate::node_info::SECTIONS;
 
 /// A batch of commands to pipeline to one node on one connection.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Question {
+pub struct Request {
     /// The node's address, such as `127.0.0.1:7000` or `[::1]:7000`.
     pub address: String,
     /// The node expected at `address`, or `None` for a seed whose ID is not yet known.
     pub(crate) node: Option<NodeId>,
-    pub(crate) topics: Vec<Topic>,
+    pub(crate) queries: Vec<Query>,
 }
 
 /// The name that the driver should set with `CLIENT SETNAME`. It identifies the observer to
 /// operators, and excludes its commands from the lists of slow and large commands.
 pub const CLIENT_NAME: &str = "shoal-observer";
 
-/// The outcome of a [`Question`].
+/// The outcome of a [`Request`].
 #[derive(Clone, Debug, PartialEq)]
-pub enum Answer {
+pub enum Response {
     /// The node replied to every command, possibly with errors.
     Replies {
         /// The replies, in the order of the commands.
@@ -35,16 +35,16 @@ pub enum Answer {
     Silence(String),
 }
 
-impl Question {
+impl Request {
     /// Returns the commands, each as a list of arguments.
     pub fn commands(&self) -> impl ExactSizeIterator<Item = Vec<String>> {
-        self.topics.iter().map(|topic| topic.command())
+        self.queries.iter().map(|query| query.command())
     }
 }
 
 /// One kind of query that the observer sends to a node. [`Self::command`] returns its command.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(crate) enum Topic {
+pub(crate) enum Query {
     /// `CLUSTER EVENTS`, for the events that are newer than this event ID.
     Events(u64),
     Nodes,
@@ -71,7 +71,7 @@ pub(crate) const SETTINGS: [&str; 6] = [
     "min-replicas-to-write",
 ];
 
-impl Topic {
+impl Query {
     /// Returns `true` if the query takes so little server time that its round trip is a valid
     /// measurement of the node's latency.
     pub(crate) const fn is_cheap(self) -> bool {

@@ -5,19 +5,19 @@ use core::time::Duration;
 use shoal_slots::{Instant, NodeId};
 
 use crate::member::micros;
-use crate::request::Topic;
+use crate::request::Query;
 
 /// The queries that are sent periodically.
-const TOPICS: [Topic; 9] = [
-    Topic::Events(0),
-    Topic::Nodes,
-    Topic::State,
-    Topic::Info,
-    Topic::Settings,
-    Topic::Slow,
-    Topic::LargeRequests,
-    Topic::LargeReplies,
-    Topic::HotKeys,
+const PERIODIC_QUERIES: [Query; 9] = [
+    Query::Events(0),
+    Query::Nodes,
+    Query::State,
+    Query::Info,
+    Query::Settings,
+    Query::Slow,
+    Query::LargeRequests,
+    Query::LargeReplies,
+    Query::HotKeys,
 ];
 
 /// Retry interval for a command that the node does not support or permit.
@@ -33,12 +33,12 @@ const NEVER: Instant = Instant::from_micros(u64::MAX);
 /// The due times of one node's queries.
 #[derive(Clone, Debug)]
 pub(crate) struct Schedule {
-    due: [Instant; TOPICS.len()],
+    due: [Instant; PERIODIC_QUERIES.len()],
     in_flight: bool,
     /// Earliest time of the next request, after the node failed to respond.
     not_before: Instant,
     /// Non-periodic queries, which come from the slot scan. They are added to the next request.
-    pub(crate) extra: Vec<Topic>,
+    pub(crate) extra: Vec<Query>,
     /// Whether this node is the reference node, whose view of the cluster the observer reports.
     pub(crate) is_reference: bool,
     /// ID of the last `CLUSTER EVENTS` entry received from this node.
@@ -54,7 +54,7 @@ pub(crate) struct Schedule {
 impl Schedule {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
-            due: [now; TOPICS.len()],
+            due: [now; PERIODIC_QUERIES.len()],
             in_flight: false,
             not_before: now,
             extra: Vec::new(),
@@ -88,41 +88,41 @@ impl Schedule {
 
     /// Returns the queries to send now and marks them in flight. `server` is the server's name and
     /// version, if known.
-    pub(crate) fn begin(&mut self, now: Instant, server: Option<&str>) -> Vec<Topic> {
-        let mut topics = Vec::new();
+    pub(crate) fn begin(&mut self, now: Instant, server: Option<&str>) -> Vec<Query> {
+        let mut queries = Vec::new();
         if now < self.next() {
-            return topics;
+            return queries;
         }
-        for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
+        for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
             if *due > now + BATCH_WINDOW {
                 continue;
             }
             // Until the server type is known, send only commands that all servers support.
-            if !topic.is_supported_by(server.unwrap_or("redis")) {
+            if !query.is_supported_by(server.unwrap_or("redis")) {
                 *due = now + server.map_or(UNKNOWN_SERVER_RETRY, |_| UNSUPPORTED_RETRY);
                 continue;
             }
-            topics.push(match topic {
-                Topic::Events(_) => Topic::Events(self.last_event),
-                topic => topic,
+            queries.push(match query {
+                Query::Events(_) => Query::Events(self.last_event),
+                query => query,
             });
         }
-        topics.append(&mut self.extra);
-        self.in_flight = !topics.is_empty();
-        topics
+        queries.append(&mut self.extra);
+        self.in_flight = !queries.is_empty();
+        queries
     }
 
     /// Schedules the next poll of each query in `sent`, after the node has replied. Queries in
     /// `refused` returned an error, and are retried only after [`UNSUPPORTED_RETRY`].
-    pub(crate) fn finish(&mut self, now: Instant, sent: &[Topic], refused: &[Topic], fast: bool) {
+    pub(crate) fn finish(&mut self, now: Instant, sent: &[Query], refused: &[Query], fast: bool) {
         self.in_flight = false;
-        for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
-            let matches_topic =
-                |other: &Topic| core::mem::discriminant(other) == core::mem::discriminant(&topic);
-            if refused.iter().any(matches_topic) {
+        for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
+            let matches_query =
+                |other: &Query| core::mem::discriminant(other) == core::mem::discriminant(&query);
+            if refused.iter().any(matches_query) {
                 *due = now + UNSUPPORTED_RETRY;
-            } else if sent.iter().any(matches_topic) {
-                let period = period(topic, self.is_reference, fast);
+            } else if sent.iter().any(matches_query) {
+                let period = period(query, self.is_reference, fast);
                 // Polls happen at multiples of the period plus the shard's offset, `phase`. Choose
                 // the first such time that is at least half a period from now.
                 let cycle = micros(period).max(1);
@@ -139,28 +139,28 @@ impl Schedule {
         self.not_before = now + Duration::from_millis(if fast { 250 } else { 2000 });
         // The node may come back with a different server version or configuration, so repeat every
         // query on the next attempt.
-        self.due = [self.not_before; TOPICS.len()];
+        self.due = [self.not_before; PERIODIC_QUERIES.len()];
         self.last_event = 0;
     }
 
     /// Makes all cheap queries due immediately.
     pub(crate) fn expedite(&mut self, now: Instant) {
         self.not_before = now;
-        for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
-            if topic.is_cheap() {
+        for (query, due) in PERIODIC_QUERIES.into_iter().zip(&mut self.due) {
+            if query.is_cheap() {
                 *due = now;
             }
         }
     }
 }
 
-fn period(topic: Topic, is_reference: bool, fast: bool) -> Duration {
-    Duration::from_millis(match topic {
-        Topic::Nodes | Topic::State if is_reference && fast => 100,
-        Topic::Events(_) if fast => 200,
-        Topic::Nodes | Topic::State if is_reference => 1000,
-        Topic::Events(_) | Topic::Info => 1000,
-        Topic::Settings => 60_000,
+fn period(query: Query, is_reference: bool, fast: bool) -> Duration {
+    Duration::from_millis(match query {
+        Query::Nodes | Query::State if is_reference && fast => 100,
+        Query::Events(_) if fast => 200,
+        Query::Nodes | Query::State if is_reference => 1000,
+        Query::Events(_) | Query::Info => 1000,
+        Query::Settings => 60_000,
         _ => 10_000,
     })
 }

@@ -8,8 +8,8 @@ use shoal_slots::{Instant, Now};
 
 use crate::message::{Event, Findings, Health, Kind, Level, Message, Node};
 use crate::replies::{REDIS_7, REDIS_8, Replies, SHOAL, VALKEY_9};
-use crate::request::Topic;
-use crate::{Answer, Info, Observer};
+use crate::request::Query;
+use crate::{Info, Observer, Response};
 
 /// A mock cluster and its observer.
 struct MockCluster {
@@ -23,7 +23,7 @@ struct MockCluster {
     now: Now,
     observer: Observer,
     seen: Vec<Message>,
-    questions: usize,
+    requests: usize,
 }
 
 impl MockCluster {
@@ -53,7 +53,7 @@ impl MockCluster {
             now,
             observer: Observer::new(vec![address(first.unwrap())], now),
             seen: Vec::new(),
-            questions: 0,
+            requests: 0,
         }
     }
 
@@ -71,10 +71,10 @@ impl MockCluster {
         *info = info.replace(old.unwrap(), &format!("{name}:{value}"));
     }
 
-    fn answer(&self, address: &str, topic: Topic) -> Frame {
+    fn response(&self, address: &str, query: Query) -> Frame {
         let error = Frame::error("ERR unknown command");
-        match topic {
-            Topic::Nodes => {
+        match query {
+            Query::Nodes => {
                 // In a real `CLUSTER NODES` reply, the line of the node that was queried has the
                 // `myself` flag.
                 let lines = self.nodes.lines().map(|line| {
@@ -90,16 +90,16 @@ impl MockCluster {
                 });
                 Frame::bulk(lines.collect::<Vec<_>>().join("\n"))
             }
-            Topic::State => Frame::bulk(self.state),
-            Topic::Info => Frame::bulk(self.infos[address].clone()),
-            Topic::Settings => {
+            Query::State => Frame::bulk(self.state),
+            Query::Info => Frame::bulk(self.infos[address].clone()),
+            Query::Settings => {
                 let pairs = self.settings.get(address).into_iter().flatten();
                 Frame::array(
                     pairs.flat_map(|(name, value)| [Frame::bulk(*name), Frame::bulk(*value)]),
                 )
             }
-            Topic::KeysInSlot(slot) => Frame::Integer(i64::from(slot % 3)),
-            Topic::Events(since) => {
+            Query::KeysInSlot(slot) => Frame::Integer(i64::from(slot % 3)),
+            Query::Events(since) => {
                 let entries = self.record.iter().filter(|(id, ..)| *id > since);
                 let entries = entries.filter(|(_, by, ..)| *by == address);
                 Frame::array(entries.map(|(id, _, name, about)| {
@@ -120,22 +120,22 @@ impl MockCluster {
     fn run(&mut self, time: Duration) {
         let end = self.now.instant + time;
         while self.now.instant <= end {
-            while let Some(question) = self.observer.poll_question(self.now) {
-                self.questions += 1;
-                assert_eq!(question.commands().len(), question.topics.len());
-                let answer = if self.unreachable.contains(&question.address) {
-                    Answer::Silence("connection timed out".into())
+            while let Some(request) = self.observer.poll_request(self.now) {
+                self.requests += 1;
+                assert_eq!(request.commands().len(), request.queries.len());
+                let response = if self.unreachable.contains(&request.address) {
+                    Response::Silence("connection timed out".into())
                 } else {
-                    Answer::Replies {
-                        frames: question
-                            .topics
+                    Response::Replies {
+                        frames: request
+                            .queries
                             .iter()
-                            .map(|topic| self.answer(&question.address, *topic))
+                            .map(|query| self.response(&request.address, *query))
                             .collect(),
                         took: Duration::from_micros(200),
                     }
                 };
-                self.observer.handle_answer(self.now, &question, answer);
+                self.observer.handle_response(self.now, &request, response);
             }
             while let Some(message) = self.observer.poll_message(self.now) {
                 self.seen.push(message);
@@ -149,7 +149,7 @@ impl MockCluster {
 
     fn findings(&mut self) -> Findings {
         self.run(Duration::from_secs(1));
-        assert!(self.observer.knows_all());
+        assert!(self.observer.is_discovery_complete());
         self.observer.findings(self.now)
     }
 
@@ -213,9 +213,9 @@ fn healthy_redis_valkey_or_shoal_cluster_yields_node_state_and_no_events() {
         assert_eq!(replica.connected, Some(true));
         assert!(replica.lag.is_some() && primary.lag.is_none());
         assert_eq!(primary.rate, Some(0.0));
-        let picture = servers.observer.picture(servers.now);
-        assert!(matches!(&picture[0], Message::Cluster(cluster) if cluster.served == 16384));
-        let heat = picture.iter().find_map(|message| match message {
+        let state = servers.observer.current_state(servers.now);
+        assert!(matches!(&state[0], Message::Cluster(cluster) if cluster.served == 16384));
+        let heat = state.iter().find_map(|message| match message {
             Message::Heat(heat) => Some(heat.keys.iter().sum::<u64>()),
             _ => None,
         });
@@ -227,9 +227,9 @@ fn healthy_redis_valkey_or_shoal_cluster_yields_node_state_and_no_events() {
 fn idle_nodes_are_polled_once_per_second() {
     let mut servers = MockCluster::new(&REDIS_7);
     servers.run(Duration::from_secs(40));
-    let before = servers.questions;
+    let before = servers.requests;
     servers.run(Duration::from_secs(30));
-    let asked = servers.questions - before;
+    let asked = servers.requests - before;
     // The expected requests are one per second to each of four nodes (120 in total), plus those
     // that collect slot statistics.
     assert!((120..500).contains(&asked), "{asked}");

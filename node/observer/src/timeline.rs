@@ -24,7 +24,8 @@ const RECOVERY_DELAY_MS: u64 = 1000;
 pub(crate) struct Timeline {
     events: VecDeque<Event>,
     nodes: BTreeMap<NodeId, Record>,
-    /// The start of the current outage, and the fewest slots served during it.
+    /// During an outage (some slots are not served): its start time in Unix milliseconds, and the
+    /// lowest number of served slots so far.
     outage: Option<(u64, usize)>,
     /// Whether a failure, failover or outage has occurred since the cluster was last reported
     /// healthy with a `Kind::Well` event.
@@ -230,7 +231,8 @@ impl Timeline {
         self.nodes.remove(&node);
     }
 
-    /// Records a disruption, unless it predates the start of observation.
+    /// Notes that a failure or failover occurred at time `at`, so that the recovery will be
+    /// reported. Ignores one that occurred before observation began.
     const fn mark_disrupted(&mut self, at: u64) {
         self.disrupted |= at >= self.began;
     }

@@ -50,9 +50,9 @@ async fn ping(options: Options) -> Result<(), String> {
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
     let mut errors = Vec::new();
     for node in &options.nodes {
-        let mut result = ask(&options, &access, node).await;
+        let mut result = query(&options, &access, node).await;
         while result.is_err() && may_retry(deadline, POLL).await {
-            result = ask(&options, &access, node).await;
+            result = query(&options, &access, node).await;
         }
         match result {
             Ok(answer) => print(&format!("{node} {answer}")),
@@ -67,7 +67,7 @@ async fn ping(options: Options) -> Result<(), String> {
 }
 
 /// Checks one node. Returns the text to print for it, as an error if it is not ready.
-async fn ask(options: &Options, access: &Access, node: &Address) -> Result<String, String> {
+async fn query(options: &Options, access: &Access, node: &Address) -> Result<String, String> {
     match check(options, access, node).await {
         Ok(result) => result,
         Err(Failure::Refused(text)) if options.alive => Ok(text),
@@ -84,7 +84,7 @@ async fn check(
     node: &Address,
 ) -> Result<Result<String, String>, Failure> {
     let mut client = Client::connect(access, node).await?;
-    let mut answer = client.ask(&["PING"]).await?;
+    let mut answer = client.query(&["PING"]).await?;
     if options.alive {
         return Ok(Ok(answer));
     }
@@ -92,9 +92,9 @@ async fn check(
     if options.cluster {
         cluster = readiness::check_cluster(&client.info(&["CLUSTER", "INFO"]).await?);
         answer = "cluster_state:ok".into();
-    } else if let Some(info) = ask_if_allowed(&mut client, node, &["INFO", "cluster"]).await? {
+    } else if let Some(info) = query_if_allowed(&mut client, node, &["INFO", "cluster"]).await? {
         if readiness::is_cluster_node(&info)
-            && let Some(state) = ask_if_allowed(&mut client, node, &["CLUSTER", "INFO"]).await?
+            && let Some(state) = query_if_allowed(&mut client, node, &["CLUSTER", "INFO"]).await?
             && !readiness::awaits_creation(&state)
         {
             cluster = readiness::check_cluster(&state);
@@ -102,7 +102,7 @@ async fn check(
     } else {
         return Ok(Ok(answer));
     }
-    let info = ask_if_allowed(&mut client, node, &["INFO"]).await?;
+    let info = query_if_allowed(&mut client, node, &["INFO"]).await?;
     let replication = info.map_or(Ok(()), |info| readiness::check_node(&info));
     Ok(cluster.and(replication).map(|()| answer))
 }
@@ -110,7 +110,7 @@ async fn check(
 /// Sends a command and parses its reply as `INFO` fields. If an ACL or `rename-command` forbids the
 /// command, prints a warning and returns `None`. A readiness probe therefore still passes if its
 /// ACL user may only send `PING`.
-async fn ask_if_allowed(
+async fn query_if_allowed(
     client: &mut Client,
     node: &Address,
     command: &[&str],

@@ -59,7 +59,8 @@ pub(crate) fn run(work: impl Future<Output = Result<(), String>>) -> ExitCode {
     )
 }
 
-/// Like [`run`], but the subcommand chooses its exit code. Returns `failure` on error.
+/// Runs a subcommand on a new tokio runtime, and returns the exit code that the subcommand chose.
+/// If the subcommand fails, prints the error to standard error and returns `failure`.
 pub(crate) fn run_with_exit_code(
     work: impl Future<Output = Result<ExitCode, String>>,
     failure: ExitCode,

@@ -18,13 +18,13 @@ const NAMES_MAX: usize = 5;
 type Findings = Vec<Finding>;
 
 /// Runs all health checks and returns the findings, most severe first.
-pub(crate) fn run_checks(picture: &ClusterView, now: Instant) -> Findings {
+pub(crate) fn run_checks(cluster: &ClusterView, now: Instant) -> Findings {
     let rules: [fn(&ClusterView, Instant, &mut Findings); 16] = [
         slots::without_owner,
         slots::of_failed_primaries,
-        slots::refused,
+        slots::cluster_down,
         nodes::flagged,
-        nodes::silent,
+        nodes::unreachable_from_observer,
         nodes::disks,
         nodes::memory,
         nodes::clients,
@@ -38,11 +38,11 @@ pub(crate) fn run_checks(picture: &ClusterView, now: Instant) -> Findings {
         settings::differ,
     ];
     let mut findings = Findings::new();
-    if picture.lines.is_empty() {
+    if cluster.lines.is_empty() {
         return findings;
     }
     for rule in rules {
-        rule(picture, now, &mut findings);
+        rule(cluster, now, &mut findings);
     }
     findings.sort_by_key(|finding| finding.level);
     findings
@@ -58,10 +58,10 @@ fn finding(level: Level, nodes: &[NodeId], title: String, advice: impl Into<Stri
 }
 
 /// Formats a list of nodes, such as `127.0.0.1:7000, 127.0.0.1:7001 and 3 more`.
-fn names(picture: &ClusterView, nodes: &[NodeId]) -> String {
+fn names(cluster: &ClusterView, nodes: &[NodeId]) -> String {
     let shown = nodes.iter().take(NAMES_MAX);
     let text = shown
-        .map(|id| picture.address(*id))
+        .map(|id| cluster.address(*id))
         .collect::<Vec<_>>()
         .join(", ");
     match nodes.len().saturating_sub(NAMES_MAX) {
@@ -75,15 +75,15 @@ fn plural(count: usize, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
-fn host(picture: &ClusterView, node: NodeId) -> String {
-    let address = picture.address(node);
+fn host(cluster: &ClusterView, node: NodeId) -> String {
+    let address = cluster.address(node);
     let host = address.rsplit_once(':').map(|(host, _)| host.to_owned());
     host.unwrap_or(address)
 }
 
 /// Returns the redis-cli command line that connects to a node.
-fn cli(picture: &ClusterView, node: NodeId) -> String {
-    let address = picture.address(node);
+fn cli(cluster: &ClusterView, node: NodeId) -> String {
+    let address = cluster.address(node);
     let (host, port) = address.rsplit_once(':').unwrap_or((&address, "6379"));
     let host = host.trim_matches(['[', ']']);
     format!("redis-cli -h {host} -p {port}")

@@ -13,17 +13,17 @@ use crate::node_info::NodeInfo;
 const CLOCK_SKEW_MAX: i64 = 1_000_000;
 
 /// Returns the responsive nodes with their INFO fields.
-fn facts(picture: &ClusterView) -> impl Iterator<Item = (NodeId, &NodeInfo)> {
-    let members = picture
+fn node_infos(cluster: &ClusterView) -> impl Iterator<Item = (NodeId, &NodeInfo)> {
+    let members = cluster
         .members
         .iter()
-        .filter(|(_, member)| !member.is_silent());
-    members.filter_map(|(id, member)| Some((*id, member.facts.as_ref()?)))
+        .filter(|(_, member)| !member.is_unreachable());
+    members.filter_map(|(id, member)| Some((*id, member.info.as_ref()?)))
 }
 
-pub(super) fn flagged(picture: &ClusterView, _: Instant, findings: &mut Findings) {
+pub(super) fn flagged(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let flagged = |flag| {
-        let lines = picture.lines.values().filter(move |line| is(line, flag));
+        let lines = cluster.lines.values().filter(move |line| is(line, flag));
         lines.map(|line| line.id).collect::<Vec<NodeId>>()
     };
     let failed = flagged(NodeFlags::FAIL);
@@ -31,7 +31,7 @@ pub(super) fn flagged(picture: &ClusterView, _: Instant, findings: &mut Findings
         findings.push(finding(
             Level::Warning,
             &failed,
-            format!("Marked as failed (FAIL): {}", names(picture, &failed)),
+            format!("Marked as failed (FAIL): {}", names(cluster, &failed)),
             "A majority of the primaries cannot reach these nodes. Restart them. To remove a node \
              permanently, run CLUSTER FORGET on every other node",
         ));
@@ -41,18 +41,22 @@ pub(super) fn flagged(picture: &ClusterView, _: Instant, findings: &mut Findings
         findings.push(finding(
             Level::Warning,
             &suspected,
-            format!("Suspected down (PFAIL): {}", names(picture, &suspected)),
+            format!("Suspected down (PFAIL): {}", names(cluster, &suspected)),
             "Check whether these nodes are down or overloaded, and whether their cluster bus ports \
              are reachable",
         ));
     }
 }
 
-pub(super) fn silent(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    for (id, line) in &picture.lines {
+pub(super) fn unreachable_from_observer(
+    cluster: &ClusterView,
+    _: Instant,
+    findings: &mut Findings,
+) {
+    for (id, line) in &cluster.lines {
         let known = line.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL);
-        if let Some(why) = picture.silence(*id).filter(|_| !known) {
-            let address = picture.address(*id);
+        if let Some(why) = cluster.request_error(*id).filter(|_| !known) {
+            let address = cluster.address(*id);
             findings.push(finding(
                 Level::Warning,
                 &[*id],
@@ -67,10 +71,10 @@ pub(super) fn silent(picture: &ClusterView, _: Instant, findings: &mut Findings)
     }
 }
 
-pub(super) fn disks(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    for (id, facts) in facts(picture) {
-        let (address, cli) = (picture.address(id), cli(picture, id));
-        let mut complain = |what: &str| {
+pub(super) fn disks(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, info) in node_infos(cluster) {
+        let (address, cli) = (cluster.address(id), cli(cluster, id));
+        let mut report = |what: &str| {
             findings.push(finding(
                 Level::Error,
                 &[id],
@@ -81,19 +85,19 @@ pub(super) fn disks(picture: &ClusterView, _: Instant, findings: &mut Findings) 
                 ),
             ));
         };
-        if facts.snapshot_failed {
-            complain("last RDB snapshot");
+        if info.snapshot_failed {
+            report("last RDB snapshot");
         }
-        if facts.aof_failed {
-            complain("AOF");
+        if info.aof_failed {
+            report("AOF");
         }
     }
 }
 
-pub(super) fn memory(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    for (id, facts) in facts(picture) {
+pub(super) fn memory(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, info) in node_infos(cluster) {
         // Skip a node with an eviction policy, because reaching `maxmemory` is normal for it.
-        let (Some(used), Some(max), false) = (facts.memory, facts.memory_max, facts.evicts) else {
+        let (Some(used), Some(max), false) = (info.memory, info.memory_max, info.evicts) else {
             continue;
         };
         let percent = u128::from(used) * 100 / u128::from(max.max(1));
@@ -102,7 +106,7 @@ pub(super) fn memory(picture: &ClusterView, _: Instant, findings: &mut Findings)
             findings.push(finding(
                 if full { Level::Error } else { Level::Warning },
                 &[id],
-                format!("{} uses {percent}% of its maxmemory", picture.address(id)),
+                format!("{} uses {percent}% of its maxmemory", cluster.address(id)),
                 if full {
                     "The node rejects writes. Raise maxmemory, delete keys, or move slots to other \
                      shards"
@@ -115,11 +119,11 @@ pub(super) fn memory(picture: &ClusterView, _: Instant, findings: &mut Findings)
     }
 }
 
-pub(super) fn clients(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    for (id, facts) in facts(picture) {
+pub(super) fn clients(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, info) in node_infos(cluster) {
         let (used, max) = (
-            facts.clients.unwrap_or(0),
-            facts.clients_max.unwrap_or(u64::MAX),
+            info.clients.unwrap_or(0),
+            info.clients_max.unwrap_or(u64::MAX),
         );
         if u128::from(used) * 10 >= u128::from(max) * 9 {
             findings.push(finding(
@@ -127,7 +131,7 @@ pub(super) fn clients(picture: &ClusterView, _: Instant, findings: &mut Findings
                 &[id],
                 format!(
                     "{} has {used} connected clients (maxclients is {max})",
-                    picture.address(id)
+                    cluster.address(id)
                 ),
                 "New connections are rejected at the limit. Check clients for connection leaks, or \
                  raise maxclients",
@@ -136,33 +140,33 @@ pub(super) fn clients(picture: &ClusterView, _: Instant, findings: &mut Findings
     }
 }
 
-pub(super) fn clocks(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    let ahead = picture
+pub(super) fn clocks(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let ahead = cluster
         .members
         .iter()
-        .filter(|(_, member)| !member.is_silent());
+        .filter(|(_, member)| !member.is_unreachable());
     let ahead = ahead.filter_map(|(id, member)| Some((member.clock_ahead?, *id)));
     let mut ahead: Vec<(i64, NodeId)> = ahead.collect();
     ahead.sort_unstable();
     let Some((median, _)) = ahead.get(ahead.len() / 2).copied() else {
         return;
     };
-    let odd = ahead
+    let outliers = ahead
         .iter()
         .filter(|(ahead, _)| ahead.saturating_sub(median).saturating_abs() > CLOCK_SKEW_MAX);
-    let odd: Vec<(i64, NodeId)> = odd.copied().collect();
-    if let Some((worst, _)) = odd
+    let outliers: Vec<(i64, NodeId)> = outliers.copied().collect();
+    if let Some((worst, _)) = outliers
         .iter()
         .max_by_key(|(ahead, _)| ahead.saturating_sub(median).saturating_abs())
     {
         let apart = worst.saturating_sub(median).saturating_abs() / 1_000_000;
-        let nodes: Vec<NodeId> = odd.iter().map(|(_, id)| *id).collect();
+        let nodes: Vec<NodeId> = outliers.iter().map(|(_, id)| *id).collect();
         findings.push(finding(
             Level::Warning,
             &nodes,
             format!(
                 "Clock skew of up to {apart} s on {}",
-                names(picture, &nodes)
+                names(cluster, &nodes)
             ),
             "Keys can expire too early or too late, especially after a failover. Synchronize the \
              clocks with NTP",

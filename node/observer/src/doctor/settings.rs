@@ -9,22 +9,22 @@ use crate::cluster_view::ClusterView;
 use crate::message::Level;
 use crate::request::SETTINGS;
 
-pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    let versions = picture.members.iter().filter_map(|(id, member)| {
-        let facts = member.facts.as_ref()?;
-        Some((facts.server.clone()?, *id))
+pub(super) fn differ(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let versions = cluster.members.iter().filter_map(|(id, member)| {
+        let info = member.info.as_ref()?;
+        Some((info.server.clone()?, *id))
     });
-    if let Some((text, odd)) = differences(picture, versions) {
+    if let Some((text, outliers)) = differences(cluster, versions) {
         findings.push(finding(
             Level::Note,
-            &odd,
+            &outliers,
             format!("Nodes run different versions: {text}"),
             "This is expected during an upgrade. Complete the upgrade, so that all nodes have the \
              same features",
         ));
     }
     for name in SETTINGS {
-        let values = picture
+        let values = cluster
             .members
             .iter()
             .filter_map(|(id, member)| Some((member.settings.get(name)?.clone(), *id)));
@@ -34,7 +34,7 @@ pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings)
             "maxmemory" => {
                 let mut shards: BTreeMap<NodeId, Vec<(String, NodeId)>> = BTreeMap::new();
                 for (value, id) in values {
-                    let primary = picture.lines.get(&id).and_then(|line| line.primary);
+                    let primary = cluster.lines.get(&id).and_then(|line| line.primary);
                     shards
                         .entry(primary.unwrap_or(id))
                         .or_default()
@@ -45,10 +45,10 @@ pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings)
             _ => vec![values.collect()],
         };
         for group in groups {
-            if let Some((text, odd)) = differences(picture, group.into_iter()) {
+            if let Some((text, outliers)) = differences(cluster, group.into_iter()) {
                 findings.push(finding(
                     Level::Warning,
-                    &odd,
+                    &outliers,
                     format!("{name} differs between nodes: {text}"),
                     format!(
                         "Set the same value on each node with CONFIG SET {name}, then run CONFIG \
@@ -65,7 +65,7 @@ pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings)
 /// Returns `None` if all values are equal. Otherwise returns a description of the values, and the
 /// nodes whose value is not the most common one.
 fn differences(
-    picture: &ClusterView,
+    cluster: &ClusterView,
     values: impl Iterator<Item = (String, NodeId)>,
 ) -> Option<(String, Vec<NodeId>)> {
     let mut groups: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
@@ -74,15 +74,20 @@ fn differences(
     }
     let mut groups: Vec<(String, Vec<NodeId>)> = groups.into_iter().collect();
     groups.sort_by_key(|(_, nodes)| core::cmp::Reverse(nodes.len()));
-    let (common, odd) = groups.split_first().filter(|(_, odd)| !odd.is_empty())?;
-    let texts = odd
+    let (common, outliers) = groups
+        .split_first()
+        .filter(|(_, outliers)| !outliers.is_empty())?;
+    let texts = outliers
         .iter()
-        .map(|(value, nodes)| format!("'{value}' on {}", names(picture, nodes)));
+        .map(|(value, nodes)| format!("'{value}' on {}", names(cluster, nodes)));
     let text = texts.collect::<Vec<_>>().join(", ");
     let others = plural(common.1.len(), "other node", "other nodes");
     let text = format!("{text}, and '{}' on {others}", common.0);
     Some((
         text,
-        odd.iter().flat_map(|(_, nodes)| nodes.clone()).collect(),
+        outliers
+            .iter()
+            .flat_map(|(_, nodes)| nodes.clone())
+            .collect(),
     ))
 }

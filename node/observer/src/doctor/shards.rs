@@ -15,25 +15,25 @@ const LAG_MAX: u64 = 16 << 20;
 /// Minimum number of primaries for a majority to remain when one fails.
 const PRIMARIES_MIN: usize = 3;
 
-pub(super) fn without_replica(picture: &ClusterView, _: Instant, findings: &mut Findings) {
+pub(super) fn without_replica(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let alive = |id: &NodeId| {
-        let failed = picture
+        let failed = cluster
             .lines
             .get(id)
             .is_some_and(|line| is(line, NodeFlags::FAIL));
-        !failed && picture.silence(*id).is_none()
+        !failed && cluster.request_error(*id).is_none()
     };
-    let bare = picture
+    let unprotected = cluster
         .owners()
-        .filter(|line| !picture.replicas(line.id).any(|id| alive(&id)));
-    let bare: Vec<NodeId> = bare.map(|line| line.id).collect();
-    if !bare.is_empty() {
+        .filter(|line| !cluster.replicas(line.id).any(|id| alive(&id)));
+    let unprotected: Vec<NodeId> = unprotected.map(|line| line.id).collect();
+    if !unprotected.is_empty() {
         findings.push(finding(
             Level::Warning,
-            &bare,
+            &unprotected,
             format!(
                 "No replica is available for failover of {}",
-                names(picture, &bare)
+                names(cluster, &unprotected)
             ),
             "Start the replica if it is down. To add one, run 'shoal create' with the addresses of \
              the cluster and of a new node, or run CLUSTER MEET and CLUSTER REPLICATE on the new \
@@ -42,19 +42,19 @@ pub(super) fn without_replica(picture: &ClusterView, _: Instant, findings: &mut 
     }
 }
 
-pub(super) fn lagging_replicas(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    for (id, line) in picture
+pub(super) fn lagging_replicas(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, line) in cluster
         .lines
         .iter()
         .filter(|(_, line)| line.primary.is_some())
     {
-        let (Some(member), Some(primary)) = (picture.members.get(id), line.primary) else {
+        let (Some(member), Some(primary)) = (cluster.members.get(id), line.primary) else {
             continue;
         };
-        let facts = member.facts.as_ref().filter(|_| !member.is_silent());
-        let (address, primary) = (picture.address(*id), picture.address(primary));
-        let lag = picture.lag(*id).filter(|lag| *lag > LAG_MAX);
-        if facts.is_some_and(|facts| facts.link_up == Some(false)) {
+        let info = member.info.as_ref().filter(|_| !member.is_unreachable());
+        let (address, primary) = (cluster.address(*id), cluster.address(primary));
+        let lag = cluster.lag(*id).filter(|lag| *lag > LAG_MAX);
+        if info.is_some_and(|info| info.link_up == Some(false)) {
             findings.push(finding(
                 Level::Warning,
                 &[*id],
@@ -64,7 +64,7 @@ pub(super) fn lagging_replicas(picture: &ClusterView, _: Instant, findings: &mut
                 format!(
                     "Check the replica's server log for the cause. '{} info replication' shows \
                      whether a full resync is in progress",
-                    cli(picture, *id)
+                    cli(cluster, *id)
                 ),
             ));
         } else if let Some(lag) = lag {
@@ -82,10 +82,10 @@ pub(super) fn lagging_replicas(picture: &ClusterView, _: Instant, findings: &mut
     }
 }
 
-pub(super) fn same_host(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    let hosts: BTreeSet<String> = picture.lines.keys().map(|id| host(picture, *id)).collect();
+pub(super) fn same_host(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let hosts: BTreeSet<String> = cluster.lines.keys().map(|id| host(cluster, *id)).collect();
     if hosts.len() < 2 {
-        let ids: Vec<NodeId> = picture.lines.keys().copied().collect();
+        let ids: Vec<NodeId> = cluster.lines.keys().copied().collect();
         if ids.len() > 1 {
             findings.push(finding(
                 Level::Note,
@@ -96,18 +96,18 @@ pub(super) fn same_host(picture: &ClusterView, _: Instant, findings: &mut Findin
         }
         return;
     }
-    let together = picture.lines.iter().filter(|(id, line)| {
-        let same = |primary| host(picture, primary) == host(picture, **id);
+    let colocated = cluster.lines.iter().filter(|(id, line)| {
+        let same = |primary| host(cluster, primary) == host(cluster, **id);
         line.primary.is_some_and(same)
     });
-    let together: Vec<NodeId> = together.map(|(id, _)| *id).collect();
-    if !together.is_empty() {
+    let colocated: Vec<NodeId> = colocated.map(|(id, _)| *id).collect();
+    if !colocated.is_empty() {
         findings.push(finding(
             Level::Warning,
-            &together,
+            &colocated,
             format!(
                 "Replicas on the same host as their primary: {}",
-                names(picture, &together)
+                names(cluster, &colocated)
             ),
             "A host failure takes down both the primary and its replica. Use CLUSTER REPLICATE to \
              assign each replica to a primary on another host",
@@ -115,8 +115,8 @@ pub(super) fn same_host(picture: &ClusterView, _: Instant, findings: &mut Findin
     }
 }
 
-pub(super) fn majority(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    let owners: Vec<NodeId> = picture.owners().map(|line| line.id).collect();
+pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    let owners: Vec<NodeId> = cluster.owners().map(|line| line.id).collect();
     if owners.is_empty() {
         return;
     }
@@ -137,7 +137,7 @@ pub(super) fn majority(picture: &ClusterView, _: Instant, findings: &mut Finding
     }
     let mut hosts: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
     for id in &owners {
-        hosts.entry(host(picture, *id)).or_default().push(*id);
+        hosts.entry(host(cluster, *id)).or_default().push(*id);
     }
     let largest = hosts.iter().max_by_key(|(_, nodes)| nodes.len());
     if let Some((host, nodes)) = largest

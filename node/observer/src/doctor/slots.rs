@@ -15,36 +15,38 @@ use crate::message::Level;
 /// without causing a warning.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(3);
 
-pub(super) fn without_owner(picture: &ClusterView, _: Instant, findings: &mut Findings) {
+pub(super) fn without_owner(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
     let mut owned = SlotSet::new();
-    for line in picture.owners() {
+    for line in cluster.owners() {
         owned.union_with(&line.slots);
     }
     if !owned.is_full() {
         let missing = SlotSet::full().difference(&owned);
-        let (count, any) = (missing.len(), picture.lines.keys().next());
-        let address = any.map(|id| picture.address(*id)).unwrap_or_default();
+        let (count, any) = (missing.len(), cluster.lines.keys().next());
+        let address = any.map(|id| cluster.address(*id)).unwrap_or_default();
         findings.push(finding(
             Level::Error,
             &[],
             format!(
                 "{} no owner: {}",
                 plural(count, "slot has", "slots have"),
-                short(&missing)
+                format_slots(&missing)
             ),
             format!("To assign the slots to primaries, run: redis-cli --cluster fix {address}"),
         ));
     }
 }
 
-pub(super) fn of_failed_primaries(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    for line in picture.owners().filter(|line| is(line, NodeFlags::FAIL)) {
-        let address = picture.address(line.id);
-        let replicas: Vec<NodeId> = picture.replicas(line.id).collect();
-        let alive = replicas.iter().find(|id| picture.silence(**id).is_none());
+pub(super) fn of_failed_primaries(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for line in cluster.owners().filter(|line| is(line, NodeFlags::FAIL)) {
+        let address = cluster.address(line.id);
+        let replicas: Vec<NodeId> = cluster.replicas(line.id).collect();
+        let alive = replicas
+            .iter()
+            .find(|id| cluster.request_error(**id).is_none());
         let advice = match alive {
             Some(replica) => {
-                let cli = cli(picture, *replica);
+                let cli = cli(cluster, *replica);
                 format!(
                     "Restart the primary. If automatic failover does not happen, '{cli} cluster \
                      info' may show the reason, and '{cli} cluster failover force' promotes the \
@@ -59,15 +61,15 @@ pub(super) fn of_failed_primaries(picture: &ClusterView, _: Instant, findings: &
             format!(
                 "{} not served because primary {address} has failed: {}",
                 plural(line.slots.len(), "slot is", "slots are"),
-                short(&line.slots)
+                format_slots(&line.slots)
             ),
             advice,
         ));
     }
 }
 
-pub(super) fn refused(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    if picture.refuses {
+pub(super) fn cluster_down(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    if cluster.is_down {
         findings.push(finding(
             Level::Error,
             &[],
@@ -79,17 +81,17 @@ pub(super) fn refused(picture: &ClusterView, _: Instant, findings: &mut Findings
     }
 }
 
-pub(super) fn open(picture: &ClusterView, _: Instant, findings: &mut Findings) {
-    for (id, member) in &picture.members {
+pub(super) fn open(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
+    for (id, member) in &cluster.members {
         let marks = member.view.iter().flat_map(|view| &view.marks);
-        let (mut leaving, mut coming) = (SlotSet::new(), SlotSet::new());
+        let (mut migrating, mut importing) = (SlotSet::new(), SlotSet::new());
         for mark in marks {
             match mark {
-                SlotMark::Migrating { slot, .. } => leaving.insert(*slot),
-                SlotMark::Importing { slot, .. } => coming.insert(*slot),
+                SlotMark::Migrating { slot, .. } => migrating.insert(*slot),
+                SlotMark::Importing { slot, .. } => importing.insert(*slot),
             };
         }
-        let address = picture.address(*id);
+        let address = cluster.address(*id);
         let fix = format!("redis-cli --cluster fix {address}");
         let finish = format!("If no resharding is in progress, finish the migration: {fix}");
         // An interrupted atomic migration (`CLUSTER MIGRATESLOTS`) can leave stale copies of keys
@@ -101,8 +103,8 @@ pub(super) fn open(picture: &ClusterView, _: Instant, findings: &mut Findings) {
              Only if a key-by-key migration was interrupted, finish it: {fix}"
         );
         for (slots, what, advice) in [
-            (leaving, "migrating", finish),
-            (coming, "importing", discard_or_finish),
+            (migrating, "migrating", finish),
+            (importing, "importing", discard_or_finish),
         ] {
             if !slots.is_empty() {
                 findings.push(finding(
@@ -110,7 +112,7 @@ pub(super) fn open(picture: &ClusterView, _: Instant, findings: &mut Findings) {
                     &[*id],
                     format!(
                         "{address} has open slots in the {what} state: {}",
-                        short(&slots)
+                        format_slots(&slots)
                     ),
                     advice,
                 ));
@@ -119,8 +121,8 @@ pub(super) fn open(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     }
 }
 
-pub(super) fn disagreement(picture: &ClusterView, now: Instant, findings: &mut Findings) {
-    if picture
+pub(super) fn disagreement(cluster: &ClusterView, now: Instant, findings: &mut Findings) {
+    if cluster
         .changed
         .is_some_and(|changed| now < changed + CONVERGENCE_TIME)
     {
@@ -128,8 +130,8 @@ pub(super) fn disagreement(picture: &ClusterView, now: Instant, findings: &mut F
     }
     // Ignore `CLUSTER NODES` replies that were fetched before the grace period ended. Such a reply
     // may predate the moment at which the node learned of the last change of owner.
-    let since = picture.changed.map(|changed| changed + CONVERGENCE_TIME);
-    let views = picture.members.iter().filter_map(|(id, member)| {
+    let since = cluster.changed.map(|changed| changed + CONVERGENCE_TIME);
+    let views = cluster.members.iter().filter_map(|(id, member)| {
         let view = member.view.as_ref()?;
         since
             .is_none_or(|since| view.at >= since)
@@ -143,16 +145,19 @@ pub(super) fn disagreement(picture: &ClusterView, now: Instant, findings: &mut F
     let Some((_, common)) = views.iter().max_by_key(|(_, owners)| count(*owners)) else {
         return;
     };
-    let odd = views.iter().filter(|(_, owners)| owners != common);
-    let odd: Vec<NodeId> = odd.map(|(id, _)| **id).collect();
-    if !odd.is_empty() {
-        let one = odd.first().map(|id| cli(picture, *id)).unwrap_or_default();
+    let outliers = views.iter().filter(|(_, owners)| owners != common);
+    let outliers: Vec<NodeId> = outliers.map(|(id, _)| **id).collect();
+    if !outliers.is_empty() {
+        let one = outliers
+            .first()
+            .map(|id| cli(cluster, *id))
+            .unwrap_or_default();
         findings.push(finding(
             Level::Warning,
-            &odd,
+            &outliers,
             format!(
                 "Slot owners or config epochs on {} differ from those on most nodes",
-                names(picture, &odd)
+                names(cluster, &outliers)
             ),
             format!(
                 "Nodes normally agree within seconds. If the difference persists, check '{one} \
@@ -163,7 +168,7 @@ pub(super) fn disagreement(picture: &ClusterView, now: Instant, findings: &mut F
 }
 
 /// Formats slots as at most four ranges.
-fn short(slots: &SlotSet) -> String {
+fn format_slots(slots: &SlotSet) -> String {
     let text = slots.to_string();
     let mut ranges = text.split(' ');
     let first = ranges.by_ref().take(4).collect::<Vec<_>>().join(" ");

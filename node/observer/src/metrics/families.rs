@@ -39,7 +39,8 @@ struct Family {
 pub(super) struct Families(BTreeMap<String, Family>);
 
 impl Families {
-    /// Adds a sample. A metric keeps the type of its first sample.
+    /// Adds a sample to the metric `name`. The metric's Prometheus type is the `kind` of its first
+    /// sample.
     pub(super) fn add(
         &mut self,
         kind: Kind,
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn add_malformed_or_repeated_samples_keeps_page_valid() {
+    fn invalid_metric_names_are_sanitized_and_duplicate_or_non_numeric_samples_dropped() {
         let mut families = Families::default();
         families.add(Kind::Gauge, "auth-req {é", &[], 1);
         families.add(Kind::Gauge, "auth_req___", &[], 2);

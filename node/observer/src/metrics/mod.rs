@@ -13,8 +13,12 @@ use families::Families;
 use families::Kind::{Counter, Gauge, Histogram, Summary};
 use series::series;
 
+#[doc(hidden)]
+#[allow(deprecated, reason = "re-exports the old name")]
+pub use crate::compat::QUESTIONS;
+
 /// The commands whose replies [`page`] expects, in this order. Error replies are allowed.
-pub const QUESTIONS: [&[&str]; 10] = [
+pub const COMMANDS: [&[&str]; 10] = [
     &["INFO", "ALL"],
     &[
         "CONFIG",
@@ -371,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn page_without_replies_reports_only_down() {
+    fn metrics_page_without_replies_contains_only_redis_up_0() {
         assert_eq!(page(0, &[]), "# TYPE redis_up gauge\nredis_up 0\n");
     }
 }

@@ -31,7 +31,8 @@ pub(super) enum Checked {
 }
 
 struct ParseResult {
-    /// The length of the valid prefix, in bytes.
+    /// The number of bytes at the start of the file that are valid. `--fix` truncates the file to
+    /// this length.
     valid_len: u64,
     /// The 1-based number of the first line after the valid prefix.
     line: u64,

@@ -90,7 +90,7 @@ async fn cause(members: &mut [Member], target: usize, by: &[usize]) -> Result<St
     ))
 }
 
-/// Compares the [`BUS_OPTIONS`] options of node `target` and the first node in `by`. Returns the name of
+/// Compares the [`BUS_OPTIONS`] of node `target` and the first node in `by`. Returns the name of
 /// the first option that differs, followed by its values on those two nodes.
 async fn difference(
     members: &mut [Member],

@@ -34,7 +34,7 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
             // Give each node a distinct config epoch to avoid epoch collisions. Ignore the error
             // from a node that already has an epoch.
             let _ = member
-                .ask(&["CLUSTER", "SET-CONFIG-EPOCH", &(index + 1).to_string()])
+                .query(&["CLUSTER", "SET-CONFIG-EPOCH", &(index + 1).to_string()])
                 .await;
         }
     }
@@ -184,7 +184,7 @@ async fn send_meets(members: &mut [Member]) -> Result<(), String> {
             }
             let (ip, port, bus_port) = (ip.to_string(), port.to_string(), bus_port.to_string());
             member
-                .ask(&["CLUSTER", "MEET", &ip, &port, &bus_port])
+                .query(&["CLUSTER", "MEET", &ip, &port, &bus_port])
                 .await?;
         }
     }
@@ -195,7 +195,7 @@ async fn replicate(members: &mut [Member], replicas: Vec<(usize, NodeId)>) -> Re
     for (replica, primary) in replicas {
         if let Some(member) = members.get_mut(replica) {
             member
-                .ask(&["CLUSTER", "REPLICATE", primary.as_str()])
+                .query(&["CLUSTER", "REPLICATE", primary.as_str()])
                 .await?;
         }
     }
@@ -218,7 +218,7 @@ async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
     }
     let mut keys = 0;
     for member in members.iter_mut() {
-        keys += member.ask(&["DBSIZE"]).await?.parse().unwrap_or(1);
+        keys += member.query(&["DBSIZE"]).await?.parse().unwrap_or(1);
     }
     let empty = members.iter().filter(|member| member.is_empty_primary());
     let all_here = members.first().map(|member| member.nodes.len()) == Some(members.len());
@@ -245,7 +245,7 @@ async fn assign_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), Str
         let part = all * (index + 1) / count - all * index / count;
         let part: SlotSet = left.by_ref().take(part).collect();
         let command = ["CLUSTER", "ADDSLOTSRANGE"];
-        member.ask_with_ranges(&command, &part, &[]).await?;
+        member.query_with_slot_ranges(&command, &part, &[]).await?;
     }
     Ok(())
 }
@@ -279,7 +279,7 @@ async fn all(
     let deadline = Instant::now() + STEP_MAX;
     for member in members {
         loop {
-            let answer = member.ask(args).await;
+            let answer = member.query(args).await;
             if answer.as_ref().is_ok_and(|text| is_met(&Info::new(text))) {
                 break;
             }

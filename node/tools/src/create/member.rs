@@ -55,14 +55,19 @@ impl Member {
                 return Err(with_address(&failure));
             }
         };
-        let id = client.ask(&["CLUSTER", "MYID"]).await.map_err(|failure| {
-            let disabled = failure.to_string().contains("cluster support disabled");
-            if disabled {
-                with_address(&"cluster mode is disabled: start the node with 'cluster-enabled yes'")
-            } else {
-                with_address(&failure)
-            }
-        })?;
+        let id = client
+            .query(&["CLUSTER", "MYID"])
+            .await
+            .map_err(|failure| {
+                let disabled = failure.to_string().contains("cluster support disabled");
+                if disabled {
+                    with_address(
+                        &"cluster mode is disabled: start the node with 'cluster-enabled yes'",
+                    )
+                } else {
+                    with_address(&failure)
+                }
+            })?;
         let id = NodeId::parse(id.as_bytes()).map_err(|error| with_address(&error))?;
         let ip = client
             .peer_ip()
@@ -82,25 +87,25 @@ impl Member {
 
     /// Updates `nodes` from `CLUSTER NODES`.
     pub(super) async fn refresh_view(&mut self) -> Result<(), String> {
-        let text = self.ask(&["CLUSTER", "NODES"]).await?;
+        let text = self.query(&["CLUSTER", "NODES"]).await?;
         self.nodes = parse_nodes(&text)
             .map_err(|error| format!("{}: CLUSTER NODES, {error}", self.address))?;
         Ok(())
     }
 
     /// Sends a command and returns its reply as text. Reconnects and retries once if disconnected.
-    pub(crate) async fn ask(&mut self, args: &[&str]) -> Result<String, String> {
-        let frame = self.ask_frame(args).await?;
+    pub(crate) async fn query(&mut self, args: &[&str]) -> Result<String, String> {
+        let frame = self.query_frame(args).await?;
         Ok(text_of(&frame))
     }
 
-    /// Like [`Self::ask`], but returns the reply as a frame.
-    pub(crate) async fn ask_frame(&mut self, args: &[&str]) -> Result<Frame, String> {
-        let mut result = async { self.client()?.ask_frame(args).await }.await;
+    /// Like [`Self::query`], but returns the reply as a frame.
+    pub(crate) async fn query_frame(&mut self, args: &[&str]) -> Result<Frame, String> {
+        let mut result = async { self.client()?.query_frame(args).await }.await;
         if let Err(Failure::Unreachable(_)) = result {
             self.client = None;
             result = match Client::connect(&self.access, &self.address).await {
-                Ok(client) => self.client.insert(client).ask_frame(args).await,
+                Ok(client) => self.client.insert(client).query_frame(args).await,
                 Err(failure) => Err(failure),
             };
         }
@@ -111,17 +116,21 @@ impl Member {
     /// ACL user without permission for `SELECT` can still work with database 0.
     pub(crate) async fn select(&mut self, db: &str) -> Result<(), String> {
         if db != "0" || self.has_selected {
-            self.ask(&["SELECT", db]).await?;
+            self.query(&["SELECT", db]).await?;
             self.has_selected = true;
         }
         Ok(())
     }
 
-    /// Selects database `db` and runs a command in it. Unlike [`Self::ask_frame`], does not retry
+    /// Selects database `db` and runs a command in it. Unlike [`Self::query_frame`], does not retry
     /// the command on a new connection, which would use database 0.
-    pub(crate) async fn ask_in(&mut self, db: &str, args: &[&str]) -> Result<Frame, String> {
+    pub(crate) async fn query_in_database(
+        &mut self,
+        db: &str,
+        args: &[&str],
+    ) -> Result<Frame, String> {
         self.select(db).await?;
-        let result = async { self.client()?.ask_frame(args).await }.await;
+        let result = async { self.client()?.query_frame(args).await }.await;
         result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
     }
 
@@ -135,7 +144,7 @@ impl Member {
 
     /// Sends `command` with the first and last slot of each range in `slots` appended as arguments,
     /// followed by the arguments in `suffix`.
-    pub(crate) async fn ask_with_ranges(
+    pub(crate) async fn query_with_slot_ranges(
         &mut self,
         command: &[&str],
         slots: &SlotSet,
@@ -144,7 +153,7 @@ impl Member {
         let bounds = slots.ranges().flat_map(|it| [*it.start(), *it.end()]);
         let bounds: Vec<String> = bounds.map(|slot| slot.to_string()).collect();
         let bounds: Vec<&str> = bounds.iter().map(String::as_str).collect();
-        self.ask(&[command, &bounds, suffix].concat()).await
+        self.query(&[command, &bounds, suffix].concat()).await
     }
 
     fn client(&mut self) -> Result<&mut Client, Failure> {
@@ -155,7 +164,7 @@ impl Member {
     /// Returns the value of a configuration option, or `None` if it cannot be read.
     pub(super) async fn option(&mut self, name: &str) -> Option<String> {
         let client = self.client.as_mut()?;
-        let frame = client.ask_frame(&["CONFIG", "GET", name]).await.ok()?;
+        let frame = client.query_frame(&["CONFIG", "GET", name]).await.ok()?;
         field(&frame, name).map(text_of)
     }
 
@@ -215,6 +224,6 @@ impl Member {
 
 async fn connect_and_ping(access: &Access, address: &Address) -> Result<Client, Failure> {
     let mut client = Client::connect(access, address).await?;
-    client.ask(&["PING"]).await?;
+    client.query(&["PING"]).await?;
     Ok(client)
 }

@@ -126,7 +126,7 @@ fn check_addresses(members: &[Member]) -> Result<(), String> {
 /// those keys, and as a primary it might not own their slots.
 async fn expect_empty(members: &mut [Member]) -> Result<(), String> {
     for member in members.iter_mut().filter(|member| member.is_alone()) {
-        let keys = member.ask(&["DBSIZE"]).await?;
+        let keys = member.query(&["DBSIZE"]).await?;
         if keys != "0" {
             return Err(format!(
                 "{} is not empty (DBSIZE is {keys}), and only empty nodes can be added. Run \

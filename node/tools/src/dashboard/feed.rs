@@ -128,7 +128,7 @@ impl FeedTask {
             Request::Subscribe { since, reply } => {
                 let live = self.subscribers.subscribe();
                 let mut before = self.history.since(since);
-                let now = self.watcher.observer().picture(self.watcher.now());
+                let now = self.watcher.observer().current_state(self.watcher.now());
                 before.extend(now.iter().filter_map(|message| self.entry(message)));
                 // The subscriber may have disconnected already.
                 let _ = reply.send(Subscription { before, live });
@@ -138,7 +138,7 @@ impl FeedTask {
             }
             Request::Publish(event) => {
                 self.publish(Message::Event(event));
-                self.watcher.look_closely();
+                self.watcher.boost_polling();
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The maximum age of a message, in milliseconds.
+/// The age in milliseconds above which a message is evicted from the history.
 const AGE_MAX: u64 = 10 * 60 * 1000;
 const BYTES_MAX: usize = 8 << 20;
 

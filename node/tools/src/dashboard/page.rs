@@ -26,7 +26,8 @@ const SCRIPT: &str = concat!(
     include_str!("page/page.js"),
 );
 
-/// The HTML before and after the `{data}` placeholder.
+/// The dashboard's HTML, split at the `{data}` placeholder, where the access token or a recorded
+/// simulation is inserted.
 static DOCUMENT: LazyLock<(String, String)> = LazyLock::new(|| {
     let document = TEMPLATE.replacen("{policy}", &POLICY, 1);
     let document = document.replacen("{style}", STYLE, 1);
@@ -45,7 +46,8 @@ pub(crate) static POLICY: LazyLock<String> = LazyLock::new(|| {
     )
 });
 
-/// Returns the page for a live cluster, which sends the alphanumeric `token` with every request.
+/// Returns the HTML of the dashboard for a live cluster. The page embeds `token`, which must be
+/// alphanumeric, and sends it with every request.
 pub(crate) fn live(token: &str) -> String {
     let (before, after) = &*DOCUMENT;
     format!("{before}<meta name=\"shoal-token\" content=\"{token}\">{after}")

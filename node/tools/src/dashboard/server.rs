@@ -20,7 +20,7 @@ use futures_util::stream::{self, Stream, StreamExt};
 use shoal_platform::http;
 use tokio::net::TcpListener;
 
-use super::act::{Act, Operator};
+use super::act::{Action, ActionRunner};
 use super::feed::Feed;
 use super::guard::{Guard, has_type};
 use super::{page, simulation};
@@ -29,7 +29,7 @@ use crate::remote::{Access, Address, Watcher};
 struct Site {
     guard: Guard,
     feed: Feed,
-    operator: Operator,
+    runner: ActionRunner,
 }
 
 type Shared = State<Arc<Site>>;
@@ -60,11 +60,11 @@ impl Dashboard {
         let listener = result.map_err(|error| format!("cannot listen on {address}: {error}"))?;
         let guard = Guard::new(address.ip(), access.has_credentials())?;
         let feed = Feed::start(Watcher::new(access.clone(), &nodes));
-        let operator = Operator::new(access, nodes, feed.clone());
+        let runner = ActionRunner::new(access, nodes, feed.clone());
         let site = Arc::new(Site {
             guard,
             feed,
-            operator,
+            runner,
         });
         Ok(Self { listener, site })
     }
@@ -133,7 +133,8 @@ async fn stream_feed(State(site): Shared, headers: HeaderMap) -> Response {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
     let live = stream::unfold(subscription.live, async |mut live| {
-        // End the stream of a lagging subscriber. The browser then reconnects.
+        // If the browser has fallen so far behind that it missed messages, end the stream. The
+        // browser then reconnects and catches up from the history.
         let entry = live.recv().await.ok()?;
         Some((entry, live))
     });
@@ -156,11 +157,11 @@ async fn act(State(site): Shared, headers: HeaderMap, body: Bytes) -> Response {
     if !has_type(&headers, "application/json") {
         return StatusCode::UNSUPPORTED_MEDIA_TYPE.into_response();
     }
-    let act: Act = match serde_json::from_slice(&body) {
+    let act: Action = match serde_json::from_slice(&body) {
         Ok(act) => act,
         Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
     };
-    match site.operator.act(act).await {
+    match site.runner.act(act).await {
         Ok(text) => json(&serde_json::json!({ "text": text })),
         Err(why) => (StatusCode::CONFLICT, why).into_response(),
     }

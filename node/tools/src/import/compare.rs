@@ -8,9 +8,9 @@ use shoal_resp::{Frame, write_command};
 use super::budget::Budget;
 use super::entry::{Databases, Entry, now_ms};
 use super::plan::Existing;
-use super::report::{Refusals, speed};
+use super::report::{CopyErrors, speed};
 use super::source::Source;
-use super::{Import, Tally};
+use super::{Import, PassStats};
 use crate::terminal::{plural, print};
 
 /// The number of comparisons after which an import that still finds differences fails.
@@ -22,24 +22,24 @@ const TTL_SLACK_MS: i64 = 2000;
 impl Import {
     /// Compares the target with the source and copies the differing keys. Repeats until a pass
     /// finds nothing to copy, at most [`ROUNDS`] times. Returns the counters of the last pass.
-    pub(super) async fn converge(&mut self, source: &mut Source) -> Result<Tally, String> {
+    pub(super) async fn converge(&mut self, source: &mut Source) -> Result<PassStats, String> {
         let only_db0 = self.databases == Databases::Skip;
         source.rewind(only_db0).await?;
-        let mut tally = Tally::default();
+        let mut stats = PassStats::default();
         for _ in 0..ROUNDS {
-            tally = self.compare(source).await?;
+            stats = self.compare(source).await?;
             self.check_evictions().await?;
-            tally.resharded = !source.rewind(only_db0).await?;
-            if tally.written == 0 && !tally.resharded {
+            stats.resharded = !source.rewind(only_db0).await?;
+            if stats.written == 0 && !stats.resharded {
                 break;
             }
         }
-        Ok(tally)
+        Ok(stats)
     }
 
     /// Returns an error message for each reason why the import is incomplete, given the counters of
     /// the `last` comparison pass.
-    pub(super) fn failures(&self, last: &Tally) -> Vec<String> {
+    pub(super) fn failures(&self, last: &PassStats) -> Vec<String> {
         let mut failures: Vec<String> = self.refused.report().into_iter().collect();
         if last.written > 0 {
             failures.push(format!(
@@ -65,11 +65,11 @@ impl Import {
         failures
     }
 
-    async fn compare(&mut self, source: &mut Source) -> Result<Tally, String> {
-        let (began, mut equal, mut tally) = (Instant::now(), 0, Tally::default());
+    async fn compare(&mut self, source: &mut Source) -> Result<PassStats, String> {
+        let (began, mut equal, mut stats) = (Instant::now(), 0, PassStats::default());
         // Clear the list of keys that could not be copied. This pass retries all of them, so they
         // would otherwise be counted twice.
-        self.refused = Refusals::default();
+        self.refused = CopyErrors::default();
         let bar = self.begin_pass("comparing", source)?;
         let budget = self.target.budget().await?;
         let mut batch = source.next().await?;
@@ -79,26 +79,26 @@ impl Import {
                 tokio::join!(source.next(), self.differing(&current.entries, budget));
             let differing = differing?;
             equal += (current.entries.len() - differing.len()) as u64;
-            self.store(differing, &mut tally).await?;
+            self.store(differing, &mut stats).await?;
             self.refused.extend(current.refused);
             bar.inc(current.read);
             batch = next?;
         }
         bar.finish_and_clear();
         print(&speed("verified", equal, began.elapsed()));
-        if tally.written > 0 {
+        if stats.written > 0 {
             print(&format!(
                 "Copied {} that differed from the source",
-                plural(tally.written, "key", "keys")
+                plural(stats.written, "key", "keys")
             ));
         }
-        if tally.taken + tally.shadowed > 0 {
+        if stats.taken + stats.shadowed > 0 {
             print(&format!(
                 "Skipped {} whose name is already used in the cluster for a different value",
-                plural(tally.taken + tally.shadowed, "key", "keys")
+                plural(stats.taken + stats.shadowed, "key", "keys")
             ));
         }
-        Ok(tally)
+        Ok(stats)
     }
 
     /// Returns the entries that the target lacks or has with another value or TTL.
@@ -113,7 +113,7 @@ impl Import {
         let mut sizes = vec![0; entries.len()];
         if budget.free.is_some() {
             let replies = self
-                .ask(entries, 1, |_, key, out| Budget::measure(key, out))
+                .query(entries, 1, |_, key, out| Budget::measure(key, out))
                 .await?;
             sizes = replies
                 .iter()
@@ -129,7 +129,7 @@ impl Import {
             let count = budget.fitting(sizes.iter().copied());
             sizes.drain(..count);
             let pipeline = entries.split_off(..count).unwrap_or_default();
-            let replies = self.ask(pipeline, 2, write).await?;
+            let replies = self.query(pipeline, 2, write).await?;
             let pairs = pipeline.iter().zip(&replies);
             let found = pairs.filter(|(entry, reply)| !target_has_entry(entry, reply));
             differing.extend(found.map(|(entry, _)| entry.clone()));

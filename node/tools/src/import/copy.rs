@@ -10,8 +10,8 @@ use super::entry::{Databases, Entry};
 use super::journal::Journal;
 use super::plan::{Existing, check_fit};
 use super::report::{bar, speed};
-use super::source::{Batch, Position, Source, refusal};
-use super::{Import, Options, Tally, functions};
+use super::source::{Batch, Position, Source, key_error};
+use super::{Import, Options, PassStats, functions};
 use crate::terminal::{plural, print};
 
 /// The interval between checks for evictions in the target while keys are copied.
@@ -41,7 +41,7 @@ impl Import {
             None => journal.record(Position::Start)?,
         }
         let (began, before) = (Instant::now(), journal.copied);
-        let (mut tally, mut checked) = (Tally::default(), began);
+        let (mut stats, mut checked) = (PassStats::default(), began);
         bar.set_position(before);
         let mut batch = source.next().await?;
         while let Some(Batch {
@@ -53,9 +53,9 @@ impl Import {
         {
             self.record_names(&entries);
             // Read the next batch while this one is written.
-            let (next, stored) = tokio::join!(source.next(), self.store(entries, &mut tally));
+            let (next, stored) = tokio::join!(source.next(), self.store(entries, &mut stats));
             stored?;
-            journal.copied = before + tally.written;
+            journal.copied = before + stats.written;
             journal.record(position)?;
             bar.inc(read);
             if checked.elapsed() >= EVICTION_CHECK {
@@ -67,7 +67,7 @@ impl Import {
         journal.record(Position::End)?;
         bar.finish_and_clear();
         self.check_evictions().await?;
-        print(&speed("copied", tally.written, began.elapsed()));
+        print(&speed("copied", stats.written, began.elapsed()));
         Ok(())
     }
 
@@ -108,18 +108,18 @@ impl Import {
     pub(super) async fn store(
         &mut self,
         mut entries: Vec<Entry>,
-        tally: &mut Tally,
+        stats: &mut PassStats,
     ) -> Result<(), String> {
         if let Some(names) = &self.names {
             let before = entries.len();
             entries.retain(|entry| !names.is_shadowed(entry));
-            tally.shadowed += (before - entries.len()) as u64;
+            stats.shadowed += (before - entries.len()) as u64;
         }
         // Redis and Valkey serialize hash field TTLs differently, and one cluster may contain both
         // servers. If a node rejects a hash with field TTLs, retry in Valkey's format. Shoal
         // accepts either format.
         let mut for_valkey = Vec::new();
-        for (entry, error) in self.restore(entries, tally).await? {
+        for (entry, error) in self.restore(entries, stats).await? {
             let version = Family::Valkey.version_with_timed_fields();
             let converted = dump::family(&entry.payload)
                 .and_then(|_| dump::for_version(&entry.payload, version).ok())
@@ -128,13 +128,13 @@ impl Import {
                 Some(payload) => for_valkey.push(Entry { payload, ..entry }),
                 None => self
                     .refused
-                    .extend([refusal(entry.database, &entry.key, &error)]),
+                    .extend([key_error(entry.database, &entry.key, &error)]),
             }
         }
-        for (entry, error) in self.restore(for_valkey, tally).await? {
+        for (entry, error) in self.restore(for_valkey, stats).await? {
             let why = format!("{error} (hash field TTLs need Redis 7.4, Valkey 9 or Shoal)");
             self.refused
-                .extend([refusal(entry.database, &entry.key, &why)]);
+                .extend([key_error(entry.database, &entry.key, &why)]);
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ impl Import {
     async fn restore(
         &mut self,
         entries: Vec<Entry>,
-        tally: &mut Tally,
+        stats: &mut PassStats,
     ) -> Result<Vec<(Entry, String)>, String> {
         let alive = entries.into_iter().filter_map(|entry| {
             let left = entry.time_to_live()?;
@@ -162,13 +162,13 @@ impl Import {
                 write_command(out, args.get(..count).unwrap_or_default());
             }
         };
-        let replies = self.ask(&entries, 1, write).await?;
+        let replies = self.query(&entries, 1, write).await?;
         let mut rejected = Vec::new();
         for (entry, reply) in entries.into_iter().zip(replies) {
             let error = reply.iter().find_map(Frame::as_error);
             match error.map(String::from_utf8_lossy) {
-                None => tally.written += 1,
-                Some(error) if error.starts_with("BUSYKEY") => tally.taken += 1,
+                None => stats.written += 1,
+                Some(error) if error.starts_with("BUSYKEY") => stats.taken += 1,
                 Some(error) if error.starts_with("OOM") => {
                     return Err(format!(
                         "The cluster is out of memory. Raise its maxmemory, then run the same \
@@ -186,7 +186,7 @@ impl Import {
     /// `write` appends the commands, given the entry's index and its key name in the target. If the
     /// import keeps database numbers and the target has several databases, each group of commands
     /// starts with an additional `SELECT`, and each group of replies with its reply.
-    pub(super) async fn ask(
+    pub(super) async fn query(
         &mut self,
         entries: &[Entry],
         width: usize,
@@ -208,7 +208,7 @@ impl Import {
             write(index, key, out);
         };
         self.target
-            .ask(&keys, width + usize::from(selects), write)
+            .query(&keys, width + usize::from(selects), write)
             .await
     }
 

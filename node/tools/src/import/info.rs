@@ -21,7 +21,7 @@ pub(super) fn predates_functions(info: &Info) -> bool {
 
 /// Returns an error message if the server may not have its whole dataset, because it is still
 /// loading or is a replica that is not in sync.
-pub(super) fn incompleteness(info: &Info) -> Option<&'static str> {
+pub(super) fn incomplete_data_error(info: &Info) -> Option<&'static str> {
     if info.get("loading") == Some("1") {
         return Some("is still loading its data. Run the command again when it has finished");
     }
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn loading_server_or_unsynced_replica_is_reported_as_having_incomplete_data() {
-        let incomplete = |line| incompleteness(&info(&[line])).is_some();
+        let incomplete = |line| incomplete_data_error(&info(&[line])).is_some();
         assert!(incomplete("loading:1") && incomplete("master_link_status:down"));
         assert!(!incomplete("loading:0") && !incomplete("master_link_status:up"));
     }

@@ -12,8 +12,8 @@ use super::source::Position;
 /// The minimum interval between saves while keys are being copied.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The state file of an import. Its three lines hold the saved options ([`SavedOptions`]), the number of
-/// keys copied, and the position in the source from which to resume.
+/// The state file of an import. Its three lines hold the [`SavedOptions`], the number of keys
+/// copied, and the position in the source from which to resume.
 pub(super) struct Journal {
     path: PathBuf,
     pub(super) rules: SavedOptions,

@@ -30,7 +30,7 @@ use entry::Databases;
 use journal::Journal;
 use names::MergedNames;
 use plan::{Existing, plan};
-use report::Refusals;
+use report::CopyErrors;
 use source::{Position, Source};
 use target::Target;
 
@@ -109,7 +109,7 @@ async fn import(options: &Options) -> Result<(), String> {
         databases,
         existing,
         names: None,
-        refused: Refusals::default(),
+        refused: CopyErrors::default(),
     };
     let evicted_before = source.evicted_keys();
     import.check_evictions().await?;
@@ -146,7 +146,7 @@ async fn import(options: &Options) -> Result<(), String> {
 
 /// The counters of one copy or comparison pass over the source.
 #[derive(Debug, Default)]
-struct Tally {
+struct PassStats {
     written: u64,
     /// Keys not written because they already exist in the target.
     taken: u64,
@@ -164,5 +164,5 @@ struct Import {
     existing: Existing,
     /// The key names seen so far; `None` unless several databases are merged.
     names: Option<MergedNames>,
-    refused: Refusals,
+    refused: CopyErrors,
 }

@@ -30,7 +30,7 @@ impl MergedNames {
         }
     }
 
-    /// Returns whether a lower database has a key of the same name.
+    /// Returns whether a lower-numbered source database has a key with the same name as `entry`.
     pub(super) fn is_shadowed(&self, entry: &Entry) -> bool {
         let lowest = self.lowest.get(&self.hash(entry));
         lowest.is_some_and(|lowest| *lowest < entry.database)

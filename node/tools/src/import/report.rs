@@ -11,17 +11,17 @@ const LISTED_MAX: usize = 10;
 
 /// The keys and libraries that cannot be copied: their number, and the first few with the reason.
 #[derive(Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct CopyErrors {
     count: usize,
     listed: Vec<String>,
 }
 
-impl Refusals {
-    pub(super) fn extend(&mut self, refusals: impl IntoIterator<Item = String>) {
-        for refusal in refusals {
+impl CopyErrors {
+    pub(super) fn extend(&mut self, errors: impl IntoIterator<Item = String>) {
+        for key_error in errors {
             self.count += 1;
             if self.listed.len() < LISTED_MAX {
-                self.listed.push(refusal);
+                self.listed.push(key_error);
             }
         }
     }

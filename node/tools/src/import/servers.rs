@@ -11,8 +11,8 @@ use shoal_slots::{Slot, SlotMap};
 use super::budget::Budget;
 use super::entry::Entry;
 use super::functions;
-use super::info::{evicted_keys, free_memory, incompleteness, predates_functions};
-use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, refusal};
+use super::info::{evicted_keys, free_memory, incomplete_data_error, predates_functions};
+use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, key_error};
 use super::target::{connect, connect_seed, slot_map};
 use crate::remote::{Access, Address, Client, Failure};
 
@@ -77,9 +77,9 @@ impl Servers {
             let mut client = connect(&access, &node).await?;
             let with_context = |failure: Failure| format!("{node}: {failure}");
             let info = client.info(&["INFO"]).await.map_err(with_context)?;
-            let mut reason = incompleteness(&info);
+            let mut reason = incomplete_data_error(&info);
             if is_cluster && reason.is_none() {
-                reason = cluster_incompleteness(&mut client).await;
+                reason = incomplete_cluster_error(&mut client).await;
             }
             if let Some(reason) = reason {
                 return Err(format!("The source {node} {reason}"));
@@ -107,7 +107,7 @@ impl Servers {
         Slot::all().all(|slot| self.slots.primary(slot) == earlier.slots.primary(slot))
     }
 
-    /// Returns the number of keys that the servers had evicted when they were opened.
+    /// Returns the sum of the source servers' `evicted_keys` counters, as read by [`Self::open`].
     pub(super) fn evicted_keys(&self) -> u64 {
         self.nodes.iter().map(|(_, info)| evicted_keys(info)).sum()
     }
@@ -161,7 +161,7 @@ impl Servers {
                     if source_db.database != 0 {
                         let database = source_db.database.to_string();
                         client
-                            .ask(&["SELECT", &database])
+                            .query(&["SELECT", &database])
                             .await
                             .map_err(with_context)?;
                     }
@@ -199,7 +199,7 @@ impl Servers {
                 continue;
             }
             let mut client = connect(&self.access, node).await?;
-            let reply = client.ask_frame(&functions::LIST).await;
+            let reply = client.query_frame(&functions::LIST).await;
             let reply = reply.map_err(|failure| format!("FUNCTION LIST on {node}: {failure}"))?;
             let list = functions::parse_list(&reply);
             let list = list.ok_or_else(|| format!("FUNCTION LIST on {node}: unexpected reply"))?;
@@ -217,14 +217,17 @@ impl Servers {
 /// cluster is down or a slot is migrating.
 ///
 /// The check is skipped if the server denies `CLUSTER INFO` or `CLUSTER NODES`.
-async fn cluster_incompleteness(client: &mut Client) -> Option<&'static str> {
+async fn incomplete_cluster_error(client: &mut Client) -> Option<&'static str> {
     let state = client.info(&["CLUSTER", "INFO"]).await.unwrap_or_default();
     if state.get("cluster_state") == Some("fail") {
         return Some("reports that its cluster is down. Run the command again when it is up");
     }
     // Search the raw reply for the marker of a migrating slot, so that the check also works on
     // lines that the `CLUSTER NODES` parser would reject.
-    let nodes = client.ask(&["CLUSTER", "NODES"]).await.unwrap_or_default();
+    let nodes = client
+        .query(&["CLUSTER", "NODES"])
+        .await
+        .unwrap_or_default();
     nodes
         .contains("->-")
         .then_some("is migrating a slot. Finish the migration, then run the command again")
@@ -302,10 +305,11 @@ impl SourceDatabase {
         let read = keys.len();
         for (key, frames) in keys.into_iter().zip(frames.chunks(2)) {
             let (payload, expires) = match frames {
-                // The key has expired or was deleted, perhaps between the two replies.
+                // Skip a key that has expired or was deleted since `SCAN`, possibly between `PTTL`
+                // and `DUMP`.
                 [_, Frame::Null] | [Frame::Integer(-2), _] => continue,
                 [_, Frame::Bulk(payload)] if payload.len() > PAYLOAD_MAX => {
-                    refused.push(refusal(self.database, &key, TOO_LONG));
+                    refused.push(key_error(self.database, &key, TOO_LONG));
                     continue;
                 }
                 [Frame::Integer(expires), Frame::Bulk(payload)] => (payload, *expires),
@@ -327,7 +331,7 @@ impl SourceDatabase {
                     key,
                     expires: Entry::expires_in(expires),
                 }),
-                Err(error) => refused.push(refusal(self.database, &key, &error.to_string())),
+                Err(error) => refused.push(key_error(self.database, &key, &error.to_string())),
             }
         }
         // Save the cursor that returned these keys, not the next cursor. The same `SCAN` call may

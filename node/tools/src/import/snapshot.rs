@@ -9,7 +9,7 @@ use bytes::Bytes;
 use shoal_rdb::{Attributes, Item, Limits, Reader, Value, dump};
 
 use super::entry::Entry;
-use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, refusal};
+use super::source::{Batch, PAYLOAD_MAX, Position, TOO_LONG, VERSION, key_error};
 
 /// The maximum number of keys in a batch.
 const KEYS: usize = 1000;
@@ -110,7 +110,7 @@ impl Snapshot {
             let payload = dump::write(VERSION, false, |writer| writer.value(&value));
             bytes += payload.len();
             if payload.len() > PAYLOAD_MAX {
-                refused.push(refusal(database, &key, TOO_LONG));
+                refused.push(key_error(database, &key, TOO_LONG));
                 continue;
             }
             entries.push(Entry {
@@ -186,7 +186,7 @@ impl Items {
                 Some(Item::LeftOut { key, why }) => {
                     let key = key.unwrap_or_default();
                     self.unsupported
-                        .push(refusal(database, &key, &why.to_string()));
+                        .push(key_error(database, &key, &why.to_string()));
                 }
                 Some(Item::Function(code)) => self.functions.push(code),
                 Some(Item::Eof(_)) => self.ended = true,

@@ -82,7 +82,7 @@ impl FromStr for Position {
 }
 
 /// Formats the error message for a key that cannot be copied.
-pub(super) fn refusal(database: u32, key: &[u8], why: &str) -> String {
+pub(super) fn key_error(database: u32, key: &[u8], why: &str) -> String {
     let key: String = key.iter().take(100).copied().map(char::from).collect();
     format!("key '{}' in database {database}: {why}", key.escape_debug())
 }

@@ -73,7 +73,7 @@ impl Target {
         addresses.insert(0, self.seed.clone());
         let mut reason = String::new();
         for address in addresses {
-            match self.ask_slots(&address).await {
+            match self.query_slots(&address).await {
                 Ok(map) => {
                     self.map = map;
                     return Ok(());
@@ -84,7 +84,7 @@ impl Target {
         Err(reason)
     }
 
-    async fn ask_slots(&self, address: &Address) -> Result<SlotMap, String> {
+    async fn query_slots(&self, address: &Address) -> Result<SlotMap, String> {
         let client = Client::connect(&self.access, address).await;
         let mut client = client.map_err(|failure| failure.to_string())?;
         slot_map(&mut client, &self.access, address).await
@@ -96,7 +96,7 @@ impl Target {
     ///
     /// # Errors
     /// Fails if no key succeeds for [`RETRY_TIMEOUT`].
-    pub(super) async fn ask(
+    pub(super) async fn query(
         &mut self,
         keys: &[&[u8]],
         width: usize,
@@ -265,7 +265,7 @@ pub(super) async fn slot_map(
     access: &Access,
     node: &Address,
 ) -> Result<SlotMap, String> {
-    let reply = client.ask_frame(&["CLUSTER", "SLOTS"]).await;
+    let reply = client.query_frame(&["CLUSTER", "SLOTS"]).await;
     let reply = reply.map_err(|failure| failure.to_string())?;
     let topology = parse_slots(&reply).map_err(|error| error.to_string())?;
     let tls = access.has_tls();

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parse_accepts_valid_commands_and_rejects_other_lines() {
+    fn console_input_parser_accepts_valid_commands_and_rejects_other_lines() {
         for (line, command) in [
             ("\n", Some(UserCommand::Show)),
             ("k\n", Some(UserCommand::Kill(None))),

@@ -37,8 +37,8 @@ pub(crate) struct Options {
     /// [default: the first free of 7000, 7100, ...].
     #[arg(long)]
     base_port: Option<u16>,
-    /// Milliseconds of silence after which a node is suspected [default: 2000, or the value saved
-    /// by CONFIG REWRITE].
+    /// Node timeout in milliseconds, after which an unreachable node is suspected down [default:
+    /// 2000, or the value saved by CONFIG REWRITE].
     #[arg(long)]
     node_timeout: Option<u32>,
     /// Directory for the nodes' files. An existing cluster in it is restarted.

@@ -82,7 +82,7 @@ impl Nodes {
     pub(super) async fn view(&mut self) -> Vec<NodeLine> {
         for (index, node) in self.0.iter_mut().enumerate() {
             if node.state == State::Running
-                && let Ok(text) = node.ask(&["CLUSTER", "NODES"]).await
+                && let Ok(text) = node.query(&["CLUSTER", "NODES"]).await
                 && let Ok(view) = parse_nodes(&text)
             {
                 self.0.rotate_left(index);
@@ -137,7 +137,7 @@ fn spawn(args: &[String]) -> Result<Child, String> {
 
 impl Node {
     /// Sends a command and returns its reply as text, connecting first if necessary.
-    pub(crate) async fn ask(&mut self, args: &[&str]) -> Result<String, String> {
+    pub(crate) async fn query(&mut self, args: &[&str]) -> Result<String, String> {
         let port = self.port;
         let describe = |why| format!("{} failed on node {port}: {why}", args.join(" "));
         let mut client = match self.client.take() {
@@ -146,14 +146,14 @@ impl Node {
                 .await
                 .map_err(describe)?,
         };
-        let answer = client.ask(args).await.map_err(describe)?;
+        let answer = client.query(args).await.map_err(describe)?;
         self.client = Some(client);
         Ok(answer)
     }
 
     /// Returns one section of `INFO`, or no fields if the node does not answer.
     pub(super) async fn info(&mut self, section: &str) -> Info {
-        Info::new(self.ask(&["INFO", section]).await.unwrap_or_default())
+        Info::new(self.query(&["INFO", section]).await.unwrap_or_default())
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -191,7 +191,7 @@ impl Node {
 
     /// Starts a graceful shutdown in which a replica is promoted first.
     pub(super) async fn shut_down_with_failover(&mut self) -> Result<(), String> {
-        self.ask(&["CONFIG", "SET", "shutdown-on-sigterm", "failover"])
+        self.query(&["CONFIG", "SET", "shutdown-on-sigterm", "failover"])
             .await?;
         self.signal(Signal::TERM);
         Ok(())

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use socket2::{Domain, Socket, Type};
 
-/// The first port, unless it is in use. On macOS the AirPlay receiver listens on it.
+/// The default port of the first node. If this port is in use, as it is by the AirPlay receiver on
+/// macOS, a higher base port is chosen.
 pub(super) const DEFAULT_BASE: u16 = 7000;
 /// Distance between a node's client port and its bus port.
 const BUS_OFFSET: u16 = 10_000;

@@ -139,7 +139,7 @@ impl Watch {
             // Probe with `TYPE`, because it modifies nothing and does not update the key's LRU or
             // LFU data.
             if let Some(node) = owner.and_then(|port| nodes.running(port))
-                && node.ask(&["TYPE", &lost.key]).await.is_ok()
+                && node.query(&["TYPE", &lost.key]).await.is_ok()
             {
                 self.report(&lost.recovery_message());
             } else if took > TAKEOVER_MAX {
@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_in_finds_short_key_for_slot() {
+    fn probe_key_is_short_and_hashes_to_requested_slot() {
         for slot in [0, 5461, 16383] {
             let slot = Slot::new(slot).unwrap();
             let key = key_in(slot);

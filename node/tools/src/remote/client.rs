@@ -84,7 +84,7 @@ impl Client {
                 Some(user) => vec!["AUTH", user, password],
                 None => vec!["AUTH", password],
             };
-            match client.ask(&args).await {
+            match client.query(&args).await {
                 // Ignore the error from a server that requires no password.
                 Err(Failure::Refused(text)) if text.contains("without any password") => {}
                 answer => drop(answer?),
@@ -99,18 +99,18 @@ impl Client {
     }
 
     /// Sends a command and reads its reply as text; an error reply is an error.
-    pub(crate) async fn ask(&mut self, args: &[&str]) -> Result<String, Failure> {
-        let frame = self.ask_frame(args).await?;
+    pub(crate) async fn query(&mut self, args: &[&str]) -> Result<String, Failure> {
+        let frame = self.query_frame(args).await?;
         Ok(text_of(&frame))
     }
 
     /// Sends `INFO` or `CLUSTER INFO`, and parses the reply.
     pub(crate) async fn info(&mut self, args: &[&str]) -> Result<Info, Failure> {
-        self.ask(args).await.map(Info::new)
+        self.query(args).await.map(Info::new)
     }
 
     /// Sends a command and returns its reply; an error reply is an error.
-    pub(crate) async fn ask_frame(&mut self, args: &[&str]) -> Result<Frame, Failure> {
+    pub(crate) async fn query_frame(&mut self, args: &[&str]) -> Result<Frame, Failure> {
         let frames = timeout(REPLY_TIMEOUT, self.exchange(&encode(args), 1)).await??;
         let frame = frames.into_iter().next().unwrap_or(Frame::Null);
         Failure::check(&frame).map(|()| frame)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
-use shoal_observer::{Answer, CLIENT_NAME, Message, Nodes, Observer, Question};
+use shoal_observer::{CLIENT_NAME, Message, Nodes, Observer, Request, Response};
 use shoal_platform::clock::Clock;
 use shoal_slots::Now;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -38,8 +38,9 @@ impl Seeds {
 }
 
 enum ConnectionEvent {
-    /// A query result with its arrival time, which may be earlier than the time it is processed.
-    Answer(Now, Question, Answer),
+    /// The outcome of a request, with the time at which the connection task received it. The
+    /// watcher may process the event later than that.
+    Response(Now, Request, Response),
     Closed(String),
 }
 
@@ -49,7 +50,7 @@ pub(crate) struct Watcher {
     clock: Clock,
     observer: Observer,
     /// The channel to each address's connection task. Dropping a sender stops its task.
-    connections: BTreeMap<String, UnboundedSender<Question>>,
+    connections: BTreeMap<String, UnboundedSender<Request>>,
     events: UnboundedReceiver<ConnectionEvent>,
     /// The sender for `events`, cloned into each new connection task.
     reporter: UnboundedSender<ConnectionEvent>,
@@ -76,8 +77,8 @@ impl Watcher {
 
     /// Returns the last known state of all nodes.
     pub(crate) fn nodes(&self) -> Nodes {
-        let picture = self.observer.picture(self.clock.now()).into_iter();
-        let mut nodes = picture.filter_map(|message| match message {
+        let state = self.observer.current_state(self.clock.now()).into_iter();
+        let mut nodes = state.filter_map(|message| match message {
             Message::Nodes(nodes) => Some(nodes),
             _ => None,
         });
@@ -85,8 +86,8 @@ impl Watcher {
     }
 
     /// Makes the observer poll more often for a while, after an operator action.
-    pub(crate) fn look_closely(&mut self) {
-        self.observer.look_closely(self.clock.now());
+    pub(crate) fn boost_polling(&mut self) {
+        self.observer.boost_polling(self.clock.now());
     }
 
     pub(crate) fn now(&self) -> Now {
@@ -96,7 +97,7 @@ impl Watcher {
     /// Drives the observer until it produces a message. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Message {
         loop {
-            self.send_questions();
+            self.send_requests();
             if let Some(message) = self.observer.poll_message(self.now()) {
                 return message;
             }
@@ -114,11 +115,11 @@ impl Watcher {
         limit: Duration,
     ) -> Result<Self, String> {
         let (mut watcher, deadline) = (Self::new(access, nodes), Instant::now() + limit);
-        while !watcher.observer.knows_all() {
-            if let Some(why) = watcher.observer.refusal() {
+        while !watcher.observer.is_discovery_complete() {
+            if let Some(why) = watcher.observer.discovery_error() {
                 return Err(explain(why));
             }
-            watcher.send_questions();
+            watcher.send_requests();
             if timeout_at(deadline, watcher.wait()).await.is_err() {
                 break;
             }
@@ -126,10 +127,10 @@ impl Watcher {
         Ok(watcher)
     }
 
-    fn send_questions(&mut self) {
+    fn send_requests(&mut self) {
         let now = self.now();
-        while let Some(question) = self.observer.poll_question(now) {
-            self.ask(question);
+        while let Some(request) = self.observer.poll_request(now) {
+            self.send_request(request);
         }
     }
 
@@ -141,8 +142,8 @@ impl Watcher {
             () = sleep_until(deadline) => return,
         };
         match event {
-            ConnectionEvent::Answer(now, question, answer) => {
-                self.observer.handle_answer(now, &question, answer);
+            ConnectionEvent::Response(now, request, response) => {
+                self.observer.handle_response(now, &request, response);
             }
             ConnectionEvent::Closed(address) => {
                 self.observer.handle_closed(self.clock.now(), &address)
@@ -150,22 +151,22 @@ impl Watcher {
         }
     }
 
-    fn ask(&mut self, question: Question) {
-        let address = question.address.clone();
+    fn send_request(&mut self, request: Request) {
+        let address = request.address.clone();
         let known = self.connections.get(&address);
-        let question = match known {
-            None => question,
+        let request = match known {
+            None => request,
             // Sending should not fail, because the task runs until its sender is dropped.
-            Some(connection) => match connection.send(question) {
+            Some(connection) => match connection.send(request) {
                 Ok(()) => return,
                 Err(refused) => refused.0,
             },
         };
-        let (sender, questions) = unbounded_channel();
-        let _ = sender.send(question);
+        let (sender, requests) = unbounded_channel();
+        let _ = sender.send(request);
         self.connections.insert(address, sender);
         let (access, reporter) = (self.access.clone(), self.reporter.clone());
-        tokio::spawn(serve(access, self.clock, questions, reporter));
+        tokio::spawn(serve(access, self.clock, requests, reporter));
     }
 }
 
@@ -189,14 +190,14 @@ fn explain(why: &str) -> String {
 async fn serve(
     access: Access,
     clock: Clock,
-    mut questions: UnboundedReceiver<Question>,
+    mut requests: UnboundedReceiver<Request>,
     reporter: UnboundedSender<ConnectionEvent>,
 ) {
     let mut client: Option<Client> = None;
     let mut address = String::new();
     loop {
-        let question = tokio::select! {
-            question = questions.recv() => question,
+        let request = tokio::select! {
+            request = requests.recv() => request,
             () = closed(&mut client) => {
                 client = None;
                 let _ = reporter.send(ConnectionEvent::Closed(address.clone()));
@@ -207,17 +208,18 @@ async fn serve(
                 continue;
             }
         };
-        let Some(question) = question else { break };
-        address.clone_from(&question.address);
-        let answer = match timeout(REPLY_TIMEOUT, exchange(&access, &mut client, &question)).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(why)) => Answer::Silence(why),
-            Err(_) => Answer::Silence("request timed out".into()),
+        let Some(request) = request else { break };
+        address.clone_from(&request.address);
+        let response = match timeout(REPLY_TIMEOUT, exchange(&access, &mut client, &request)).await
+        {
+            Ok(Ok(response)) => response,
+            Ok(Err(why)) => Response::Silence(why),
+            Err(_) => Response::Silence("request timed out".into()),
         };
-        if let Answer::Silence(_) = answer {
+        if let Response::Silence(_) = response {
             client = None;
         }
-        let _ = reporter.send(ConnectionEvent::Answer(clock.now(), question, answer));
+        let _ = reporter.send(ConnectionEvent::Response(clock.now(), request, response));
     }
 }
 
@@ -231,24 +233,24 @@ async fn closed(client: &mut Option<Client>) {
 async fn exchange(
     access: &Access,
     client: &mut Option<Client>,
-    question: &Question,
-) -> Result<Answer, String> {
+    request: &Request,
+) -> Result<Response, String> {
     let client = match client {
         Some(client) => client,
         None => {
-            let address: Address = question.address.parse()?;
+            let address: Address = request.address.parse()?;
             let connected = Client::connect(access, &address).await;
             let client = client.insert(connected.map_err(|failure| failure.to_string())?);
             // Ignore errors: an ACL may forbid `CLIENT SETNAME`, and monitoring works without a
             // name.
-            let _ = client.ask(&["CLIENT", "SETNAME", CLIENT_NAME]).await;
+            let _ = client.query(&["CLIENT", "SETNAME", CLIENT_NAME]).await;
             client
         }
     };
-    let request: Vec<u8> = question.commands().flat_map(|it| encode(&it)).collect();
+    let pipeline: Vec<u8> = request.commands().flat_map(|it| encode(&it)).collect();
     let began = Instant::now();
-    let replies = client.exchange(&request, question.commands().len()).await;
-    Ok(Answer::Replies {
+    let replies = client.exchange(&pipeline, request.commands().len()).await;
+    Ok(Response::Replies {
         frames: replies.map_err(|failure| failure.to_string())?,
         took: began.elapsed(),
     })

@@ -24,7 +24,8 @@ pub(super) struct Options {
     /// Seed of the random number generator.
     #[arg(long)]
     seed: Option<u64>,
-    /// Milliseconds of silence after which a node is suspected [default: 2000].
+    /// Node timeout in milliseconds, after which an unreachable node is suspected down [default:
+    /// 2000].
     #[arg(long, value_parser = clap::value_parser!(u64).range(100..))]
     node_timeout: Option<u64>,
     /// Packet loss, in percent.

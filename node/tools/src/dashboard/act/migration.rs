@@ -69,14 +69,19 @@ pub(super) async fn migrate(
 /// Runs `CLUSTER MIGRATESLOTS` to completion. Returns `false` if the source lacks the command.
 async fn migrate_slots(source: &mut Member, to: &Node, slots: &SlotSet) -> Result<bool, String> {
     let (command, target) = (["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"], ["NODE", &to.id]);
-    match source.ask_with_ranges(&command, slots, &target).await {
+    match source
+        .query_with_slot_ranges(&command, slots, &target)
+        .await
+    {
         Err(why) if why.to_ascii_lowercase().contains("unknown subcommand") => return Ok(false),
         answer => drop(answer?),
     }
     let text = |row: &Frame, name| field(row, name).map(text_of).unwrap_or_default();
     let deadline = Instant::now() + MIGRATION_TIMEOUT;
     while Instant::now() < deadline {
-        let rows = source.ask_frame(&["CLUSTER", "GETSLOTMIGRATIONS"]).await?;
+        let rows = source
+            .query_frame(&["CLUSTER", "GETSLOTMIGRATIONS"])
+            .await?;
         // The reply lists the newest migration first.
         let row = rows.as_items().and_then(|rows| {
             let mut rows = rows.iter();
@@ -145,7 +150,7 @@ async fn move_keys(
         if let Ok(mut other) = find(access, &address).await {
             for slot in slots.iter() {
                 let _ = other
-                    .ask(&["CLUSTER", "SETSLOT", &slot.to_string(), "NODE", &to.id])
+                    .query(&["CLUSTER", "SETSLOT", &slot.to_string(), "NODE", &to.id])
                     .await;
             }
         }
@@ -161,10 +166,10 @@ async fn move_slot(
     slot: &str,
 ) -> Result<(), String> {
     target
-        .ask(&["CLUSTER", "SETSLOT", slot, "IMPORTING", &from.id])
+        .query(&["CLUSTER", "SETSLOT", slot, "IMPORTING", &from.id])
         .await?;
     source
-        .ask(&["CLUSTER", "SETSLOT", slot, "MIGRATING", &to.id])
+        .query(&["CLUSTER", "SETSLOT", slot, "MIGRATING", &to.id])
         .await?;
     // When the source gives up the slot, it deletes the keys that it still has in that slot. Repeat
     // until no database on the source has such a key.
@@ -183,7 +188,7 @@ async fn move_slot(
     // Update the target first, so that it accepts the clients that the source redirects to it.
     for member in [target, source] {
         member
-            .ask(&["CLUSTER", "SETSLOT", slot, "NODE", &to.id])
+            .query(&["CLUSTER", "SETSLOT", slot, "NODE", &to.id])
             .await?;
     }
     Ok(())
@@ -199,7 +204,7 @@ async fn move_database(
 ) -> Result<(), String> {
     loop {
         let keys = source
-            .ask_in(db, &["CLUSTER", "GETKEYSINSLOT", slot, KEYS_PER_MIGRATE])
+            .query_in_database(db, &["CLUSTER", "GETKEYSINSLOT", slot, KEYS_PER_MIGRATE])
             .await?;
         let keys: Vec<&[u8]> = keys
             .as_items()
@@ -258,13 +263,13 @@ async fn databases_with_keys(node: &mut Member, slot: &str) -> Result<Vec<String
 }
 
 async fn used_databases(node: &mut Member) -> Result<Vec<String>, String> {
-    let info = Info::new(node.ask(&["INFO", "keyspace"]).await?);
+    let info = Info::new(node.query(&["INFO", "keyspace"]).await?);
     Ok(info.databases().map(|(db, _)| db.to_string()).collect())
 }
 
 async fn has_keys(node: &mut Member, db: &str, slot: &str) -> Result<bool, String> {
     let args = ["CLUSTER", "COUNTKEYSINSLOT", slot];
-    Ok(node.ask_in(db, &args).await?.as_integer() != Some(0))
+    Ok(node.query_in_database(db, &args).await?.as_integer() != Some(0))
 }
 
 #[cfg(test)]

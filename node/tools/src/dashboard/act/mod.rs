@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// An action requested by the browser.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
-pub(super) enum Act {
+pub(super) enum Action {
     /// Fails over to `node`, or to its least lagging replica if it is a primary.
     HandOver { node: String },
     /// Migrates `slots` slots to another primary while the cluster keeps serving clients.
@@ -39,7 +39,7 @@ pub(super) enum Act {
 
 /// The executor of actions, which runs one at a time.
 #[derive(Clone)]
-pub(super) struct Operator {
+pub(super) struct ActionRunner {
     access: Access,
     /// The addresses from the command line.
     seeds: Vec<Address>,
@@ -47,7 +47,7 @@ pub(super) struct Operator {
     busy: Arc<Mutex<()>>,
 }
 
-impl Operator {
+impl ActionRunner {
     pub(super) fn new(access: Access, seeds: Vec<Address>, feed: Feed) -> Self {
         Self {
             access,
@@ -62,25 +62,25 @@ impl Operator {
     ///
     /// # Errors
     /// Returns a message for the user if the action is invalid or fails, or if another is running.
-    pub(super) async fn act(&self, act: Act) -> Result<String, String> {
+    pub(super) async fn act(&self, act: Action) -> Result<String, String> {
         let busy = timeout(LOCK_TIMEOUT, self.busy.clone().lock_owned()).await;
         let busy =
             busy.map_err(|_| "Another action is in progress. Try again when it has finished")?;
         let (nodes, result) = match act {
-            Act::HandOver { node } => (vec![node.clone()], self.fail_over(&node).await),
-            Act::AddReplica { address, primary } => {
+            Action::HandOver { node } => (vec![node.clone()], self.fail_over(&node).await),
+            Action::AddReplica { address, primary } => {
                 let added = self.add_replica(&address, &primary).await;
                 (vec![primary], added)
             }
-            Act::MoveSlots { from, to, slots } => {
-                let operator = self.clone();
+            Action::MoveSlots { from, to, slots } => {
+                let runner = self.clone();
                 let nodes = self.nodes().await?;
                 let (from, to) = (pick(&nodes, &from)?.clone(), pick(&nodes, &to)?.clone());
                 let (slots, text) = migration::choose(&from, &to, slots)?;
                 tokio::spawn(async move {
                     let nodes = vec![from.id.clone(), to.id.clone()];
-                    let moved = migration::migrate(&operator.access, &from, &to, &slots).await;
-                    operator.publish(nodes, &moved).await;
+                    let moved = migration::migrate(&runner.access, &from, &to, &slots).await;
+                    runner.publish(nodes, &moved).await;
                     drop(busy);
                 });
                 return Ok(text);
@@ -123,10 +123,10 @@ impl Operator {
             })?;
         }
         let mut member = find(&self.access, &candidate.address).await?;
-        member.ask(&["CLUSTER", "FAILOVER"]).await?;
+        member.query(&["CLUSTER", "FAILOVER"]).await?;
         let deadline = Instant::now() + FAILOVER_TIMEOUT;
         while Instant::now() < deadline {
-            let info = member.ask(&["INFO", "replication"]).await?;
+            let info = member.query(&["INFO", "replication"]).await?;
             if Info::new(info).get("role") == Some("master") {
                 return Ok(format!(
                     "Failover complete: {} is now the primary",
