@@ -19,8 +19,9 @@ fuzz_target!(|data: &[u8]| {
     if users.set(b"alice", &words).is_ok() {
         let line = users.get(b"alice").map(|user| user.describe(policy));
         let line = line.unwrap_or_default();
-        // Apply the rules separately: in a whole line, a pattern that ends in `)` would be mistaken
-        // for the end of a selector.
+        // Split the description into rules here, and apply them as separate arguments. If the whole
+        // line were parsed, a key pattern that ends in `)` would be mistaken for the end of a
+        // selector.
         let rules = split(&line);
         let mut again = Users::new(policy);
         let read = again.set(b"alice", &rules);

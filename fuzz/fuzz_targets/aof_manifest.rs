@@ -16,7 +16,8 @@ fuzz_target!(|text: &[u8]| {
     if manifest.is_empty() && manifest.history().is_empty() {
         return;
     }
-    // Quoting a long file name can exceed the maximum line length.
+    // Skip very long file names. Quoting them on output can exceed the maximum line length, so they
+    // do not round-trip.
     let longest = manifest
         .files()
         .chain(manifest.history())

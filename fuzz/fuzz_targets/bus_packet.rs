@@ -1,4 +1,4 @@
-//! Fuzzes the cluster bus parser in every dialect.
+//! Fuzzes the cluster bus parser with each protocol variant: Redis 7.0, 7.2 and 8, and Valkey 8.
 //!
 //! A parsed message must round-trip, and the copying and zero-copy parsers must agree. Framing must
 //! not depend on the read size.

@@ -14,7 +14,7 @@ use shoal_rdb::{
 /// The versions of generated headers and footers.
 const READ_VERSIONS: [u16; 8] = [11, 9, 10, 12, 13, 80, 81, 17];
 const WRITTEN_VERSIONS: [u16; 4] = [10, 11, 12, 80];
-/// The opcode that defines field names shared by later hashes.
+/// The RDB opcode of a hash template, which defines field names that later hashes share.
 const TEMPLATE: u8 = 0xf2;
 
 type Items = (Vec<Item>, Result<(), RdbError>, u64);
@@ -143,7 +143,8 @@ fn assert_round_trips(entries: &[Item], version: u16) {
     let file = writer.finish();
     let header = Header::read(&file).ok().flatten();
     assert_eq!(header.map(|header| header.version), Some(expected_version));
-    // Converting an old encoding can produce a string that exceeds the limit for the input.
+    // Read back with the default limits. Converting a value from an old encoding can produce a
+    // string longer than the limit used for the fuzz input.
     let (found, result, _) = items_of(Reader::new(Limits::default()), &file, 4096);
     assert_eq!(result, Ok(()));
     let found = self::entries(&found);
@@ -185,7 +186,8 @@ fn stream(data: &[u8], piece: usize) {
         _ => None,
     });
     let total: usize = values.sum();
-    // The field names of a template count again for every hash that uses them.
+    // A hash template stores field names once for many hashes, so the decoded size can grow by the
+    // size of those names for every item.
     let repeats = if data.contains(&TEMPLATE) {
         whole.0.len().max(1)
     } else {

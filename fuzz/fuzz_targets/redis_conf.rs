@@ -4,7 +4,8 @@
 use libfuzzer_sys::fuzz_target;
 use shoal_config::{Config, FatalError, Host};
 
-/// A host that returns the fuzz input for every `include`, to provoke cycles and blowups.
+/// A mock file system that returns the fuzz input for every `include`, to provoke include cycles
+/// and exponential expansion.
 struct Mirror<'a>(&'a [u8]);
 
 impl Host for Mirror<'_> {
@@ -27,7 +28,8 @@ fuzz_target!(|data: &[u8]| {
     if let Err(FatalError::AtLine { line, .. }) = &read {
         assert!(*line > 0);
     }
-    // Rewrite and reload even after a failed load. The result is compared only after a good one.
+    // CONFIG REWRITE and a reload must not panic even if the first load failed. Their results are
+    // compared only if it succeeded.
     let text = config.rewrite(b"", None);
     let mut again = Config::new();
     let outcome = again.load(None, &text, &mut Mirror(b""));

@@ -177,7 +177,8 @@ fuzz_target!(|input: Input<'_>| {
     let sent = input.reply.frame(0);
     let mut reply = Vec::new();
     encode(&sent, version, &mut reply);
-    // Decode again, so that the baseline includes the downgrade of RESP3 types to RESP2.
+    // Decode the encoded reply and use that as the expected value, because encoding as RESP2
+    // converts RESP3 types.
     let sent = read(&reply);
     let mut echo = Echo {
         received: Vec::new(),

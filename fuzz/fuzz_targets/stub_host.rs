@@ -3,7 +3,8 @@
 use shoal_resp::Args;
 use shoal_script::{HostCall, Refused, ScriptHost, LogLevel, Tick};
 
-/// A host that rejects every command, and kills a script on its third tick. Holds the tick count.
+/// A script host that rejects every command, and kills a script at its third periodic
+/// [`ScriptHost::tick`] callback. The field counts those callbacks.
 pub(crate) struct StubHost(pub(crate) u32);
 
 impl ScriptHost for StubHost {

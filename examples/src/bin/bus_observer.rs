@@ -52,7 +52,8 @@ fn listen(port: u16) -> Result<(), Box<dyn Error>> {
 
 /// Prints packets until the stream ends. Fails on an I/O or framing error.
 fn observe(mut stream: impl Read) -> Result<(), Box<dyn Error>> {
-    // This dialect parses the most packet types and extensions.
+    // Parse the bus protocol as Valkey 8 does, because that variant has the most packet types and
+    // extensions.
     let dialect = Dialect::Valkey8;
     let framer = Framer::with_max(dialect, PACKET_LEN_MAX);
     let (mut buffer, mut chunk) = (BytesMut::new(), [0; 4096]);

@@ -79,7 +79,8 @@ impl Follower {
             println!("[{}] {}", command.db, args.collect::<Vec<_>>().join(" "));
             self.replica.applied();
         }
-        // Discard the stream meant for sub-replicas, since there are none.
+        // The state machine also outputs the raw replication stream for chained replicas. This
+        // program has none, so discard it.
         while self.replica.poll_stream().is_some() {}
         self.write(now);
         self.read(now);

@@ -15,8 +15,9 @@ pub(crate) struct Client {
     /// The last command sent.
     last_command: &'static str,
     expected_replies: usize,
-    /// If an I/O thread serves the client, the maximum bytes of output that it takes per call.
-    window: Option<usize>,
+    /// The maximum number of output bytes that the client's I/O thread takes per call. `None` if
+    /// the data thread serves the client.
+    chunk_size: Option<usize>,
 }
 
 /// The CLIENT REPLY mode.
@@ -43,7 +44,7 @@ impl Client {
             subscriptions: [0; 2],
             last_command: "",
             expected_replies: 0,
-            window: None,
+            chunk_size: None,
         }
     }
 
@@ -51,9 +52,10 @@ impl Client {
         self.id
     }
 
-    /// Moves the connection to an I/O thread, or to the data thread if `window` is 0.
-    pub(crate) fn move_to_thread(&mut self, window: usize) {
-        self.window = (window > 0).then_some(window);
+    /// Moves the connection to an I/O thread that takes at most `chunk_size` bytes of output per
+    /// call, or to the data thread if `chunk_size` is 0.
+    pub(crate) fn move_to_thread(&mut self, chunk_size: usize) {
+        self.chunk_size = (chunk_size > 0).then_some(chunk_size);
     }
 
     /// Sends a command. Inside MULTI, skips commands that change the reply format, because Redis
@@ -70,7 +72,7 @@ impl Client {
         let mut command = Vec::new();
         write_command(&mut command, &words);
         let (client, range) = (self.id, 0..command.len());
-        if self.window.is_none() || !plane.accepts_visitors() {
+        if self.chunk_size.is_none() || !plane.accepts_visitors() {
             plane.handle_input(now, client, &command);
         } else if plane.handle_inputs_as_visitor(now, &command, &[ClientInput { client, range }]) {
             plane.catch_up(now);
@@ -94,7 +96,8 @@ impl Client {
             return 0;
         }
         if self.version == Version::Resp2 && self.subscriptions != [0; 2] {
-            // A subscribed RESP2 client has these commands rejected, so the model is unchanged.
+            // The server rejects the state-changing commands below while a RESP2 client is
+            // subscribed, so the model stays unchanged.
             return wanted;
         }
         match text {
@@ -124,7 +127,7 @@ impl Client {
     /// Drains the output, and asserts that it holds only the expected replies and push messages.
     pub(crate) fn read(&mut self, plane: &mut DataPlane, now: Now) {
         let mut bytes = BytesMut::new();
-        while let Some(piece) = self.window.and_then(|max| plane.take_output(self.id, max)) {
+        while let Some(piece) = self.chunk_size.and_then(|max| plane.take_output(self.id, max)) {
             bytes.extend_from_slice(&piece);
             for waiting in [piece.len(), 0] {
                 plane.output_waits(now, self.id, waiting);

@@ -26,7 +26,8 @@ enum Step {
     Reconnect(u8),
     /// Advances the clock by this many milliseconds.
     Pause(u16),
-    /// Moves a client between threads, given its index and its output window.
+    /// Moves the client with the given index to an I/O thread that takes at most the given number
+    /// of output bytes per call. Zero moves it to the data thread.
     Move(u8, u16),
 }
 
@@ -52,8 +53,8 @@ fuzz_target!(|steps: Vec<Step>| {
                 plane.handle_closed(now, client.id());
                 *client = Client::connect(&mut plane, now);
             }
-            Step::Move(client, window) => {
-                clients[usize::from(client) % CLIENTS].move_to_thread(window.into());
+            Step::Move(client, chunk_size) => {
+                clients[usize::from(client) % CLIENTS].move_to_thread(chunk_size.into());
             }
             Step::Pause(millis) => {
                 let micros = u64::from(millis) * 1000;

@@ -39,12 +39,14 @@ impl NodeConfig {
         };
         let options = &mut config.options;
         options.string_len_max = STRING_LEN_MAX;
-        // Both nodes need the same limit, because it affects the bytes of a HyperLogLog.
+        // The primary and the replica need the same sparse size limit, because the limit affects
+        // the bytes of a HyperLogLog, which are compared.
         options.hll_sparse_max_bytes = self.hll_sparse_max;
         options.encodings_of_7_0 = self.old_encodings;
         if self.small {
-            // Both nodes need the same limits, because a lexicographic range over members with
-            // different scores depends on the encoding.
+            // The primary and the replica need the same sorted set limits. If members have
+            // different scores, the result of a lexicographic range command depends on the
+            // encoding.
             options.zset_max_listpack_entries = 4;
             options.zset_max_listpack_value = 10;
         }

@@ -92,7 +92,8 @@ struct Claim {
 }
 
 impl Claim {
-    /// Returns whether the claim differs in anything but the current epoch.
+    /// Returns whether the node ID, role, slots or config epoch differ from `before`. A change of
+    /// the current epoch is ignored.
     fn differs(&self, before: &Self) -> bool {
         let owned = |claim: &Self| (claim.id, claim.primary, claim.slots, claim.config_epoch);
         owned(self) != owned(before)
@@ -101,17 +102,19 @@ impl Claim {
 
 #[derive(Debug, Default)]
 pub(crate) struct Checker {
-    /// Indexed by host number.
+    /// The state of each node at its last check, indexed by host number.
     claims: Vec<Option<Claim>>,
     /// The candidate that each voter voted for in each epoch.
     votes: BTreeMap<(NodeId, Epoch), HostId>,
-    /// Disables the check for two primaries. Operator commands can bump epochs without consensus,
-    /// so both sides of a partition may use the same epoch until they reconnect.
+    /// Disables the check that no two primaries claim a slot in the same epoch. Commands such as
+    /// `CLUSTER BUMPEPOCH` raise an epoch without an election, so both sides of a partition may
+    /// legitimately use the same epoch until they reconnect.
     pub(crate) operated: bool,
 }
 
 impl Checker {
-    /// Forgets the claim of an exited process, because its successor may load an older nodes.conf.
+    /// Discards the recorded state of a node that has exited. After a restart the node may load an
+    /// older nodes.conf, and the lower epochs in that file must not count as a violation.
     pub(crate) fn forget(&mut self, host: HostId) {
         *self.claim_of(host) = None;
     }
@@ -124,7 +127,8 @@ impl Checker {
         &mut self.claims[index]
     }
 
-    /// Checks a node after an event, and compares its claim with those of `others` if it changed.
+    /// Checks after an event that the node's epochs have not decreased, and that none of the
+    /// `others` claims one of its slots in the same config epoch.
     ///
     /// Returns whether the node's ID, role, slots or config epoch changed.
     pub(crate) fn check_node<'a>(
@@ -165,9 +169,10 @@ impl Checker {
         Ok(before.is_none_or(|before| claim.differs(&before)))
     }
 
-    /// Checks an outgoing vote. Resending the same vote is allowed.
+    /// Checks that an outgoing failover vote is already on disk, and that the voter has not voted
+    /// for another candidate in the same epoch. Resending a vote is allowed.
     ///
-    /// `candidate` is `None` if the connection is closed. The vote must still be durable.
+    /// `candidate` is `None` if the connection is closed. Only durability is checked in that case.
     pub(crate) fn vote(
         &mut self,
         host: HostId,

@@ -75,7 +75,8 @@ impl EventLog {
     /// Adds an event without text, such as a packet, to the count and the fingerprint.
     pub(crate) fn digest(&mut self, bytes: &[u8]) {
         self.events += 1;
-        // Each mixing step depends on the previous one, so use four independent lanes for speed.
+        // Each hashing step depends on the previous one. Hash into four independent accumulators,
+        // so that the CPU can overlap the steps.
         let mut lanes = [bytes.len() as u64; 4];
         let (words, rest) = bytes.as_chunks::<8>();
         let (eights, words) = words.as_chunks::<8>();
@@ -116,7 +117,8 @@ const fn mix(state: u64, word: u64) -> u64 {
     mixed ^ (mixed >> 32)
 }
 
-/// Mixes two words with one multiplication. The constants keep common words from zeroing a factor.
+/// Mixes two words into a hash with one multiplication. Each factor is XORed with a constant, so
+/// that a common input such as 0 does not make the product zero.
 const fn mix_two(state: u64, one: u64, other: u64) -> u64 {
     let product =
         (state ^ one ^ 0x9E37_79B9_7F4A_7C15) as u128 * (other ^ 0xBF58_476D_1CE4_E5B9) as u128;
@@ -128,7 +130,7 @@ const fn mix_two(state: u64, one: u64, other: u64) -> u64 {
 pub struct Traffic {
     /// The number of packets sent.
     pub packets: u64,
-    /// The total size of those packets, in bytes.
+    /// The total size of the packets sent, in bytes.
     pub bytes: u64,
     /// The number of connection attempts.
     pub dials: u64,

@@ -11,13 +11,15 @@ use bytes::Bytes;
 /// The position of the slot bitmap in a full header.
 const SLOTS: Range<usize> = 80..2128;
 
-/// The first byte of a packed packet, which no real packet starts with. It is followed by the
-/// numbers of leading and trailing zero words omitted, and then by the remaining bytes.
+/// The first byte of a compressed packet, with which no real bus packet starts. The next two bytes
+/// count the 64-byte blocks of zeros omitted from the start and the end of the slot bitmap. The
+/// rest of the packet follows.
 const MARK: u8 = 0;
 
 const WORD: usize = 64;
 
-/// Omits the leading and trailing zero words of the slot bitmap.
+/// Compresses a bus packet by omitting the 64-byte blocks of zeros at the start and the end of its
+/// slot bitmap.
 pub(crate) fn pack(packet: Bytes) -> Bytes {
     let Some(slots) = packet.get(SLOTS) else {
         return packet;
@@ -35,7 +37,7 @@ pub(crate) fn pack(packet: Bytes) -> Bytes {
     parts.concat().into()
 }
 
-/// Restores the original packet. Returns `None` if the input is not packed.
+/// Restores a packet that [`pack`] compressed. Returns `None` if the input is not compressed.
 pub(crate) fn unpack(packed: &[u8]) -> Option<Bytes> {
     const ZEROS: &[u8] = &[0; SLOTS.end - SLOTS.start];
     let ([MARK, before, after], rest) = packed.split_first_chunk()? else {

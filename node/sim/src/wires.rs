@@ -1,4 +1,5 @@
-//! The mapping between network connections and their users within a node.
+//! Maps each simulated network connection to its purpose within a node: a cluster bus link, a
+//! client, the replication link or another outgoing link of the data plane.
 
 use shoal_core::{ClientId, DataLinkId};
 use shoal_gossip::LinkId;
@@ -6,7 +7,7 @@ use shoal_simnet::ConnId;
 
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::FixedState>;
 
-/// The user of a connection within a node.
+/// The purpose of a network connection within a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Wire {
     Bus(LinkId),
@@ -15,7 +16,8 @@ pub(crate) enum Wire {
     Data(DataLinkId),
 }
 
-/// A bidirectional map of connections. It is never iterated, so hash order cannot affect a run.
+/// Maps network connections to their purposes and back. The hash maps are never iterated, so their
+/// order cannot make a run nondeterministic.
 #[derive(Debug, Default)]
 pub(crate) struct Wires {
     wires: HashMap<ConnId, Wire>,
@@ -49,7 +51,8 @@ impl Wires {
         self.wires.get(&conn).copied()
     }
 
-    /// Like [`Self::get`], and caches a bus link for the reply.
+    /// Like [`Self::get`], but also caches the connection if it is a cluster bus link, which speeds
+    /// up the lookup for the reply.
     pub(crate) fn receive(&mut self, conn: ConnId) -> Option<Wire> {
         let wire = self.get(conn)?;
         if let Wire::Bus(link) = wire {

@@ -1,4 +1,8 @@
-//! The history of acknowledged writes, against which the data of nodes is checked.
+//! The history of acknowledged client writes, against which the data of nodes is checked.
+//!
+//! A *key group* is the set of keys that one write changes together. Each write stores its *write
+//! number*, which increases with every write to the group, so the stored value identifies the last
+//! write that a node has applied.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +20,12 @@ pub(crate) type Group = (usize, Kind);
 pub(crate) struct WriteHistory {
     records: BTreeMap<Group, Record>,
     flushes: Vec<Flush>,
-    /// The highest write number of each group that a node is known to hold. Valid until the node
-    /// exits or starts a full resync.
+    /// For each node and key group, the sequence number of the latest write that the node is known
+    /// to have applied. A node's entry is removed when it exits or starts a full resync.
     held: BTreeMap<HostId, BTreeMap<Group, u64>>,
     last_acknowledged: Instant,
     pub(crate) acknowledged: u64,
-    /// The number of acknowledged writes that a replica also confirmed.
+    /// The number of acknowledged writes that `WAIT` also confirmed on a replica.
     pub(crate) confirmed: u64,
 }
 
@@ -89,12 +93,14 @@ impl WriteHistory {
         }
     }
 
-    /// Forgets the writes held by a node that has exited or begun a full resync.
+    /// Stops requiring a node to hold any writes. Call this when the node exits or starts a full
+    /// resync, because either can legitimately discard data.
     pub(crate) fn forget(&mut self, host: HostId) {
         self.held.remove(&host);
     }
 
-    /// Returns the highest write number of each group that a node is known to hold.
+    /// Returns, for each key group, the sequence number of the latest write that `host` is known to
+    /// have applied.
     pub(crate) fn held_by(&self, host: HostId) -> impl Iterator<Item = (Group, u64)> {
         let groups = self.held.get(&host).into_iter().flatten();
         groups.map(|(group, number)| (*group, *number))
@@ -104,8 +110,9 @@ impl WriteHistory {
         self.records.keys().copied().collect()
     }
 
-    /// Returns the numbers that the primary may hold if all writes acknowledged by `until`
-    /// survived. Without `until`, any number that was sent is allowed.
+    /// Returns the values that the primary may hold for a key group, given that all writes
+    /// acknowledged by `until` must survive. If `until` is `None`, any value that was sent is
+    /// allowed.
     pub(crate) fn allowed(&self, group: Group, until: Option<Instant>) -> Allowed {
         let Some(record) = self.records.get(&group) else {
             return Allowed::default();
@@ -124,12 +131,13 @@ impl WriteHistory {
         theirs.for_each(|(_, record)| record.allow_loss());
     }
 
-    /// Returns whether a complete write of the group must exist.
+    /// Returns whether at least one write to the key group must have survived.
     pub(crate) fn is_certain(&self, group: Group) -> bool {
         self.records.get(&group).is_some_and(Record::is_certain)
     }
 
-    /// Resets the history to the numbers `found` on the only primary after its restart.
+    /// Restarts the history from the values `found` on the primary after a crash, which later
+    /// checks treat as durable. Valid only for a cluster with a single primary.
     pub(crate) fn reset_to(&mut self, found: &[(Group, u64)]) {
         self.flushes.clear();
         for (group, number) in found {

@@ -20,7 +20,7 @@ pub(crate) use writer::ClientContext;
 
 use writer::{Operation, Report, Writer};
 
-/// The host number of the first client. Lower numbers are nodes.
+/// The host number of the first simulated client. Lower host numbers belong to cluster nodes.
 pub(crate) const FIRST_CLIENT: u32 = 1_000_000;
 
 #[derive(Clone, Copy, Debug)]

@@ -1,4 +1,5 @@
-//! The write history of one key group, and the values that it allows.
+//! The write history of one key group (the keys that one write changes together), and the values
+//! that those keys may hold as a result.
 //!
 //! Each write stores a greater number than the previous one, so a lost write shows as a number that
 //! is too small. The history includes `FLUSHALL`, because flushed values must not reappear.
@@ -19,14 +20,16 @@ pub(crate) struct Flush {
     pub(crate) answered: Option<Instant>,
 }
 
-/// The write numbers that a key group may hold.
+/// The values that a group of keys may hold without violating durability. Each value is the
+/// sequence number of the write that stored it.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Allowed {
-    /// The minimum. Zero allows the keys to be absent.
+    /// The lowest acceptable write sequence number. Zero allows the keys to be absent.
     pub(crate) least: u64,
-    /// The highest number that was flushed. It and all lower numbers must not reappear.
+    /// The sequence number of the last write that `FLUSHALL` deleted. That write and all earlier
+    /// ones must not reappear.
     pub(crate) flushed: u64,
-    /// The highest number that was sent.
+    /// The sequence number of the last write that was sent.
     pub(crate) most: u64,
 }
 
@@ -42,7 +45,8 @@ impl Allowed {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
     sent: u64,
-    /// The number found after the node's last restart, which is therefore durable.
+    /// The value found in the keys after the node's last restart. It was loaded from disk, so it
+    /// must survive later crashes too.
     base: u64,
     acknowledged: Vec<Acknowledged>,
 }
@@ -57,7 +61,8 @@ impl Record {
         self.acknowledged.push(Acknowledged { number, sent, at });
     }
 
-    /// Resets the history to the number `found` after a restart.
+    /// Discards the acknowledged writes, and takes the value `found` after a restart as the new
+    /// durable minimum.
     pub(crate) fn reset_to(&mut self, found: u64) {
         self.base = found;
         self.acknowledged.clear();
@@ -73,7 +78,8 @@ impl Record {
         !self.acknowledged.is_empty() || self.base > 0
     }
 
-    /// Returns the allowed numbers if all writes acknowledged by `until` survived.
+    /// Returns the values that the keys may hold, given that all writes acknowledged by `until`
+    /// must survive unless one of the `flushes` deleted them.
     pub(crate) fn allowed(&self, until: Instant, flushes: &[Flush]) -> Allowed {
         let survives = |sent: Instant| {
             flushes
@@ -96,7 +102,7 @@ impl Record {
         }
     }
 
-    /// Returns the allowed numbers if any write may be lost.
+    /// Returns the values that the keys may hold if no write is required to survive.
     pub(crate) fn anything(&self) -> Allowed {
         Allowed {
             most: self.sent,
@@ -104,7 +110,7 @@ impl Record {
         }
     }
 
-    /// Returns the highest number known to be written by `time`.
+    /// Returns the sequence number of the latest write known to have completed by `time`.
     fn last_before(&self, time: Instant) -> u64 {
         let earlier = self.acknowledged.iter().filter(|write| write.at <= time);
         earlier

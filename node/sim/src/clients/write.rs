@@ -1,7 +1,7 @@
-//! The commands that clients use to write numbers and read them back.
+//! The commands with which simulated clients write sequence numbers and read them back.
 //!
-//! Three of the four kinds change several values atomically, so that partial writes can be
-//! detected.
+//! `MSET`, `MULTI` and `LPUSH` writes store the same number several times atomically, so a
+//! partially applied write shows as a mismatch.
 
 use shoal_resp::Frame;
 use shoal_slots::Slot;

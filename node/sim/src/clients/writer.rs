@@ -19,7 +19,7 @@ const CONFIRM_MAX: &str = "700";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Operation {
-    /// A write with its kind and number.
+    /// A write of the given kind, with the sequence number that it stores.
     Write(Kind, u64),
     /// `FLUSHALL`.
     Flush,
@@ -53,7 +53,8 @@ pub(crate) struct Writer {
     connection: Option<Connection>,
     pending: Option<Pending>,
     target: HostId,
-    /// The kind of write that an `ASK` redirected to `target`. Only that kind may follow `ASKING`.
+    /// The kind of write that an `ASK` reply redirected to `target`. The next write must be of this
+    /// kind, because other kinds use other keys, which may not have been migrated yet.
     asked: Option<Kind>,
     think: Duration,
     next: Instant,
@@ -62,7 +63,7 @@ pub(crate) struct Writer {
 pub(crate) struct ClientContext<'a> {
     pub(crate) network: &'a mut Network<Bytes>,
     pub(crate) now: Instant,
-    /// The number of nodes. Their host numbers start at 0.
+    /// The number of cluster nodes. Their host numbers are `0..nodes`.
     pub(crate) nodes: u32,
 }
 
@@ -98,7 +99,8 @@ impl Writer {
         answer.unwrap_or(self.next)
     }
 
-    /// Returns whether the client is ready for [`Self::begin`].
+    /// Returns whether the client can send its next write: it is connected, awaits no reply, and
+    /// its pause has elapsed.
     pub(crate) fn wants_to_write(&self, now: Instant) -> bool {
         let ready = self
             .connection

@@ -15,15 +15,18 @@ use crate::clients::{ClientOptions, Group};
 use crate::disk::Loss;
 use crate::world::{Options, Sabotage, Stuck, World};
 
-/// The maximum window of writes lost on power failure with `everysec`. Writes block once the oldest
-/// unsynced write is 2 s old. Add 100 ms until the node checks that, and 100 ms until the last
-/// reply arrives.
+/// The longest period of acknowledged writes that a power failure may lose with
+/// `appendfsync everysec`. A node blocks writes once its oldest unsynced write is 2 s old. It may
+/// take 100 ms to notice that, and its last reply may take another 100 ms to arrive.
 const EVERYSEC_MAX: Duration = Duration::from_millis(2200);
-/// The maximum window of writes lost on a process crash with `everysec`, in sync durations.
+/// The longest period of acknowledged writes that a process crash may lose with
+/// `appendfsync everysec`, as a multiple of the duration of one fsync.
 const SYNCS: u32 = 6;
-/// Long enough for a reply to reach its client, so that a crash exposes a reply sent too early.
+/// The simulated delay before the data thread handles work that an I/O thread left for it. The
+/// delay is long enough for a reply to reach its client, so a crash can expose a reply that was
+/// sent before its write reached the AOF.
 const WAKE_DELAY: Duration = Duration::from_millis(3);
-/// Time after a disk's repair within which a failed AOF write has been retried.
+/// The longest time that a node needs, after its disk is repaired, to retry a failed AOF write.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// The `appendfsync` policy of a [`DiskDay`].
@@ -36,8 +39,8 @@ pub enum Fsync {
 }
 
 impl Fsync {
-    /// Returns lines of redis.conf. Recovery from a replica is disabled, since it would hide data
-    /// loss.
+    /// Returns the redis.conf lines for this policy. They also stop a restarted primary from
+    /// waiting for a replica with more data to take over, because that would hide data loss.
     const fn conf(self) -> &'static str {
         match self {
             Self::Always => "appendonly yes\nappendfsync always\ncluster-lost-data-patience 0\n",
@@ -106,7 +109,8 @@ impl DiskDay {
         self
     }
 
-    /// Sets the `appendfsync` policy. This overwrites [`Options::conf`].
+    /// Sets the `appendfsync` policy that the nodes use and that the run checks. This overwrites
+    /// [`Options::conf`].
     pub fn promise(&mut self, fsync: Fsync) {
         self.fsync = fsync;
         self.options.conf = fsync.conf().into();
@@ -168,11 +172,13 @@ struct Run {
     fsync: Fsync,
     /// Whether the primary's AOF is enabled and complete.
     has_aof: bool,
-    /// The normal duration of a sync.
+    /// The duration of an fsync while the disks are not slowed.
     disk_delay: Duration,
-    /// When the primary's disk completes the operations queued while it was slow.
+    /// The time at which the primary's disk finishes the operations that were queued while it was
+    /// slow.
     slow_until: Instant,
-    /// When the AOF writes that failed during the last disk fault have been retried.
+    /// The time by which the node has retried the AOF writes that failed during the last disk
+    /// fault.
     retried_by: Instant,
     rng: Pcg64Mcg,
 }
@@ -182,7 +188,8 @@ impl Run {
         self.rng.next_u32() % n
     }
 
-    /// Advances time, usually briefly so that incidents overlap.
+    /// Advances virtual time by a random amount, usually a short one so that consecutive faults
+    /// overlap.
     fn pause(&mut self, world: &mut World) -> Result<(), Stuck> {
         let most = [20, 200, 2500][self.below(3) as usize];
         let millis = u64::from(self.below(most));
@@ -223,13 +230,15 @@ impl Run {
         // Pause the clients until the recovered data has been checked.
         world.clients.set_paused(true);
         if world.has_faulty_disk(PRIMARY) {
-            // The node may start or exit, but must not damage its files.
+            // Start the node once on the faulty disk. It may run or exit, but must not damage its
+            // files.
             world.restart(PRIMARY)?;
             self.pause(world)?;
             world.set_disk_fault(PRIMARY, None);
         }
         world.restart(PRIMARY)?;
-        // Without an AOF, the last snapshot may be of any age, but must be consistent.
+        // Without an AOF the node loads its last RDB snapshot, which may be of any age. No write is
+        // then required to survive, but none may be partially applied.
         let until = self.has_aof.then_some(until);
         let found = check(world, until)?;
         world.clients.history.reset_to(&found);
@@ -250,7 +259,8 @@ impl Run {
             (Fsync::Everysec, Loss::Nothing) if quick => usual.min(EVERYSEC_MAX),
             (Fsync::Everysec, _) => EVERYSEC_MAX,
         };
-        // Measure from the last reply, because a slow sync blocks all further replies.
+        // Count the permitted loss back from the last acknowledged write instead of from now. A
+        // slow fsync blocks all replies, so the last one may be long past.
         before(world.clients.history.last_acknowledged(), lost)
     }
 
@@ -356,8 +366,8 @@ fn is_aof_ready(world: &mut World) -> Result<bool, Stuck> {
     Ok(fields.iter().all(|line| text.contains(line)))
 }
 
-/// Checks that the primary has all writes acknowledged by `until`, and returns the numbers found.
-/// Without `until`, any complete write is accepted.
+/// Checks that the primary has all writes acknowledged by `until`, and returns the value found for
+/// each key group. If `until` is `None`, writes may be lost but not partially applied.
 fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>, Stuck> {
     let groups = world.clients.history.groups();
     let mut found = Vec::new();

@@ -31,10 +31,10 @@ pub struct Outcome {
     pub elapsed: Duration,
     /// The number of acknowledged client writes.
     pub acknowledged: u64,
-    /// The number of acknowledged writes that a replica also confirmed.
+    /// The number of acknowledged writes that `WAIT` also confirmed on a replica.
     pub confirmed: u64,
-    /// The number of promoted replicas. A [`Scenario`](crate::Scenario) counts only those that had
-    /// confirmed a write.
+    /// The number of replicas that were promoted. A [`Scenario`](crate::Scenario) counts only
+    /// replicas that had confirmed a client's write through `WAIT`.
     pub promoted: u64,
     /// The number of slots that the operator migrated.
     pub moved: u64,
@@ -100,7 +100,8 @@ pub(crate) fn check_replicas_converge(world: &mut World) -> Result<(), Stuck> {
     Ok(())
 }
 
-/// Reads the last write number of a group from a node. Returns `None` if the node cannot serve it.
+/// Reads a key group from a node, and returns the sequence number of the last write applied to it.
+/// Returns `None` if the node is down or replies with an error.
 pub(crate) fn number_at(
     world: &mut World,
     host: HostId,
@@ -116,7 +117,8 @@ pub(crate) fn number_at(
     number_in(host, group, reply).map(Some)
 }
 
-/// Parses the last write number of a group from a reply. Fails on a partial write.
+/// Parses the reply to a read of a key group, and returns the sequence number of the last write.
+/// Fails if the reply shows a partially applied write.
 fn number_in(host: HostId, group: Group, reply: &Frame) -> Result<u64, Stuck> {
     let (_, kind) = group;
     kind.number_in(reply)
@@ -126,7 +128,8 @@ fn number_in(host: HostId, group: Group, reply: &Frame) -> Result<u64, Stuck> {
 fn disk_fault(rng: &mut impl Rng) -> DiskFault {
     match rng.next_u32() % 3 {
         0 => DiskFault::Broken,
-        // Let the disk fill up in the middle of a command, too.
+        // Use a random amount of free space, so that the disk can fill up in the middle of a
+        // command.
         _ => DiskFault::Full {
             room: rng.next_u32() as usize % 4000,
         },

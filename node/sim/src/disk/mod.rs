@@ -44,7 +44,7 @@ pub(crate) struct Disk {
     writes: VecDeque<Write>,
     /// All other files.
     files: MemoryDisk,
-    /// The pending operations of the data plane, in order within each lane.
+    /// The data plane's pending disk operations, with one FIFO queue per [`Lane`].
     requests: BTreeMap<Lane, VecDeque<PendingRequest>>,
     fault: Option<DiskFault>,
     sabotage: Sabotage,
@@ -59,7 +59,7 @@ struct PendingRequest {
     request: DiskRequest,
 }
 
-/// The duration of a sync or rename, relative to any other operation.
+/// How many times longer an fsync or a rename takes than any other disk operation.
 const SYNC_FACTOR: u32 = 10;
 
 #[derive(Debug, Eq, PartialEq)]
@@ -93,7 +93,8 @@ impl Disk {
     /// Queues an operation of the data plane. `delay` is the duration of a sync.
     pub(crate) fn submit(&mut self, now: Instant, delay: Duration, request: DiskRequest) {
         let takes = takes(&request, delay);
-        // A close waits for all lanes. Other operations wait only for their own lane.
+        // Closing a file waits for the operations in all queues. Any other operation waits only for
+        // earlier ones in its own queue.
         let closes = matches!(request.operation, DiskOperation::Close { .. });
         let before = self.requests.iter();
         let before = before.filter(|(lane, _)| closes || **lane == request.lane);
@@ -138,14 +139,16 @@ impl Disk {
         Some(Done::Answer(self.carry_out(pending.request, pending.takes)))
     }
 
-    /// Completes one operation of the data plane early, so that startup takes no virtual time.
+    /// Completes one queued disk operation immediately, ignoring its due time. Used while a node
+    /// starts, so that loading its data takes no virtual time.
     pub(crate) fn answer_now(&mut self) -> Option<DiskAnswer> {
         let pending = self.requests.values_mut().find_map(VecDeque::pop_front)?;
         self.forget_idle_lanes();
         Some(self.carry_out(pending.request, pending.takes))
     }
 
-    /// Keeps [`Self::next_done`] cheap for an idle disk, because it runs after every node event.
+    /// Removes the operation queues once all are empty. [`Self::next_done`] iterates over them
+    /// after every event of the node, so it should have nothing to do for an idle disk.
     fn forget_idle_lanes(&mut self) {
         if self.requests.values().all(VecDeque::is_empty) {
             self.requests.clear();
@@ -218,7 +221,8 @@ impl Disk {
             Loss::Torn => below(2) == 0,
         };
         self.crash_nodes_conf(nodes_conf_arrives);
-        // A prefix of each lane may still execute. The results are discarded.
+        // Some queued operations may still execute before the crash. Execute a random prefix of
+        // each queue, and discard the results.
         for mut lane in core::mem::take(&mut self.requests).into_values() {
             let done = match loss {
                 Loss::Unsynced => 0,
@@ -256,7 +260,7 @@ impl Disk {
     }
 }
 
-/// Returns the duration of an operation, given the duration of a sync.
+/// Returns how long a disk operation takes, where `delay` is the duration of an fsync.
 fn takes(request: &DiskRequest, delay: Duration) -> Duration {
     match request.operation {
         DiskOperation::Sync { .. } | DiskOperation::Rename { .. } => delay,

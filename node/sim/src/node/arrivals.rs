@@ -10,7 +10,8 @@ use crate::packed::unpack;
 use crate::wires::Wire;
 
 impl Node {
-    /// Returns the arrival for delivery, or defers it if it is for a suspended data plane.
+    /// Returns the network event if it can be delivered now. An event for a suspended data plane is
+    /// queued instead, and `None` is returned. Cluster bus events are always delivered.
     pub(crate) fn admit(&mut self, arrival: Arrival<Bytes>) -> Option<Arrival<Bytes>> {
         if let Some(process) = &mut self.process
             && process.is_data_suspended
@@ -86,7 +87,8 @@ impl Node {
         };
         match process.wires.receive(conn) {
             Some(Wire::Bus(link)) => {
-                // Prefetching leaves a packet packed if its connection was not yet accepted.
+                // Large simulations compress packets in flight, and normally decompress them while
+                // prefetching. That step skips packets whose connection was not yet accepted.
                 let unpacked = unpack(payload);
                 let payload = unpacked.as_deref().unwrap_or(payload);
                 let fatal = process
@@ -127,9 +129,11 @@ impl Node {
             }
             Some(Wire::Client(client)) => {
                 process.data.handle_input(world.now, client, payload);
-                // Handle immediate events, such as disk writes, before the reply is sent.
+                // Process the events that the input caused, such as synchronous AOF writes, before
+                // sending the reply.
                 self.flush(world);
-                // The data plane emits no output event for the client that sent the input.
+                // Send the reply explicitly, because the data plane emits no output event for the
+                // client whose input it has just handled.
                 if let Some(mut driver) = self.driver(world) {
                     driver.write_output(client);
                 }
@@ -139,7 +143,8 @@ impl Node {
         self.flush(world);
     }
 
-    /// Executes client input as an I/O thread does, and leaves the rest to the data thread.
+    /// Executes a client's commands as an I/O thread would, without involving the data thread. Any
+    /// follow-up work runs when the simulated data thread wakes up, after `wake_delay`.
     fn execute_inline(&mut self, world: &mut NodeContext<'_>, client: ClientId, payload: &[u8]) {
         let wake_at = world.now.instant + self.wake_delay;
         let Some(mut driver) = self.driver(world) else {

@@ -1,4 +1,5 @@
-//! The simulated driver, which performs the I/O that both planes request.
+//! The simulated I/O layer, which performs the network and disk operations that a node's control
+//! plane and data plane request.
 
 use core::time::Duration;
 use std::net::IpAddr;
@@ -23,7 +24,7 @@ use crate::world::Sabotage;
 
 /// The message type of a vote request, as encoded in the packet header.
 const AUTH_REQUEST: &[u8] = &[0, 5];
-/// The message type of a vote.
+/// The message type of a failover vote (`FAILOVER_AUTH_ACK`), as encoded in the packet header.
 const AUTH_ACK: &[u8] = &[0, 6];
 
 /// A running process and the resources of its machine.
@@ -37,7 +38,8 @@ pub(super) struct Driver<'a, 'w> {
 }
 
 impl Driver<'_, '_> {
-    /// Handles the control plane's saves and events, and returns whether there were any.
+    /// Handles the control plane's pending nodes.conf saves and events. Returns whether there were
+    /// any.
     pub(super) fn serve_control(&mut self) -> bool {
         let mut busy = false;
         loop {
@@ -77,7 +79,8 @@ impl Driver<'_, '_> {
                     self.world.log.emit(now, voted);
                 }
             }
-            // The request is broadcast, so record it only once.
+            // A candidate sends its vote request to many nodes at the same instant. Report the
+            // election only for the first of those packets.
             Some(AUTH_REQUEST) if self.process.asked_votes != Some(now) => {
                 self.process.asked_votes = Some(now);
                 self.world.log.emit(now, || Happening::Stands(self.host));
@@ -93,7 +96,8 @@ impl Driver<'_, '_> {
     }
 
     pub(super) fn write_output(&mut self, client: ClientId) {
-        // A local client has no network connection and collects its own output.
+        // A client opened with `World::connect` has no network connection. It fetches its output
+        // itself.
         let Some(conn) = self.process.wires.client(client) else {
             return;
         };
@@ -242,7 +246,8 @@ impl DataEventHandler for Driver<'_, '_> {
     fn merge_writes(&mut self, _: ClientId) {}
     fn pause_primary_link(&mut self, _: bool) {}
 
-    // The ports are open from the start, and there is no service manager to notify.
+    // These events need no action: simulated ports are open from the start, and there is no service
+    // manager such as systemd to notify.
     fn serve(&mut self) {}
     fn role_changed(&mut self, _: bool) {}
 

@@ -32,14 +32,15 @@ pub(crate) struct NodeContext<'a> {
     pub(crate) now: Now,
     pub(crate) disk_delay: Duration,
     pub(crate) sabotage: Sabotage,
-    /// Whether cluster bus packets are [packed](crate::packed).
+    /// Whether cluster bus packets are compressed in flight. See [`crate::packed`].
     pub(crate) packs: bool,
     /// The votes sent during the current event, each with its candidate.
     pub(crate) sent_votes: &'a mut Vec<(Option<HostId>, Bytes)>,
 }
 
 pub(crate) struct Process {
-    /// Boxed to keep the fields that every packet needs close together in memory.
+    /// The data plane is large. Boxing it keeps the other fields, which every bus packet needs,
+    /// close together in memory.
     pub(crate) data: Box<DataPlane>,
     pub(crate) control: ControlPlane,
     pub(crate) wires: Wires,
@@ -51,9 +52,11 @@ pub(crate) struct Process {
     deferred: Vec<Arrival<Bytes>>,
     /// The data plane's next timeout, cached after its last call.
     data_due: Option<Instant>,
-    /// Client input is executed inline where possible, as with `io-threads`.
+    /// Whether the process simulates `io-threads`, where an I/O thread executes client commands
+    /// itself when it can.
     has_io_threads: bool,
-    /// When the data thread wakes up for the work that inline execution has deferred.
+    /// The time at which the simulated data thread wakes up to finish the work left by commands
+    /// that an I/O thread executed.
     catch_up_at: Option<Instant>,
     /// The fatal error that the process exited with.
     pub(crate) died: Option<String>,
@@ -100,7 +103,8 @@ pub(crate) struct Node {
     pub(crate) changed: Instant,
     /// The offset of the wall clock, in microseconds.
     pub(crate) clock: i64,
-    /// How long the data thread takes to wake up after inline execution.
+    /// How long the simulated data thread takes to wake up after an I/O thread has executed
+    /// commands.
     pub(crate) wake_delay: Duration,
     pub(crate) starts: u64,
     pub(crate) trace: Trace,
@@ -300,7 +304,8 @@ impl Node {
         }
     }
 
-    /// Returns the event handler for both planes, or `None` if no process is running.
+    /// Returns the I/O handler for the events of the control plane and the data plane, or `None` if
+    /// no process is running.
     fn driver<'a, 'w>(&'a mut self, world: &'a mut NodeContext<'w>) -> Option<Driver<'a, 'w>> {
         Some(Driver {
             host: self.host,

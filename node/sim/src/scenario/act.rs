@@ -27,17 +27,17 @@ pub enum Act {
     Heal,
     /// Sets the delay, loss and reordering of the whole network.
     Network(Faults),
-    /// Sets the duration of a sync on all disks.
+    /// Sets the duration of an fsync on all disks.
     Sync(Duration),
     /// Sets the fault of the nodes' disks. `None` repairs them.
     Disk(Nodes, Option<DiskFault>),
-    /// Steps the wall clock of the nodes. Monotonic time is unaffected.
+    /// Moves the wall clock of the nodes forward or back. Monotonic time is unaffected.
     Clock(Nodes, Jump),
     /// Sends a command to each of the nodes. The argument `@3` is replaced by the ID of node 3.
     Tell(Nodes, Vec<String>),
 }
 
-/// A step of a wall clock.
+/// A sudden change of a node's wall clock.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Jump {
     /// Sets the clock forward.

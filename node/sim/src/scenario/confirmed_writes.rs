@@ -1,7 +1,8 @@
-//! Checks that a replica keeps the writes that it confirmed, including after its promotion.
+//! Checks that a replica keeps every write that `WAIT` confirmed on it, including after its
+//! promotion.
 //!
-//! Each node's data is compared periodically with the writes that it is known to hold. A restart or
-//! a full resync clears that set.
+//! Each node's data is compared periodically with the writes that it is known to hold. After a
+//! restart or a full resync, a node is no longer required to hold its earlier writes.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -27,7 +28,7 @@ pub(super) const fn clients(writers: usize) -> ClientOptions {
 pub(super) struct ConfirmedWrites {
     /// The primaries at the last check.
     primaries: BTreeSet<HostId>,
-    /// The number of promoted replicas that had confirmed a write.
+    /// The number of replicas that were promoted while holding a write confirmed by `WAIT`.
     pub(super) promoted: u64,
     next_check: Duration,
 }

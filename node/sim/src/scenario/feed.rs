@@ -1,7 +1,8 @@
-//! Describes a simulated cluster with the messages that an observer produces for a real one.
+//! Describes a simulated cluster with the [`Message`]s that `shoal-observer` produces for a real
+//! cluster, so that the dashboard can display either.
 //!
-//! The observer is on the clients' side of the network. Nodes are named by address, because a
-//! node's ID can change.
+//! During a partition, the messages show the cluster as the clients see it. Nodes are identified by
+//! address, because a node's ID can change.
 
 use core::cmp::Reverse;
 use core::time::Duration;

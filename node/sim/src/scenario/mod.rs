@@ -53,7 +53,7 @@ pub struct Scenario {
     /// Whether the cluster forms with `CLUSTER MEET`. Otherwise each node starts from a nodes.conf
     /// that lists all nodes.
     pub meet: bool,
-    /// The number of clients. Each follows its writes with `WAIT 1`.
+    /// The number of simulated clients. Each client sends `WAIT 1` after every write.
     pub clients: usize,
     /// The time before the first step, during which idle traffic is measured.
     pub quiet: Duration,
@@ -105,8 +105,8 @@ impl Scenario {
         self.run_with_progress(on_event, None, &mut |_| ())
     }
 
-    /// Like [`Self::run`], and also passes to `show` the messages that an observer on the clients'
-    /// side of the network would produce. The messages include every event.
+    /// Like [`Self::run`], and also calls `show` with the [`Message`]s that `shoal-observer` would
+    /// produce for this cluster, as seen by the clients. The messages include every event.
     pub fn run_and_show(
         &self,
         on_event: &mut dyn FnMut(&Moment),
@@ -115,8 +115,8 @@ impl Scenario {
         self.run_with_progress(on_event, Some(show), &mut |_| ())
     }
 
-    /// Like [`Self::run_and_show`], with `show` optional. Calls `progress` with the elapsed virtual
-    /// time after every 50 ms of it.
+    /// Like [`Self::run_and_show`], but `show` is optional, and `progress` is called with the
+    /// elapsed virtual time every 50 virtual milliseconds.
     pub fn run_with_progress<'a>(
         &self,
         on_event: &'a mut (dyn FnMut(&Moment) + 'a),

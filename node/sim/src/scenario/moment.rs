@@ -18,7 +18,8 @@ pub struct Moment {
     pub what: Happening,
 }
 
-/// An [`Event`] of a simulation, with typed hosts and actions instead of strings.
+/// An event that a running scenario reports. It corresponds to an observer [`Event`], but has typed
+/// hosts and actions instead of strings.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Happening {
@@ -59,7 +60,8 @@ impl fmt::Display for Happening {
         /// The maximum number of nodes that a line names.
         const NAMED: usize = 5;
         let kind = match self {
-            // Show the slot count even if it is complete.
+            // The text for `Unserved` includes the slot count. Use it even when all slots are
+            // served, so that the count is always shown.
             Self::Served(_) => Kind::Unserved,
             _ => self.kind(),
         };
@@ -73,7 +75,8 @@ impl fmt::Display for Happening {
 }
 
 impl Happening {
-    /// Converts a result of [`shoal_observer::Snapshot::changes_since`].
+    /// Converts a change reported by [`shoal_observer::Snapshot::changes_since`] to a scenario
+    /// event. Returns `None` for kinds of change that scenarios do not report.
     pub(super) fn from_change(kind: Kind, hosts: Vec<HostId>, served: usize) -> Option<Self> {
         match kind {
             Kind::Suspected => Some(Self::Suspected(hosts)),

@@ -65,7 +65,7 @@ impl Nodes {
         self.hosts.contains(&host)
     }
 
-    /// Splits the set in two. Returns `None` if it has fewer than two entries.
+    /// Splits the selected nodes into two halves. Returns `None` if fewer than two are selected.
     pub(super) fn halves(&self) -> Option<[Self; 2]> {
         let (mut one, mut other) = (Self::default(), Self::default());
         let middle = (self.hosts.len() + self.shards.len()) / 2;

@@ -14,7 +14,8 @@ impl Scenario {
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let mut draw = Draw::new(seed ^ 0x5C3A_A710);
-        // Prefer small clusters, whose majorities are easily lost.
+        // Prefer small clusters, in which a few faults are enough to lose the majority of
+        // primaries.
         let nodes = match draw.below(4) {
             0 => 3 + draw.below(28),
             _ => 3 + draw.below(8),
@@ -111,7 +112,8 @@ impl Draw {
         }
     }
 
-    /// Like [`Self::incident`], with disk faults and commands. Assumes three shards.
+    /// Returns a random fault or repair for [`Scenario::failovers`]. Unlike [`Self::incident`], it
+    /// can also be a disk fault or a command. Assumes three shards.
     fn failover_incident(&mut self, nodes: u32) -> Act {
         match self.below(14) {
             0..3 => {
@@ -131,7 +133,8 @@ impl Draw {
             }
             9 => Act::Network(self.network_faults(80, 15)),
             10 => {
-                // Let the disk fill up in the middle of a command, too.
+                // Use a random amount of free space, so that the disk can fill up in the middle of
+                // a command.
                 let room = self.below(4000) as usize;
                 let full = DiskFault::Full { room };
                 let fault = [DiskFault::Broken, full, full][self.below(3) as usize];

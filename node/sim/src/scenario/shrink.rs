@@ -13,9 +13,9 @@ use crate::world::Stuck;
 pub struct Shrunk {
     /// The smallest failing scenario found.
     pub scenario: Scenario,
-    /// The failure of that scenario.
+    /// The error with which the minimized scenario fails.
     pub stuck: Stuck,
-    /// The number of runs used.
+    /// The number of simulation runs that minimization took.
     pub runs: u32,
 }
 
@@ -31,7 +31,8 @@ impl Shrunk {
         Some(search)
     }
 
-    /// Adopts `smaller` if it fails in the same way, and returns whether it did.
+    /// Runs `smaller`, and keeps it as the best scenario so far if it fails with the same kind of
+    /// error. Returns whether it was kept. Does nothing once the budget of `runs` is used up.
     fn take(&mut self, smaller: Scenario, runs: u32) -> bool {
         if self.runs >= runs {
             return false;
@@ -65,7 +66,8 @@ impl Shrunk {
         self.scenario.steps.len() < before
     }
 
-    /// Tries to halve the nodes or the wait of each step.
+    /// Tries to simplify each step by halving its set of nodes or its wait time. Returns whether
+    /// any step was simplified.
     fn simplify_steps(&mut self, runs: u32) -> bool {
         let mut simpler = false;
         for index in 0..self.scenario.steps.len() {

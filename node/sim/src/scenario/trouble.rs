@@ -101,7 +101,8 @@ impl Scenario {
         (0..self.options.nodes).map(HostId)
     }
 
-    /// Selects half of the nodes: a minority of the primaries, and replicas of the other primaries.
+    /// Selects half of the nodes so that the cluster can still recover: the `minority` of the
+    /// primaries, and replicas of the surviving primaries only.
     fn half(&self, minority: Nodes) -> Nodes {
         let shards = u32::from(self.shards.max(1));
         let is_lost = |primary: u32| minority.names(HostId(primary));
@@ -184,7 +185,8 @@ impl Scenario {
             if number == 5 {
                 steps.extend(kill(HostId(1).into()));
                 steps.push(Step::UntilWell);
-                // The target was failed over, so make it the primary again.
+                // The target's replica took over after the crash. Fail back, so that the remaining
+                // migrations can use the same target.
                 let command = ["CLUSTER", "FAILOVER"].map(str::to_owned).to_vec();
                 steps.push(Step::Act(Act::Tell(HostId(1).into(), command)));
                 steps.push(Step::Wait(Duration::from_secs(2)));
@@ -204,7 +206,7 @@ fn kill(nodes: Nodes) -> Vec<Step> {
     ]
 }
 
-/// Kills a primary between the actions `begin` and `end`.
+/// Returns the steps that execute `begin`, kill and restart the first primary, and execute `end`.
 fn during(begin: Act, end: Act) -> Vec<Step> {
     let mut steps = vec![Step::Act(begin)];
     steps.extend(kill(Scenario::first(1)));

@@ -1,4 +1,5 @@
-//! Takes snapshots of a running world, and reports the events that the observer derives from them.
+//! Advances a simulation while polling the cluster state, and reports changes such as failures,
+//! promotions and outages as events.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -19,19 +20,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Watch<'a> {
     on_event: &'a mut dyn FnMut(&Moment),
-    /// The observer messages, if the caller requested them.
+    /// Produces `shoal-observer` messages for the dashboard. `None` unless the caller requested
+    /// them.
     feed: Option<Feed<'a>>,
     /// Called with the elapsed time at each poll.
     progress: &'a mut dyn FnMut(Duration),
     /// The host of each node ID, cached because a crashed node cannot be queried.
     names: HashMap<NodeId, HostId, FixedState>,
     seen: Snapshot<HostId>,
-    /// The nodes that flag each node PFAIL or FAIL. Collected only if there is a `feed`.
+    /// For each node, the nodes that flag it PFAIL or FAIL. Collected only if `feed` is set.
     reporters: BTreeMap<HostId, BTreeSet<HostId>>,
-    /// The value of [`World::views`] at the last poll.
+    /// The cluster state change counter ([`World::views`]) at the last poll. If it is unchanged, no
+    /// new snapshot is needed.
     views: u64,
     last_poll: Duration,
-    /// A node on the clients' side of a partition. `None` if no link is cut.
+    /// A node on the side of the network partition where the clients are assumed to be. `None` if
+    /// no link is cut.
     client_side: Option<HostId>,
     /// Whether a link may have been cut or restored since the last poll.
     links_changed: bool,
@@ -96,13 +100,13 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    /// Starts to check periodically that nodes keep their confirmed writes.
+    /// Starts to check periodically that nodes keep the writes that `WAIT` confirmed on them.
     pub(super) fn track_confirmed_writes(&mut self, world: &mut World) -> Result<(), Stuck> {
         self.confirmed_writes.get_or_insert_default().check(world)
     }
 
-    /// Checks the confirmed writes, and returns the number of promoted replicas that had confirmed
-    /// any.
+    /// Checks that nodes still have the writes that `WAIT` confirmed on them. Returns the number of
+    /// replicas that were promoted while holding such a write.
     pub(super) fn check_confirmed_writes(&mut self, world: &mut World) -> Result<u64, Stuck> {
         let confirmed_writes = self.confirmed_writes.get_or_insert_default();
         confirmed_writes.check(world)?;
@@ -198,7 +202,7 @@ impl<'a> Watch<'a> {
         self.show(world);
     }
 
-    /// Updates the feed with the health of each node, as seen from the clients' side.
+    /// Sends the health of each node, as the clients see it, to the observer message feed.
     fn show(&mut self, world: &World) {
         let Some(feed) = &mut self.feed else {
             return;
@@ -210,7 +214,7 @@ impl<'a> Watch<'a> {
         let answers = |host: HostId| world.is_running(host) && reached(host);
         let health = |host: HostId| {
             let reporters = self.reporters.get(&host);
-            // Ignore the suspicions of nodes that clients cannot reach.
+            // Count a PFAIL or FAIL flag only if the node that set it is reachable by clients.
             let is_suspected = reporters.is_some_and(|by| by.iter().any(|by| reached(*by)));
             match () {
                 () if is_suspected && self.seen.status(&host).failed => Health::Failed,
@@ -260,7 +264,8 @@ impl<'a> Watch<'a> {
                 }
                 taken.union_with(&slots);
             }
-            // Most nodes suspect the same peers, and only the feed needs each reporter.
+            // Skip a node that flags the same peers as a node already processed, which is the
+            // common case. Only the observer feed needs to know every node that set a flag.
             if !digests.insert(gossip.unwell_digest()) && self.feed.is_none() {
                 continue;
             }
@@ -281,8 +286,9 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// Returns the node that reaches the most others, or `None` if no link is cut. Clients are assumed
-/// to be on its side, so slots served only by a smaller partition count as unavailable.
+/// Returns the node that reaches the most other nodes, or `None` if no link is cut. Clients are
+/// assumed to be on that node's side of the partition, so slots that are served only on a smaller
+/// side count as unavailable.
 fn best_connected(world: &World) -> Option<HostId> {
     let (network, hosts) = (world.network(), world.hosts());
     let reached = |from: &HostId| {

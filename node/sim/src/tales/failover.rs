@@ -34,7 +34,8 @@ pub(super) const EMPTY_REPLICA: Tale = Tale {
     },
 };
 
-/// A primary without persistence restarts before its failure is detected. Its replica has the data.
+/// A primary without persistence restarts empty before its failure is detected. Its replica still
+/// has the data, and must not lose it in a full resync.
 pub(super) const EMPTY_PRIMARY: Tale = Tale {
     issue: "valkey 579",
     fault: "a primary restarts empty, and its replicas copy that",
@@ -58,7 +59,7 @@ pub(super) const EMPTY_PRIMARY: Tale = Tale {
 };
 
 /// A primary bumps its epoch and crashes before its replica learns of that, so every voter has a
-/// newer configuration than the candidate.
+/// newer configuration than the candidate. The replica must still be elected.
 pub(super) const OUTDATED_CANDIDATE: Tale = Tale {
     issue: "valkey 2169",
     fault: "every vote is refused, for ever",
@@ -75,7 +76,8 @@ pub(super) const OUTDATED_CANDIDATE: Tale = Tale {
     },
 };
 
-/// Two replicas have the same offset, and only two voters remain.
+/// A primary with two replicas at the same offset crashes, and only two voters remain. One replica
+/// must be elected promptly, without a split vote.
 pub(super) const EQUAL_REPLICAS: Tale = Tale {
     issue: "valkey 762",
     fault: "replicas with the same data take each other's votes",
@@ -94,7 +96,8 @@ pub(super) const EQUAL_REPLICAS: Tale = Tale {
     },
 };
 
-/// Nine of twenty primaries crash at once, and each voter has only one vote per epoch.
+/// Nine of twenty primaries crash at once. Each voter has only one vote per epoch, yet all nine
+/// replicas must be elected promptly.
 pub(super) const SPLIT_VOTES: Tale = Tale {
     issue: "redis 9797",
     fault: "shards that fail together take each other's votes",
@@ -129,7 +132,8 @@ pub(super) const SLOW_BY_CONSTANTS: Tale = Tale {
     },
 };
 
-/// Two primaries crash, and their replicas cannot reach each other, so both use the same epoch.
+/// Two primaries crash, and their replicas cannot reach each other, so both request votes in the
+/// same epoch. The loser must retry promptly.
 pub(super) const SHARED_EPOCH: Tale = Tale {
     issue: "valkey 1640",
     fault: "two candidates stand in one epoch, and the one that loses waits for four node timeouts",
@@ -150,8 +154,9 @@ pub(super) const SHARED_EPOCH: Tale = Tale {
     },
 };
 
-/// Nine of twenty primaries crash, so FAIL needs reports from all the others. One replica is
-/// isolated while FAIL is broadcast.
+/// A replica is isolated while the FAIL message about its primary is broadcast, and must still take
+/// over. Nine of twenty primaries crash, so marking a node FAIL needs reports from all surviving
+/// primaries.
 pub(super) const MISSED_FAIL: Tale = Tale {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",
@@ -175,7 +180,8 @@ pub(super) const MISSED_FAIL: Tale = Tale {
     },
 };
 
-/// A primary returns after two successive failovers in its shard.
+/// Two former primaries return after successive failovers in their shard. Both must become replicas
+/// of the current primary.
 pub(super) const SECOND_PRIMARY: Tale = Tale {
     issue: "valkey 2261",
     fault: "a shard has two primaries, and one of them nothing",

@@ -8,7 +8,8 @@ use super::{Prevention, Tale, answer, host, seconds, wrong};
 use crate::disk::Loss;
 use crate::world::{Options, Stuck, World};
 
-/// `CLUSTER FORGET` is sent to only one node, and must outlast the one-minute blacklist.
+/// `CLUSTER FORGET` is sent to only one node. All nodes must forget the removed node, and gossip
+/// must not add it again after the one-minute blacklist expires.
 pub(super) const FORGOTTEN_AND_BACK: Tale = Tale {
     issue: "redis 10861",
     fault: "a node that one node forgets is brought back by the others",
@@ -35,7 +36,8 @@ fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), Stuck> {
     }
 }
 
-/// A running node is forgotten, and still knows all other nodes.
+/// `CLUSTER FORGET` removes a node that is still running and still knows all other nodes. The
+/// removed node must not rejoin by itself.
 pub(super) const FORGOTTEN_WHILE_RUNNING: Tale = Tale {
     issue: "valkey 2788",
     fault: "a node that was forgotten introduces itself again",
@@ -51,6 +53,7 @@ pub(super) const FORGOTTEN_WHILE_RUNNING: Tale = Tale {
 };
 
 /// A new node joins after a primary has crashed, and learns of that primary only from its replica.
+/// The new node must put both in the same shard.
 pub(super) const SHARD_OF_FAILED_PRIMARY: Tale = Tale {
     issue: "valkey 2090",
     fault: "a new node puts a replica and its dead primary into two shards, and never mends that",
@@ -78,7 +81,8 @@ pub(super) const SHARD_OF_FAILED_PRIMARY: Tale = Tale {
     },
 };
 
-/// A replica is reset with `CLUSTER RESET SOFT`, which keeps its ID, and rejoins.
+/// A replica is reset with `CLUSTER RESET SOFT`, which keeps its node ID, and rejoins as a primary.
+/// It must have a new shard ID.
 pub(super) const TWO_IN_A_SHARD: Tale = Tale {
     issue: "valkey 2989",
     fault: "a replica that was reset stays in its shard, which has two primaries then",
@@ -100,7 +104,8 @@ pub(super) const TWO_IN_A_SHARD: Tale = Tale {
     },
 };
 
-/// Nearly half of the primaries crash, and have no replicas.
+/// Ten of 21 primaries crash. Each surviving node must try to reconnect to each of them at most
+/// once per second on average.
 pub(super) const RECONNECT_STORM: Tale = Tale {
     issue: "valkey 2122",
     fault: "those who are left are busy with dialling those who are gone",
@@ -125,7 +130,8 @@ pub(super) const RECONNECT_STORM: Tale = Tale {
     },
 };
 
-/// The receiver of a MEET crashes before it has saved the sender in nodes.conf.
+/// The receiver of a MEET crashes before it has saved the sender in nodes.conf. The two nodes must
+/// still end up knowing each other.
 pub(super) const HALF_MET: Tale = Tale {
     issue: "valkey 1307",
     fault: "MEET says OK, and only one of the two knows the other",
@@ -153,7 +159,8 @@ fn has_met(world: &World, number: u32) -> bool {
     })
 }
 
-/// An operator sends `CLUSTER MEET` with the address of another cluster.
+/// An operator sends `CLUSTER MEET` with the address of a cluster that has a different
+/// `cluster-name`. The two clusters must not merge.
 pub(super) const TWO_CLUSTERS: Tale = Tale {
     issue: "redis 2472",
     fault: "two clusters become one, and half of the data is lost",
@@ -163,7 +170,7 @@ pub(super) const TWO_CLUSTERS: Tale = Tale {
         ..Options::default()
     },
     play: |world| {
-        // Both clusters own all slots, which the ownership invariant would report.
+        // Each cluster owns all slots, so disable the check that a slot has one primary per epoch.
         world.expect_operator();
         for (number, name) in [(0, "one"), (1, "other")] {
             let all = ["CLUSTER", "ADDSLOTSRANGE", "0", "16383"];
@@ -186,7 +193,8 @@ pub(super) const TWO_CLUSTERS: Tale = Tale {
     },
 };
 
-/// Two containers restart, each with the other's address.
+/// Two replicas restart, each with the other's address, as can happen to containers. The primaries
+/// must learn the new addresses.
 pub(super) const OTHER_ADDRESSES: Tale = Tale {
     issue: "redis 4289",
     fault: "nodes that come back under other addresses are not found",

@@ -19,18 +19,20 @@ use crate::world::{Options, Stuck, World};
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Prevention {
-    /// A rule in the code. The patch of this name in `fuzz/mutants` removes it, and the scenario
-    /// fails.
+    /// A safety rule in the code. The named patch in `fuzz/mutants` removes the rule, which makes
+    /// the scenario fail.
     Mutant(&'static str),
     /// A rule that could formerly be disabled at run time.
     #[deprecated = "rules cannot be switched off any more"]
     Rule(shoal_slots::Rule),
-    /// Two such rules, either of which is sufficient.
+    /// Two rules that could formerly be disabled at run time, either of which is sufficient.
     #[deprecated = "rules cannot be switched off any more"]
     Either(shoal_slots::Rule, shoal_slots::Rule),
-    /// A default setting. These lines of redis.conf restore the behavior of Redis or Valkey.
+    /// An option whose default in Shoal prevents the failure. The given redis.conf lines restore
+    /// the behavior of Redis or Valkey.
     Default(&'static str),
-    /// An option with the same default as in Redis or Valkey. These lines of redis.conf enable it.
+    /// An option that prevents the failure but is off by default, as in Redis or Valkey. The given
+    /// redis.conf lines enable it.
     Option(&'static str),
 }
 

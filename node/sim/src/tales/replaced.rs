@@ -1,4 +1,4 @@
-//! Tests in which another node appears at the address of a member.
+//! Tests in which a different node starts at the address of an existing cluster member.
 
 use core::time::Duration;
 
@@ -15,8 +15,8 @@ const OBSERVER: HostId = HostId(1);
 /// A key in slot 0, which belongs to `PRIMARY`.
 const KEY: &str = "{06S}";
 
-/// Lines of redis.conf. With `masteruser` the replica identifies its primary on the bus, and
-/// otherwise with `CLUSTER MYID`.
+/// The redis.conf variants that each test runs with. A replica verifies its primary's node ID with
+/// `CLUSTER MYID`, or on the cluster bus if `masteruser` is set, so both cases are covered.
 const CONFIGS: [&str; 3] = [
     "",
     "cluster-rosters no\n",
@@ -99,7 +99,8 @@ fn primary_replaced_by_empty_node_fails_over_with_data() {
 #[test]
 fn replica_keeps_data_before_bus_notices_replacement() {
     for_each_cluster("", |world| {
-        // Type 1 is PONG, so the replica never sees the new node ID on the bus.
+        // Drop PONG packets (type 1), so that the replica never sees the new node ID on the cluster
+        // bus.
         must(
             world,
             REPLICA,

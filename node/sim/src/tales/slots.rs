@@ -32,7 +32,8 @@ pub(super) const FAILOVER_IN_THE_MIDDLE: Tale = Tale {
     },
 };
 
-/// `SETSLOT NODE` reaches the source, but never the target.
+/// `SETSLOT NODE` reaches the source of a migration, but never the target. The target must still
+/// become the owner of the slot.
 pub(super) const UNOWNED_SLOT: Tale = Tale {
     issue: "redis 7116",
     fault: "a slot is left without an owner, and both ends send clients to each other",
@@ -51,7 +52,8 @@ pub(super) const UNOWNED_SLOT: Tale = Tale {
     },
 };
 
-/// Two nodes with equal epochs are assigned the same slots before they meet.
+/// Two nodes with equal epochs are assigned overlapping slots before they meet. They must then
+/// agree on one owner for each slot.
 pub(super) const TWO_OWNERS: Tale = Tale {
     issue: "redis 3776",
     fault: "nodes disagree for ever about who has a slot",
@@ -76,7 +78,8 @@ pub(super) const TWO_OWNERS: Tale = Tale {
     },
 };
 
-/// The old owner of a slot bumps its epoch before a third node has learned of the new owner.
+/// The old owner of a slot bumps its epoch before a third node has learned of the new owner. The
+/// third node must still accept the new owner.
 pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
     issue: "redis 12336",
     fault: "a node looks for a slot at its old owner for ever",
@@ -101,7 +104,8 @@ pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
     },
 };
 
-/// A migration is aborted while a replica is down. The replica then needs a full resync.
+/// A migration is aborted while a replica of the source is down. After its full resync, the replica
+/// must no longer show the slot as migrating.
 pub(super) const ABORTED_MIGRATION: Tale = Tale {
     issue: "valkey 998",
     fault: "a slot stays open on a replica, and no operator can close it",
@@ -122,7 +126,8 @@ pub(super) const ABORTED_MIGRATION: Tale = Tale {
     },
 };
 
-/// The target stores a key, but `MIGRATE` times out, so the source keeps the key too.
+/// The target stores a key, but `MIGRATE` times out, so the source keeps the key too. A retry of
+/// `MIGRATE` must succeed.
 pub(super) const LOST_ANSWER: Tale = Tale {
     issue: "redis 1616",
     fault: "a slot cannot be closed after MIGRATE has timed out, since both ends have the key",
@@ -149,8 +154,8 @@ pub(super) const LOST_ANSWER: Tale = Tale {
     },
 };
 
-/// An operator assigns a slot without `IMPORTING`, so the new owner has no reason to bump its
-/// epoch.
+/// An operator assigns a slot with `SETSLOT NODE` but without `IMPORTING`, so the new owner has no
+/// reason to bump its epoch. All nodes must still agree on the new owner.
 pub(super) const GIVEN_WITHOUT_IMPORT: Tale = Tale {
     issue: "redis 2969",
     fault: "nodes have different maps after a reshard",
@@ -174,7 +179,8 @@ pub(super) const GIVEN_WITHOUT_IMPORT: Tale = Tale {
     },
 };
 
-/// A primary migrates all its slots away, and must remain a primary.
+/// A primary migrates all its slots away. With `cluster-allow-replica-migration no`, it must remain
+/// a primary.
 pub(super) const EMPTIED_PRIMARY: Tale = Tale {
     issue: "redis 3083",
     fault: "a primary becomes a replica because its last slot was moved",
@@ -207,7 +213,8 @@ fn is_open(world: &World, host: HostId) -> bool {
 
 const KEY: &[u8] = b"{user}";
 
-/// Opens the slot of [`KEY`] and migrates the key. Returns the source and the target.
+/// Starts a key-by-key migration of the slot of [`KEY`], and moves that key. Returns the source and
+/// the target.
 fn begin_move(world: &mut World) -> Result<(HostId, HostId), Stuck> {
     let (source, target) = open_slot(world)?;
     move_key(world, source, target, "{user}")?;

@@ -9,6 +9,8 @@ use super::{Prevention, Tale, answer, host, is_primary, must, replicate, seconds
 use crate::disk::Loss;
 use crate::world::{Options, Stuck, World};
 
+/// A primary exits with `SHUTDOWN FAILOVER`. Its replica must take over without waiting for the
+/// node timeout.
 pub(super) const PLANNED_SHUTDOWN: Tale = Tale {
     issue: "valkey 939",
     fault: "a primary that ends as planned is missed like one that crashed",
@@ -21,7 +23,8 @@ pub(super) const PLANNED_SHUTDOWN: Tale = Tale {
     },
 };
 
-/// `CLUSTER FAILOVER` is sent repeatedly, on a network with intercontinental latency.
+/// `CLUSTER FAILOVER` is sent repeatedly, on a network with intercontinental latency. The
+/// repetitions must not restart the failover.
 pub(super) const DOUBLED_REQUEST: Tale = Tale {
     issue: "valkey 3996",
     fault: "a failover that is asked for twice takes longer, or never happens",
@@ -47,8 +50,8 @@ pub(super) const DOUBLED_REQUEST: Tale = Tale {
     },
 };
 
-/// A replica moves to another shard, whose primary crashes before the sync. The replica still has
-/// the higher offset of its old shard.
+/// A replica moves to another shard, whose primary crashes before the replica has synced. The
+/// replica still has the higher offset of its old shard, but must not win the election.
 pub(super) const DATA_OF_ANOTHER_SHARD: Tale = Tale {
     issue: "valkey 885",
     fault: "a replica wins by its offset in the stream of another shard, and the data is lost",
@@ -108,8 +111,8 @@ fn its_own_replica_succeeds(world: &mut World) -> Result<(), Stuck> {
     }
 }
 
-/// A primary crashes long after losing its replica, and the operator prefers stale data to an
-/// outage.
+/// A primary crashes long after losing the link to its replica. With
+/// `cluster-replica-validity-factor 0`, the replica must take over despite its stale data.
 pub(super) const OLD_DATA: Tale = Tale {
     issue: "redis 2875",
     fault: "no replica takes over, because the data of the replica is too old",
@@ -124,7 +127,8 @@ pub(super) const OLD_DATA: Tale = Tale {
     },
 };
 
-/// Heartbeats that a replica sent before its promotion arrive after the peers have learned of it.
+/// Heartbeats that a replica sent before its promotion arrive after its peers have learned of the
+/// promotion. The peers must not treat it as a replica again.
 pub(super) const STALE_HEARTBEAT: Tale = Tale {
     issue: "valkey 1015",
     fault: "a new primary is a replica again, for those who hear old news of it",
@@ -162,7 +166,8 @@ pub(super) const STALE_HEARTBEAT: Tale = Tale {
     },
 };
 
-/// Like [`STALE_HEARTBEAT`], but the receivers are the other replicas of a crashed primary.
+/// A primary crashes, and old heartbeats between its replicas arrive after one of them is promoted.
+/// No replica may go back to following the crashed primary.
 pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Tale = Tale {
     issue: "valkey 3468",
     fault: "a replica leaves the new primary, and follows the dead one again",

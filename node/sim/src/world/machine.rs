@@ -1,4 +1,5 @@
-//! Control of one machine: its configuration, its disk and the two planes of its process.
+//! Control of one simulated machine: its configuration, its disk, and the control plane and data
+//! plane of its process.
 
 use core::time::Duration;
 
@@ -36,7 +37,8 @@ impl World {
         }
     }
 
-    /// Makes a disk fail, or repairs it. A node with a faulty disk may exit without a [`Stuck`].
+    /// Injects a disk fault, or repairs the disk if `fault` is `None`. While its disk is faulty, a
+    /// node may exit with a fatal error without failing the simulation.
     pub fn set_disk_fault(&mut self, host: HostId, fault: Option<DiskFault>) {
         if fault.is_none() && !self.has_faulty_disk(host) {
             return;
@@ -79,7 +81,8 @@ impl World {
         arrivals.try_for_each(|arrival| self.deliver(arrival))
     }
 
-    /// Calls `act` with both planes of a running node and its clock, then handles their output.
+    /// Calls `act` with the control plane, the data plane and the current time of a running node,
+    /// and then processes their output. Returns `None` if the node is down.
     ///
     /// Use this to inject input that a healthy cluster does not produce, such as a forged packet.
     pub fn with_planes<T>(

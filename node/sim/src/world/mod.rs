@@ -46,7 +46,7 @@ pub struct World {
     now: Instant,
     rng: Pcg64Mcg,
     network: Network<Bytes>,
-    /// Indexed by host number.
+    /// The simulated machines, indexed by host number.
     nodes: Vec<Node>,
     schedule: Schedule,
     pub(crate) clients: Clients,
@@ -66,8 +66,9 @@ const REPLY_TIMEOUT_MS: u32 = 2000;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The maximum number of steps at one instant. More indicate a busy loop in a node.
 const MAX_STEPS_PER_INSTANT: u32 = 10_000;
-/// Larger clusters exceed the CPU cache, so their arrival times are rounded to [`GRAIN`] for
-/// batching.
+/// Above this number of nodes, the simulation no longer fits in the CPU cache. Packet arrival times
+/// are then rounded to [`GRAIN`], so that packets arrive in batches whose memory can be prefetched
+/// together.
 const MANY_NODES: u32 = 100;
 const GRAIN: Duration = Duration::from_micros(200);
 
@@ -306,7 +307,9 @@ impl World {
         }
     }
 
-    /// Disables the check for two primaries in one epoch, which operator commands can violate.
+    /// Disables the check that no two primaries claim a slot in the same epoch. Call this before
+    /// commands that assign slots or bump epochs without an election, which can legitimately cause
+    /// that.
     pub(crate) const fn expect_operator(&mut self) {
         self.checker.operated = true;
     }
@@ -403,7 +406,8 @@ impl World {
                 prefetch::wakes(&self.nodes, hosts, self.now);
             }
             for host in hosts {
-                // Handling an earlier node may have postponed this timeout.
+                // Check again, because handling a node earlier in this batch may have postponed
+                // this node's timeout.
                 if self.schedule.is_due(*host, self.now) {
                     self.run_and_check(*host, |node, world| node.handle_timeout(world))?;
                 }

@@ -19,7 +19,8 @@ pub(super) const BATCH_SIZE: usize = 16;
 /// The number of bytes prefetched per packet. The hardware prefetcher loads the rest.
 const PACKED_HEADER: usize = 512;
 
-/// Prefetches the state that these arrivals need, and unpacks bus packets.
+/// Prefetches the node state that these network events will access, and decompresses their bus
+/// packets.
 pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
     for arrival in &*arrivals {
         if let Arrival::Delivered { payload, .. } = arrival {
@@ -27,7 +28,7 @@ pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
         }
     }
     let mut fetches = own_parts(nodes, arrivals.iter().map(Arrival::host));
-    // A separate loop lets the cache misses of these lookups overlap.
+    // Look up all links in a loop of their own, so that the CPU can overlap the cache misses.
     let links: Vec<_> = arrivals.iter().map(|it| link_of(nodes, it)).collect();
     for (arrival, link) in arrivals.iter_mut().zip(links) {
         let Some((gossip, link)) = link else { continue };

@@ -81,8 +81,8 @@ impl World {
         })
     }
 
-    /// Returns the current owner of the first slot that `shard` initially had. Shards are numbered
-    /// from 1.
+    /// Returns the current primary of a shard, taken to be the owner of the first slot that the
+    /// shard had when the cluster was formed. Shards are numbered from 1.
     pub(crate) fn primary_of(&self, shard: u16) -> Option<HostId> {
         let (shard, shards) = (u32::from(shard.checked_sub(1)?), u32::from(self.shards));
         let first = shard * u32::from(SLOT_COUNT) / shards.max(1);
@@ -99,7 +99,8 @@ impl World {
         views.max().map(|(_, owner)| owner)
     }
 
-    /// Returns whether `host` is the newest owner of `slot`, or imports the slot from that owner.
+    /// Returns whether `host` may accept writes for `slot`: it is the owner with the greatest
+    /// config epoch that any node knows, or it imports the slot from that owner.
     pub(crate) fn is_served_by(&self, slot: Slot, host: HostId) -> bool {
         let (Some(gossip), Some(owner)) = (self.gossip(host), self.newest_owner(slot)) else {
             return false;

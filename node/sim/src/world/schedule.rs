@@ -8,7 +8,7 @@ use shoal_slots::Instant;
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     wakes: BTreeSet<(Instant, HostId)>,
-    /// Indexed by host number.
+    /// The timeout of each host, indexed by host number.
     of_host: Vec<Option<Instant>>,
 }
 

@@ -11,7 +11,8 @@ use super::{Connection, World};
 pub(crate) struct Session {
     host: HostId,
     connection: Connection,
-    /// The node's start count when the session was opened, used to detect a restart.
+    /// How many times the node had started when the session was opened. A different count means
+    /// that the node has restarted.
     start: u64,
     input: BytesMut,
     decoder: Decoder,

@@ -38,7 +38,8 @@ fn all_built_in_scenarios_pass() {
     }
 }
 
-/// Above 100 nodes, the simulator batches and packs packets, and nodes take turns to reconnect.
+/// Covers code that runs only above 100 nodes: the simulator delivers packets in batches and
+/// compresses them, and nodes stagger their reconnection attempts.
 #[test]
 fn large_cluster_survives_loss_of_half_its_nodes() {
     let mut cluster = Scenario::default();

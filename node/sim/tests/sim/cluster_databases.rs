@@ -14,7 +14,7 @@ const SLOT: u16 = 15495;
 const DATABASES: usize = 4;
 
 /// Returns a cluster in which database `n` has `n + 1` keys in the slot.
-fn filled() -> World {
+fn cluster_with_keys() -> World {
     let mut world = cluster_with(&[TARGET, SOURCE], "cluster-databases 4\n");
     let client = world.client(SOURCE);
     for db in 0..DATABASES {
@@ -59,7 +59,7 @@ fn migrate_slots() -> String {
 
 #[test]
 fn atomic_migration_under_writes_moves_all_databases() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     let writer = world.client(SOURCE);
     world.ask(writer, "SET {a}:moved x");
     let asker = world.client(SOURCE);
@@ -106,7 +106,7 @@ fn atomic_migration_under_writes_moves_all_databases() {
 
 #[test]
 fn migration_to_target_with_fewer_databases_fails() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     world.kill(TARGET);
     world.append_conf(TARGET, "cluster-databases 1\n");
     world.restart_empty(TARGET);
@@ -123,10 +123,11 @@ fn migration_to_target_with_fewer_databases_fails() {
     assert_eq!(there, ":0\r\n");
 }
 
-/// valkey-cli reads `cluster-databases`, and then migrates one database at a time.
+/// Follows the procedure of valkey-cli, which reads `cluster-databases` and then migrates the
+/// slot's keys one database at a time.
 #[test]
 fn setslot_node_requires_slot_empty_in_all_databases() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     let (source, target) = (id(SOURCE), id(TARGET));
     let importing = format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}");
     let migrating = format!("CLUSTER SETSLOT {SLOT} MIGRATING {target}");
@@ -134,7 +135,8 @@ fn setslot_node_requires_slot_empty_in_all_databases() {
     let (ours, theirs) = (world.client(SOURCE), world.client(TARGET));
     assert_eq!(world.call(theirs, &importing), OK);
     assert_eq!(world.call(ours, &migrating), OK);
-    // One of the two databases may already have been migrated.
+    // Commands that involve two databases are refused during the migration, because the slot's keys
+    // may already have left one of the two.
     for command in ["MOVE {a}:0 2", "MOVE {a}:none 2", "COPY {a}:0 {a}:0 DB 2"] {
         let reply = world.ask(ours, command);
         assert!(reply.starts_with("-TRYAGAIN"), "{command}: {reply}");
@@ -142,7 +144,8 @@ fn setslot_node_requires_slot_empty_in_all_databases() {
         let reply = world.ask(theirs, command);
         assert!(reply.starts_with("-TRYAGAIN"), "{command}: {reply}");
     }
-    // A tool that is unaware of multiple databases would lose the keys in the others.
+    // A tool that is unaware of multiple databases would migrate only database 0 and lose the other
+    // keys. `GETKEYSINSLOT` therefore fails until the client has read `cluster-databases`.
     let keys_here = format!("CLUSTER GETKEYSINSLOT {SLOT} 9");
     let reply = world.ask(ours, &keys_here);
     assert!(reply.contains("has keys in other databases"), "{reply}");
@@ -153,7 +156,7 @@ fn setslot_node_requires_slot_empty_in_all_databases() {
         assert!(refused.contains("while I still hold keys"), "{refused}");
         assert_eq!(world.ask(ours, &format!("SELECT {db}")), OK);
         let keys = ["{a}:0", "{a}:1", "{a}:2", "{a}:3"].join(" ");
-        // The key argument, between the two spaces, is empty.
+        // The two spaces produce the empty key argument that `MIGRATE ... KEYS` requires.
         let migrate = format!("MIGRATE {TARGET} 7000  {db} 5000 KEYS {keys}");
         assert_eq!(world.call(ours, &migrate), OK);
     }
@@ -168,7 +171,7 @@ fn setslot_node_requires_slot_empty_in_all_databases() {
 
 #[test]
 fn lost_slot_is_deleted_from_all_databases() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     assert_eq!(counts(&mut world, E), [1, 2, 3, 4]);
     let target = world.client(TARGET);
     for words in [
@@ -186,7 +189,7 @@ fn lost_slot_is_deleted_from_all_databases() {
 
 #[test]
 fn promoted_replica_has_all_databases() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     world.kill(SOURCE);
     world.advance_ms(10_000);
     assert_eq!(values(&mut world, E), initial_values());
@@ -198,7 +201,7 @@ fn promoted_replica_has_all_databases() {
 
 #[test]
 fn replica_with_fewer_databases_logs_sync_error() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     world.kill(E);
     world.append_conf(E, "cluster-databases 1\n");
     world.restart_empty(E);
@@ -207,10 +210,11 @@ fn replica_with_fewer_databases_logs_sync_error() {
     assert!(world.logged(E, reason), "{}", world.log());
 }
 
-/// Blocked commands, notifications and tracking are per database, and end when the slot migrates.
+/// Blocking commands and keyspace notifications apply to the selected database. When the slot
+/// migrates, blocked clients are redirected and tracked keys are invalidated.
 #[test]
 fn blocking_notifications_and_tracking_use_selected_database() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     let [waiting, listening, reading, writing] = core::array::from_fn(|_| world.client(SOURCE));
     world.ask(waiting, "SELECT 2");
     assert_eq!(world.ask(waiting, "BLPOP {a}:list 0"), "");

@@ -1,4 +1,4 @@
-//! Writes that a replica has confirmed survive a failover to that replica.
+//! Checks that writes that `WAIT` confirmed on a replica survive a failover to that replica.
 
 use shoal_sim::{Sabotage, Scenario};
 
@@ -23,7 +23,7 @@ fn confirmed_writes_survive_failover_odd_seeds() {
 }
 
 #[test]
-fn inflated_replica_ack_is_detected() {
+fn checker_detects_replica_that_acknowledges_data_it_lacks() {
     let text = first_detection(50, |seed| {
         let day = Scenario::failovers(seed).sabotaged(Sabotage::ConfirmTooMuch);
         day.run(&mut |_| {}).outcome

@@ -21,7 +21,7 @@ fn durable_writes_survive_crashes_odd_seeds() {
 const REGRESSION_SEEDS: [u64; 1] = [562];
 
 #[test]
-fn regression_seeds_pass() {
+fn disk_fault_run_passes_with_seeds_that_once_failed() {
     run_seeds(REGRESSION_SEEDS, |seed| DiskDay::from_seed(seed).run());
 }
 
@@ -36,7 +36,7 @@ fn failure_message(fsync: Fsync, sabotage: Sabotage) -> String {
 }
 
 #[test]
-fn skipped_sync_is_detected() {
+fn checker_detects_disk_that_skips_fsync() {
     for fsync in [Fsync::Always, Fsync::Everysec] {
         let text = failure_message(fsync, Sabotage::LieAboutSyncs);
         assert!(text.contains("Allowed"), "{fsync:?}: {text}");
@@ -44,7 +44,7 @@ fn skipped_sync_is_detected() {
 }
 
 #[test]
-fn partial_transaction_is_detected() {
+fn checker_detects_partially_applied_transaction() {
     let text = failure_message(Fsync::Everysec, Sabotage::LogWithoutTransactions);
     assert!(text.contains("half a write"), "{text}");
 }

@@ -8,7 +8,7 @@ use crate::support::{WorldExt, formed};
 
 /// Runs until `done` holds, and fails with the seed and the log otherwise.
 #[track_caller]
-fn reach(world: &mut World, limit_secs: u64, done: impl FnMut(&World) -> bool) {
+fn run_until_or_panic(world: &mut World, limit_secs: u64, done: impl FnMut(&World) -> bool) {
     if let Err(stuck) = world.run_until(Duration::from_secs(limit_secs), done) {
         panic!("seed {}: {stuck}\n{}", world.seed(), world.log());
     }
@@ -21,7 +21,7 @@ fn crashed_primary_is_replaced_and_rejoins_as_replica() {
         let victim = world.owner_of(b"user:1").expect("the slot has an owner");
         let before = world.elapsed();
         world.kill(victim);
-        reach(&mut world, 10, |world| {
+        run_until_or_panic(&mut world, 10, |world| {
             world
                 .owner_of(b"user:1")
                 .is_some_and(|owner| owner != victim)
@@ -33,7 +33,7 @@ fn crashed_primary_is_replaced_and_rejoins_as_replica() {
         );
 
         world.restart(victim).expect("nodes.conf is readable");
-        reach(&mut world, 20, |world| {
+        run_until_or_panic(&mut world, 20, |world| {
             world
                 .gossip(victim)
                 .is_some_and(|gossip| gossip.myself().is_replica())
@@ -47,12 +47,12 @@ fn crashed_primary_is_replaced_and_rejoins_as_replica() {
 fn shutdown_failover_completes_within_one_second() {
     for seed in 0..20 {
         let mut world = formed(seed, 6, 3, "");
-        let ending = world.owner_of(b"user:1").expect("the slot has an owner");
+        let old_primary = world.owner_of(b"user:1").expect("the slot has an owner");
         let before = world.elapsed();
-        world.command(ending, &["SHUTDOWN", "FAILOVER"]);
-        reach(&mut world, 10, |world| {
+        world.command(old_primary, &["SHUTDOWN", "FAILOVER"]);
+        run_until_or_panic(&mut world, 10, |world| {
             let owner = world.owner_of(b"user:1");
-            owner.is_some_and(|owner| owner != ending) && world.gossip(ending).is_none()
+            owner.is_some_and(|owner| owner != old_primary) && world.gossip(old_primary).is_none()
         });
         let took = world.elapsed() - before;
         assert!(
@@ -89,7 +89,8 @@ fn primary_that_lost_data_serves_again_after_timeout() {
     );
 }
 
-/// Writes are paused during a manual failover, so no step may wait for a cron tick.
+/// Client writes are paused during a manual failover, so each phase must start immediately instead
+/// of waiting for the next periodic timer.
 #[test]
 fn manual_failover_completes_within_30_ms() {
     for seed in 0..20 {
@@ -100,7 +101,7 @@ fn manual_failover_completes_within_30_ms() {
         world.command(primary, &["SET", "user:1", "Alice"]);
         let before = world.elapsed();
         world.command(replica, &["CLUSTER", "FAILOVER"]);
-        reach(&mut world, 10, |world| {
+        run_until_or_panic(&mut world, 10, |world| {
             world.owner_of(b"user:1") == Some(replica)
         });
         let took = world.elapsed() - before;
@@ -111,7 +112,8 @@ fn manual_failover_completes_within_30_ms() {
     }
 }
 
-/// No replica has data either, so the primaries must not wait for one to take over.
+/// After all nodes restart without persistence, the replicas are as empty as their primaries. The
+/// primaries must not wait for a replica with data to take over.
 #[test]
 fn cluster_without_persistence_recovers_quickly_from_full_restart() {
     for seed in 0..5 {
@@ -123,7 +125,7 @@ fn cluster_without_persistence_recovers_quickly_from_full_restart() {
         for &host in &hosts {
             world.restart(host).expect("nodes.conf is readable");
         }
-        reach(&mut world, 10, World::is_well);
+        run_until_or_panic(&mut world, 10, World::is_well);
     }
 }
 
@@ -146,7 +148,7 @@ fn primary_restarted_from_aof_keeps_its_slots() {
 
 /// Isolates every node for a while, as when a switch restarts. Returns how many of 50 sample keys
 /// have a new owner afterwards.
-fn moved_by_an_outage(seed: u64) -> usize {
+fn keys_moved_by_network_outage(seed: u64) -> usize {
     let mut world = formed(seed, 10, 5, "");
     let keys: Vec<String> = (0..50).map(|number| format!("user:{number}")).collect();
     let owners = |world: &World| -> Vec<_> {
@@ -159,7 +161,7 @@ fn moved_by_an_outage(seed: u64) -> usize {
     }
     world.advance_ms(10_000);
     world.network_mut().heal();
-    reach(&mut world, 30, World::is_well);
+    run_until_or_panic(&mut world, 30, World::is_well);
     let pairs = before.into_iter().zip(owners(&world));
     pairs.filter(|(before, after)| before != after).count()
 }
@@ -167,7 +169,7 @@ fn moved_by_an_outage(seed: u64) -> usize {
 #[test]
 fn total_network_outage_causes_no_failover() {
     for seed in 0..20 {
-        assert_eq!(moved_by_an_outage(seed), 0, "seed {seed}");
+        assert_eq!(keys_moved_by_network_outage(seed), 0, "seed {seed}");
     }
 }
 
@@ -197,7 +199,7 @@ fn all_databases_fail_over_together() {
             world.advance_ms(500 + 37 * seed);
             world.kill(owner);
             let old = owner;
-            reach(&mut world, 10, |world| {
+            run_until_or_panic(&mut world, 10, |world| {
                 world.owner_of(b"user:1").is_some_and(|new| new != old)
             });
             owner = world.owner_of(b"user:1").expect("the slot has an owner");
@@ -213,7 +215,7 @@ fn all_databases_fail_over_together() {
                 ":0\r\n"
             );
             world.restart(old).expect("nodes.conf is readable");
-            reach(&mut world, 20, |world| {
+            run_until_or_panic(&mut world, 20, |world| {
                 world.is_in_sync(old) && world.is_healthy()
             });
         }
@@ -221,7 +223,8 @@ fn all_databases_fail_over_together() {
     }
 }
 
-/// Only primaries vote, so the manual must not recommend one shard for automatic failover.
+/// Only primaries vote, so a cluster with one shard has no voter left when its primary fails. Only
+/// `CLUSTER FAILOVER TAKEOVER` can promote a replica.
 #[test]
 fn single_shard_cluster_fails_over_only_on_takeover() {
     let mut world = formed(1, 3, 1, "");

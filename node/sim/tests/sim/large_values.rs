@@ -109,9 +109,11 @@ fn chunked_migrate_overwrites_only_with_replace() {
     assert_eq!(digests(&mut world, TARGET)[..2], before[..2]);
 }
 
-/// Servers before 7.0 have no `PEXPIREAT` options, and some permit little other than `RESTORE`.
+/// A target may refuse the commands of a chunked transfer: servers before 7.0 have no `PEXPIREAT`
+/// options, and some permit little other than `RESTORE`. `MIGRATE` must then send the whole value
+/// at once.
 #[test]
-fn refused_chunk_falls_back_to_whole_value() {
+fn migrate_sends_whole_value_if_target_refuses_chunks() {
     let mut world = cluster_with(&[], &format!("{OPTIONS}rename-command PEXPIREAT \"\"\n"));
     fill(&mut world);
     open_slot(&mut world);
@@ -128,7 +130,9 @@ fn refused_chunk_falls_back_to_whole_value() {
     assert!(ttl.len() > ":90000000\r".len(), "{ttl}");
 }
 
-/// The remainder of a key that expired during the transfer must not be taken for the whole value.
+/// A partly transferred key has a temporary TTL on the target. If that TTL is gone, the key may
+/// have expired and been recreated by later chunks, so `MIGRATE` must fail instead of accepting an
+/// incomplete value.
 #[test]
 fn chunked_migrate_fails_if_partial_key_loses_its_ttl() {
     let mut world = cluster_with(&[], OPTIONS);

@@ -51,7 +51,8 @@ fn failing_scenario_shrinks_to_short_reproducer() {
         .expect("the checker sleeps");
     let shrunk = day.shrink(200).expect("it goes wrong");
     let text = shrunk.scenario.to_string();
-    // An election requires at least one crash.
+    // The injected bug needs only an election, so a crash and a few other steps must suffice to
+    // reproduce it.
     assert!(shrunk.scenario.steps.len() <= 3, "{text}");
     let again: Scenario = text.parse().expect("it is a scenario");
     assert!(

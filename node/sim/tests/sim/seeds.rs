@@ -6,7 +6,7 @@ use shoal_sim::{Outcome, Scenario, Stuck};
 
 /// Totals over several runs.
 #[derive(Debug, Default)]
-pub struct Sum {
+pub struct Totals {
     pub days: u64,
     pub acknowledged: u64,
     pub confirmed: u64,
@@ -31,15 +31,15 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
 }
 
 /// Runs the even (`parity` 0) or odd (1) seeds, so that two tests can share the work in parallel.
-pub fn run_half(parity: u64, count: u64, run: impl Fn(u64) -> Outcome) -> Sum {
+pub fn run_half(parity: u64, count: u64, run: impl Fn(u64) -> Outcome) -> Totals {
     let seeds = seeds(count);
     let all = seeds.end - seeds.start == 1;
     run_seeds(seeds.filter(|seed| all || seed % 2 == parity), run)
 }
 
 /// Runs the given seeds, and panics with a replay command on the first failure.
-pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outcome) -> Sum {
-    let mut sum = Sum::default();
+pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outcome) -> Totals {
+    let mut totals = Totals::default();
     for seed in seeds {
         let outcome = run(seed);
         if let Err(stuck) = &outcome.result {
@@ -50,21 +50,22 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
                 outcome.log
             );
         }
-        sum.days += 1;
-        sum.acknowledged += outcome.acknowledged;
-        sum.confirmed += outcome.confirmed;
-        sum.promoted += outcome.promoted;
-        sum.moved += outcome.moved;
+        totals.days += 1;
+        totals.acknowledged += outcome.acknowledged;
+        totals.confirmed += outcome.confirmed;
+        totals.promoted += outcome.promoted;
+        totals.moved += outcome.moved;
     }
-    println!("{sum:?}");
-    sum
+    println!("{totals:?}");
+    totals
 }
 
 /// The maximum number of runs for minimizing a failed scenario.
 const SHRINK_RUNS: u32 = 200;
 
-/// Like [`run_half`] for scenarios. A failed scenario is minimized and printed.
-pub fn run_scenarios(parity: u64, count: u64, draw: fn(u64) -> Scenario) -> Sum {
+/// Runs the scenarios generated from the even (`parity` 0) or odd (1) seeds. A scenario that fails
+/// is minimized and printed.
+pub fn run_scenarios(parity: u64, count: u64, draw: fn(u64) -> Scenario) -> Totals {
     run_half(parity, count, |seed| {
         let scenario = draw(seed);
         let outcome = scenario.run(&mut |_| {}).outcome;
@@ -87,7 +88,8 @@ pub fn run_scenarios(parity: u64, count: u64, draw: fn(u64) -> Scenario) -> Sum 
 pub fn first_detection(count: u64, run: impl Fn(u64) -> Outcome) -> Option<String> {
     (0..count).find_map(|seed| match run(seed).result {
         Err(Stuck::Wrong(text)) => Some(text),
-        // A node may refuse to start from a sabotaged disk, which does not exercise the checks.
+        // Ignore other errors. A node may refuse to start from a disk with an injected bug, but
+        // that does not show that the data checks work.
         _ => None,
     })
 }

@@ -35,7 +35,8 @@ fn first_caught_up_replica_is_promoted() {
     assert_eq!(world.cmd(E, "GET la2"), "$1\r\n1\r\n");
 }
 
-/// In either order, exactly one replica is promoted and the old primary exits promptly.
+/// `SHUTDOWN FAILOVER` and `CLUSTER FAILOVER` are sent up to 8 ms apart, in either order. Exactly
+/// one replica must be promoted, and the old primary must exit promptly.
 #[test]
 fn concurrent_manual_failover_does_not_delay_shutdown() {
     for asked in [D, E] {
@@ -68,7 +69,7 @@ fn concurrent_manual_failover_does_not_delay_shutdown() {
 }
 
 #[test]
-fn late_abort_demotes_primary_without_losing_writes() {
+fn shutdown_abort_after_handover_began_demotes_primary_and_redirects_writes() {
     let mut world = cluster(&[A]);
     let writer = world.client(A);
     world.cmd(A, "SHUTDOWN FAILOVER");

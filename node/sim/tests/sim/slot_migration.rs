@@ -107,11 +107,11 @@ fn migration_under_writes_moves_slots_atomically() {
 
 #[test]
 fn target_crash_before_commit_leaves_keys_on_source() {
-    for moment in 0..=40 {
+    for delay_ms in 0..=40 {
         let mut world = cluster(&[]);
         fill(&mut world, 50);
         migrate(&mut world);
-        world.advance_ms(moment);
+        world.advance_ms(delay_ms);
         world.kill(TARGET);
         world.advance_ms(100);
         let there = world.nodes_conf(TARGET).unwrap();
@@ -123,19 +123,19 @@ fn target_crash_before_commit_leaves_keys_on_source() {
             // The target's nodes.conf claims the slots, so the migration has committed.
             continue;
         }
-        assert_eq!(count(&mut world, SOURCE), ":50\r\n", "moment {moment}");
+        assert_eq!(count(&mut world, SOURCE), ":50\r\n", "moment {delay_ms}");
         let state = state(&mut world, SOURCE);
-        assert_eq!(state, "failed", "moment {moment}: {reply}");
+        assert_eq!(state, "failed", "moment {delay_ms}: {reply}");
     }
 }
 
 #[test]
 fn source_crash_leaves_no_partial_import() {
-    for moment in 0..=12 {
+    for delay_ms in 0..=12 {
         let mut world = cluster(&[]);
         fill(&mut world, 50);
         migrate(&mut world);
-        world.advance_ms(moment);
+        world.advance_ms(delay_ms);
         world.kill(SOURCE);
         world.advance_ms(15_000);
         let nodes = world.cmd(TARGET, "CLUSTER NODES");
@@ -143,7 +143,7 @@ fn source_crash_leaves_no_partial_import() {
         let mine = nodes.lines().find(|line| line.contains("myself")).unwrap();
         let taken = mine.contains("16000-16383");
         let kept = if taken { ":50\r\n" } else { ":0\r\n" };
-        assert_eq!(count(&mut world, TARGET), kept, "moment {moment}");
+        assert_eq!(count(&mut world, TARGET), kept, "moment {delay_ms}");
     }
 }
 
@@ -163,7 +163,8 @@ fn unresponsive_target_causes_no_busy_loop() {
     }
 }
 
-/// The replica has received imported keys, and must not treat them as its own after promotion.
+/// The target's replica has received some keys of an unfinished import. After its promotion it must
+/// show the slot as importing, and not treat those keys as its own.
 #[test]
 fn promoted_replica_of_target_shows_slot_as_importing() {
     let mut world = cluster(&[TARGET]);
@@ -172,15 +173,16 @@ fn promoted_replica_of_target_shows_slot_as_importing() {
     while count(&mut world, TARGET) == ":0\r\n" {
         world.advance(core::time::Duration::from_micros(50));
     }
-    // The connection stays open, or the target would delete the keys at once.
+    // Isolate the source instead of killing it. If the connection closed, the target would delete
+    // the imported keys at once.
     world.isolate(SOURCE);
     world.advance_ms(10);
     assert_ne!(count(&mut world, D), ":0\r\n");
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER TAKEOVER"), OK);
     world.advance_ms(100);
     let nodes = world.cmd(D, "CLUSTER NODES");
-    let mark = format!("[{SLOT}-<-{}]", id(SOURCE));
-    assert!(nodes.contains(&mark), "{nodes}");
+    let importing = format!("[{SLOT}-<-{}]", id(SOURCE));
+    assert!(nodes.contains(&importing), "{nodes}");
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn bytes(world: &mut World, n: HostId) -> [u64; 3] {
 }
 
 #[test]
-fn without_the_option_only_keys_are_counted() {
+fn slot_stats_disabled_reports_only_key_count() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     assert_eq!(of_slot_0(&mut world, A), [1]);
@@ -82,7 +82,7 @@ fn shard_channels_count_for_their_slots() {
     let mut world = cluster_with(&[], ON);
     let subscriber = world.client(A);
     world.ask(subscriber, "ssubscribe la2");
-    // *3 $10 ssubscribe $3 la2 :1
+    // The request has 30 bytes, and the confirmation `["ssubscribe", "la2", 1]` has 34.
     assert_eq!(bytes(&mut world, A), [0, 30, 34]);
     world.cmd(A, "CONFIG RESETSTAT");
     world.cmd(A, "spublish la2 hello");

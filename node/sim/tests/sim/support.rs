@@ -8,7 +8,8 @@ use shoal_gossip::wire::{Body, Dialect, Packet};
 use shoal_sim::{Connection, Faults, HostId, Loss, Options, TraceEvent, World};
 use shoal_slots::{Role, Slot};
 
-/// The primary of slots 0-5460, at 10.0.0.1. `B` and `C` own the rest, and the others are replicas.
+/// The primary of slots 0-5460, at 10.0.0.1. `B` and `C` own the remaining slots, and `D` to `F`
+/// are replicas.
 pub const A: HostId = HostId(0);
 pub const B: HostId = HostId(1);
 pub const C: HostId = HostId(2);
@@ -19,7 +20,8 @@ pub const F: HostId = HostId(5);
 pub const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 pub const OK: &str = "+OK\r\n";
 
-/// Returns the ID of a node. Those of `A` to `D` are the IDs in the captures from Redis.
+/// Returns the fixed node ID of a host. Nodes `A` to `D` have the same IDs as in the replies
+/// captured from Redis.
 pub fn id(host: HostId) -> &'static str {
     [
         "803e233873a5123f4288341de5c94e4d81d0fc29",
@@ -72,7 +74,8 @@ pub fn start(nodes_confs: Vec<Option<String>>, conf: &str) -> World {
             ..Faults::default()
         },
         disk_delay: Duration::ZERO,
-        // The nodes start with slots and without data, which must not count as data loss.
+        // The nodes start with slots but without data. Set `cluster-lost-data-patience 0`, so that
+        // the primaries do not treat this as data loss and wait for a replica to take over.
         conf: format!("cluster-lost-data-patience 0\ncluster-allow-reads-when-down no\n{conf}"),
         ..Options::default()
     };
@@ -122,7 +125,8 @@ pub trait WorldExt {
     fn read(&mut self, client: Connection) -> String;
     /// Sends a command and returns the immediate reply, which is empty if the command waits.
     fn ask(&mut self, client: Connection, command: &str) -> String;
-    /// Like [`Self::ask`], on a connection of its own.
+    /// Sends a command on a new connection and returns the immediate reply, which is empty if the
+    /// command waits.
     fn cmd(&mut self, host: HostId, command: &str) -> String;
     /// Sends a command and advances time until its reply arrives.
     fn call(&mut self, client: Connection, command: &str) -> String;

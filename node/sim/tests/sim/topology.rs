@@ -15,7 +15,8 @@ fn listed_ids(reply: &str) -> Vec<String> {
 fn topology_replies_list_nodes_in_same_order_on_every_node() {
     for seed in 0..3 {
         let mut world = formed(seed, 8, 2, "");
-        // Replicas are listed once the primary's first PING has raised their offset.
+        // `CLUSTER SLOTS` omits replicas whose offset is 0. Wait until the primary's first
+        // replication PING has raised the offsets.
         world.advance_ms(15_000);
         let replicas = format!("CLUSTER REPLICAS {}", world.view(A).my_id());
         for (words, count) in [("CLUSTER SLOTS", 8), ("CLUSTER SHARDS", 8), (&replicas, 3)] {

@@ -21,17 +21,18 @@ const fn period(nodes: u32) -> Duration {
 }
 
 #[test]
-fn roster_bus_traffic_matches_baseline() {
+fn bus_traffic_with_cluster_rosters_enabled_matches_baseline() {
     compare("rosters", "hz 1\n");
 }
 
 #[test]
-fn bus_traffic_without_rosters_matches_baseline() {
+fn bus_traffic_with_cluster_rosters_disabled_matches_baseline() {
     compare("redis", "hz 1\ncluster-rosters no\n");
 }
 
-/// Measures the rows of one heartbeat mode, and compares them with the baseline.
-fn compare(rule: &str, conf: &str) {
+/// Measures the traffic for each line of `traffic.txt` that has the heartbeat mode `mode`, and
+/// compares it with the value in that line.
+fn compare(mode: &str, conf: &str) {
     let most = std::env::var("SHOAL_NODES").map_or(Ok(NODES), |text| text.parse());
     let most: u32 = most.expect("SHOAL_NODES is a number");
     let (mut golden, mut measured) = (Vec::new(), Vec::new());
@@ -41,9 +42,9 @@ fn compare(rule: &str, conf: &str) {
             .next()
             .and_then(|word| word.parse().ok())
             .expect("nodes");
-        if words.next() == Some(rule) && nodes <= most {
+        if words.next() == Some(mode) && nodes <= most {
             golden.push(line.to_owned());
-            measured.push(format!("{nodes:>6}  {rule:<7}{}", rates(nodes, conf)));
+            measured.push(format!("{nodes:>6}  {mode:<7}{}", rates(nodes, conf)));
         }
     }
     assert!(!golden.is_empty(), "nothing is compared");
@@ -54,7 +55,8 @@ fn compare(rule: &str, conf: &str) {
 fn rates(nodes: u32, conf: &str) -> String {
     let options = Options {
         nodes,
-        // The nodes start with slots and without data, which must not count as data loss.
+        // The nodes start with slots but without data. Set `cluster-lost-data-patience 0`, so that
+        // the primaries do not treat this as data loss and wait for a replica to take over.
         conf: format!("{conf}cluster-lost-data-patience 0\n"),
         ..Options::default()
     };

@@ -10,14 +10,15 @@ use crate::clients::{Kind, slot_of};
 use crate::days::number_in;
 use crate::world::{Stuck, World};
 
-/// The number of static keys in each writer's slot. Clients never write to them.
+/// The number of keys that are created once in each client's slot and never modified.
 const STATIC_KEYS: usize = 6;
 
 fn static_keys(writer: usize) -> impl Iterator<Item = String> {
     (0..STATIC_KEYS).map(move |number| format!("{{writer:{writer}}}:kept:{number}"))
 }
 
-/// Creates the static keys, so that every migration has keys to move.
+/// Creates keys that are never modified in each client's slot, so that every slot migration has
+/// keys to move.
 pub(super) fn add_static_keys(world: &mut World) -> Result<(), Stuck> {
     for key in (0..WRITERS).flat_map(static_keys) {
         if let Some(owner) = world.owner_of(key.as_bytes()) {

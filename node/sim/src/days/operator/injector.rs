@@ -1,4 +1,5 @@
-//! Fault injection during an operator run, and tracking of the data that the faults may lose.
+//! Injects random faults while a simulated operator works, and tracks the slots whose writes those
+//! faults are allowed to lose.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -25,11 +26,13 @@ pub(super) struct FaultInjector {
     draw: Draw,
     /// The time of the next fault or repair. `None` while injection is off.
     next: Option<Instant>,
-    /// Whether injection has started. Until then, every failover is coordinated and loses nothing.
+    /// Whether fault injection has started. Before that, every promotion results from a manual
+    /// `CLUSTER FAILOVER`, which must lose no writes.
     began: bool,
     next_poll: Instant,
     seen: BTreeMap<HostId, Seen>,
-    /// The slots that may have lost even their static keys.
+    /// The slots affected by a failover during fault injection. The final check allows any of their
+    /// keys to be missing.
     pub(super) emptied: SlotSet,
     pub(super) promoted: u64,
 }
@@ -118,7 +121,8 @@ impl FaultInjector {
                 slots,
             };
             let before = self.seen.insert(host, now.clone()).unwrap_or_default();
-            // A reset replica also becomes a primary, but has no slots.
+            // `CLUSTER RESET` also turns a replica into a primary. Require slots, so that only a
+            // failover counts as a promotion.
             let leads = me.is_primary() && gossip.slot_count_of(&id) > 0;
             let Some(primary) = before.primary.filter(|_| leads) else {
                 continue;

@@ -20,7 +20,8 @@ impl Operator {
         else {
             return Ok(());
         };
-        // The reset fails if the replica was just promoted and holds keys.
+        // `CLUSTER RESET` fails if the replica has just been promoted, because a primary that holds
+        // keys refuses it.
         let way = ["SOFT", "HARD"][self.below(2) as usize];
         if !self.is_done(world, replica, &["CLUSTER", "RESET", way])? {
             return Ok(());
@@ -67,7 +68,8 @@ impl Operator {
         let Some(id) = world.id_of(primary) else {
             return Ok(());
         };
-        // A node that crashed during a reset has reloaded its old keys and claimed their slots.
+        // If the node crashed during an earlier `CLUSTER RESET`, it has reloaded its old keys and
+        // claimed their slots. Empty and reset it again before adding it.
         self.call(world, host, &["FLUSHALL"])?;
         self.call(world, host, &["CLUSTER", "RESET"])?;
         let ip = primary.to_string();

@@ -121,7 +121,8 @@ impl OperatorDay {
             operator.advance(world, Duration::from_millis(pause))?;
         }
         operator.injector.end(world)?;
-        // A primary that was unreachable until now may still be failed over.
+        // A primary that was unreachable until the repair may still be replaced by its replica.
+        // Wait for such failovers to finish.
         operator.advance(world, self.options.node_timeout * 3)?;
         operator.repair(world)?;
         super::repair_and_converge(world)?;
@@ -133,7 +134,8 @@ impl OperatorDay {
 struct Operator {
     rng: Pcg64Mcg,
     injector: FaultInjector,
-    /// Whether tasks may be abandoned halfway.
+    /// Whether the operator may abandon a task halfway, leaving for example a slot in the migrating
+    /// state.
     may_stop: bool,
     /// The number of slots migrated.
     moved: u64,

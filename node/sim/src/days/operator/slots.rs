@@ -1,4 +1,5 @@
-//! Operator tasks that migrate slots and fix open slots.
+//! Operator tasks that migrate slots and fix open slots. A slot is *open* if it is in the migrating
+//! or importing state, or if a node other than its owner holds some of its keys.
 //!
 //! Slots move key by key in the order of `redis-cli --cluster reshard`, or atomically with
 //! `CLUSTER MIGRATESLOTS`. Any error aborts a task, and some tasks are abandoned at random. Open
@@ -22,11 +23,12 @@ const MAX_KEYS_PER_MIGRATE: u32 = 4;
 enum Direction {
     /// From the owner to the importing node.
     Forward,
-    /// Stray keys back to the owner, whose own copies are newer.
+    /// From a node that holds stray keys back to the slot's owner. Existing keys are not replaced,
+    /// because the owner's copies are newer.
     Back,
 }
 
-/// The state of an open slot across all primaries.
+/// The owners, migration sources and importers of one slot, collected from all primaries.
 #[derive(Debug, Default)]
 struct Open {
     owners: Vec<HostId>,
@@ -88,7 +90,8 @@ impl Operator {
         if self.abandons() {
             return Ok(false);
         }
-        // Ignore errors: the source may be a replica by now, and gossip informs the other nodes.
+        // Send `SETSLOT NODE` to the source and the other primaries, ignoring errors. The source
+        // may have become a replica by now, and gossip spreads the new owner anyway.
         for host in [from].into_iter().chain(primaries(world)) {
             if host != to {
                 self.call(world, host, &words)?;
@@ -228,7 +231,8 @@ impl Operator {
             if Some(host) == target {
                 continue;
             }
-            // A migrating node accepts no new keys in the slot, so use the target if there is one.
+            // Choose where the stray keys go. An owner that is migrating the slot accepts no new
+            // keys in it, so prefer the migration's target.
             let home = target.unwrap_or(owner);
             if !self.move_keys(world, slot, host, home, Direction::Back)? {
                 return Ok(false);

@@ -25,7 +25,7 @@ fn votes(world: &World, n: HostId) -> Vec<Epoch> {
         .collect()
 }
 
-/// The replica's lag is unknown, and it may have no data at all.
+/// A replica that has not synced since it started has an unknown lag, and may have no data at all.
 #[test]
 fn replica_never_synced_since_start_is_not_promoted() {
     let mut world = cluster(&[A]);
@@ -39,9 +39,11 @@ fn replica_never_synced_since_start_is_not_promoted() {
     assert!(world.logged(D, "this replica has never synced with its primary"));
 }
 
-/// The data plane has not yet learned of the new primary, and still reports on the old one.
+/// After `CLUSTER REPLICATE`, a replica is flagged as holding another shard's data until it syncs
+/// with its new primary. A late status report about the link to the old primary must not clear that
+/// flag.
 #[test]
-fn stale_replication_status_does_not_clear_foreign_data_flag() {
+fn status_of_old_primary_link_does_not_mark_moved_replica_as_synced() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(1000);
@@ -113,7 +115,8 @@ fn denied_vote_is_not_recorded() {
             control.handle_packet(now, link, &packet)
         });
         result.unwrap().expect("a sound packet");
-        // Completes the save of the new epoch, which a vote would wait for.
+        // Let the voter finish saving the new epoch. A vote, if granted, would be sent after that
+        // save.
         world.advance_ms(0);
         assert_eq!(world.count_steps(n, "auth ack"), 0);
         assert!(world.logged(n, "Failover auth denied"), "{}", world.log());
@@ -125,7 +128,8 @@ fn denied_vote_is_not_recorded() {
         assert!(disk.trim_end().ends_with("lastVoteEpoch 0"), "{disk}");
     }
     world.advance_ms(2000);
-    // The denial does not start the delay between votes, so a valid request is granted.
+    // A voter waits before it votes again for the same shard. The denied request must not have
+    // started that wait, so a valid request succeeds now.
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER FORCE"), OK);
     world.wait_for(3000, |world| world.is_primary(D));
 }
@@ -251,9 +255,10 @@ fn primary_with_hung_data_plane_is_failed_over_and_rejoins() {
     }
 }
 
-/// A hung primary cannot pause writes for a manual failover, so an automatic one replaces it early.
+/// A hung primary cannot pause writes for a manual failover. Its replica must take over anyway,
+/// within two node timeouts.
 #[test]
-fn manual_failover_of_hung_primary_completes_early() {
+fn manual_failover_of_hung_primary_completes_within_two_node_timeouts() {
     let mut world = cluster(&[A]);
     world.suspend_data_plane(A);
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER"), OK);
@@ -272,7 +277,7 @@ fn node_with_hung_data_plane_neither_votes_nor_starts_election() {
     assert!(!world.logged(D, "Starting a failover election"));
     assert_eq!(votes(&world, B), []);
     assert_eq!(world.view(B).last_vote_epoch(), Epoch(0));
-    // One voter of three is not a majority.
+    // Only C can vote, and one of three primaries is not a majority.
     assert!(!world.is_primary(E));
     world.resume_data_plane(B).unwrap();
     world.resume_data_plane(D).unwrap();

@@ -18,7 +18,7 @@ fn run(world: &mut World, n: HostId, command: &str) {
     assert_eq!(reply, OK, "{command} at node {n}");
 }
 
-/// Opens the slot, and migrates half of its keys.
+/// Starts a key-by-key migration of slot 0, and moves half of its keys.
 fn begin(world: &mut World) {
     let client = world.client(SOURCE);
     for n in 0..KEYS {
@@ -34,7 +34,7 @@ fn begin(world: &mut World) {
 fn move_keys(world: &mut World, from: HostId, to: HostId, keys: core::ops::Range<usize>) {
     let names: Vec<String> = keys.map(|n| format!("{{la2}}{n}")).collect();
     let names = names.join(" ");
-    // The key argument, between the two spaces, is empty.
+    // The two spaces produce the empty key argument that `MIGRATE ... KEYS` requires.
     run(
         world,
         from,
@@ -116,8 +116,8 @@ fn setslot_fails_if_replica_does_not_acknowledge() {
     assert_eq!(open_slots(&mut world, SOURCE), "");
 }
 
-/// One replica applies `SETSLOT` and the other hangs, so the command fails. The first replica must
-/// not act on it after its promotion.
+/// One replica applies `SETSLOT` and the other hangs, so the command fails on the primary. The
+/// replica that applied it must undo the change, or it would act on it after a promotion.
 #[test]
 fn failed_setslot_is_reverted_on_replicas() {
     let mut world = cluster_with(&[B, B], "cluster-allow-replica-migration no\n");
@@ -166,7 +166,8 @@ fn promoted_replica_of_source_continues_migrating() {
     let node = format!("CLUSTER SETSLOT 0 NODE {}", id(TARGET));
     run(&mut world, TARGET, &node);
     world.advance_ms(3000);
-    // The promoted replica closed the slot without `SETSLOT`, on seeing the target's claim.
+    // The promoted replica received no `SETSLOT NODE`. It cleared its migrating state when the
+    // target claimed the slot on the cluster bus.
     assert_eq!(open_slots(&mut world, promoted), "");
     assert_all_keys_reachable(&mut world, C);
 }
@@ -192,14 +193,14 @@ fn promoted_replica_of_target_continues_importing() {
 /// The target crashes at various times after `SETSLOT NODE`. Every key must remain reachable.
 #[test]
 fn target_crash_during_setslot_node_loses_no_keys() {
-    for moment in 0..12 {
+    for delay_ms in 0..12 {
         let mut world = cluster_with(&[A, B], "cluster-allow-replica-migration no\n");
         begin(&mut world);
         move_keys(&mut world, SOURCE, TARGET, KEYS / 2..KEYS);
         let client = world.client(TARGET);
         let node = format!("CLUSTER SETSLOT 0 NODE {}", id(TARGET));
         world.ask(client, &node);
-        world.advance_ms(moment);
+        world.advance_ms(delay_ms);
         world.kill(TARGET);
         world.advance_ms(12_000);
         for n in [A, C, E] {
@@ -209,7 +210,7 @@ fn target_crash_during_setslot_node_loses_no_keys() {
 }
 
 #[test]
-fn full_resync_transfers_open_slots() {
+fn full_resync_transfers_importing_state_to_replica() {
     let mut world = cluster(&[A, B]);
     let importing = |slot: usize| format!("CLUSTER SETSLOT {slot} IMPORTING {}", id(SOURCE));
     run(&mut world, TARGET, &importing(0));
@@ -222,7 +223,8 @@ fn full_resync_transfers_open_slots() {
     assert_eq!(open_slots(&mut world, E), format!("[1-<-{}]", id(SOURCE)));
 }
 
-/// The replica learns the new owner from its primary first, so the owner's claim changes nothing.
+/// The replica learns the slot's new owner from the replicated `SETSLOT`, so the owner's later
+/// claim on the cluster bus is no change for it. It must still switch to the new owner.
 #[test]
 fn primary_losing_last_slot_follows_new_owner_with_its_replicas() {
     let mut world = cluster(&[A]);
@@ -241,10 +243,11 @@ fn primary_losing_last_slot_follows_new_owner_with_its_replicas() {
     });
 }
 
-/// `SETSLOT MIGRATING` does not wait for a sync. The state must be durable before a key moves or is
-/// created on the target, or the source would report that key as missing after a power failure.
+/// `SETSLOT MIGRATING` replies without an fsync of nodes.conf. The migrating state must be durable
+/// before the first `ASK`, however. Otherwise a key could be created on the target, and after a
+/// power failure the source would report that key as missing.
 #[test]
-fn migrating_state_is_synced_on_first_ask_not_on_setslot() {
+fn migrating_state_is_fsynced_before_first_ask_reply_not_on_setslot() {
     let mut world = cluster(&[]);
     let client = world.client(SOURCE);
     world.ask(client, "SET {la2} here");
@@ -276,10 +279,10 @@ fn setslot_on_uninvolved_primary_does_not_wait_for_replicas() {
     assert_eq!(world.cmd(C, &command), OK);
 }
 
-/// Tools send `SETSLOT NODE` to every primary, most of which already know the new owner from the
-/// bus.
+/// Resharding tools send `SETSLOT NODE` to every primary. Most primaries already know the new owner
+/// from the cluster bus, and need not save nodes.conf before they reply.
 #[test]
-fn uninvolved_primary_saves_before_reply_only_if_owner_changed() {
+fn setslot_node_on_third_primary_saves_before_reply_only_if_owner_changed() {
     const BYSTANDER: HostId = C;
     let saves = |world: &World| {
         world.count_steps(BYSTANDER, "save") + world.count_steps(BYSTANDER, "save with fsync")

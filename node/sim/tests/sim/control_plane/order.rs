@@ -1,4 +1,5 @@
-//! The order of the control plane's output: saves and view updates precede replies and packets.
+//! Tests the order of the control plane's output. It must save nodes.conf and update the data
+//! plane's view of the cluster before it sends replies and bus packets.
 
 use core::time::Duration;
 
@@ -12,7 +13,7 @@ fn after(steps: &[&str], from: usize, step: &str) -> usize {
     from + found.unwrap_or_else(|| panic!("no {step:?} in {steps:?}"))
 }
 
-/// Returns the steps that are messages to the data plane.
+/// Returns the names of the messages that a node's control plane sent to its data plane, in order.
 fn messages(world: &World, host: HostId) -> Vec<&'static str> {
     let events = world.trace(host).unwrap().events.iter();
     let steps = events.zip(world.steps(host));
@@ -20,20 +21,21 @@ fn messages(world: &World, host: HostId) -> Vec<&'static str> {
     messages.map(|(_, name)| name).collect()
 }
 
-/// Fails the save that the suspended disk of `A` holds.
+/// Breaks the suspended disk of node `A` and resumes it, so that the pending nodes.conf save fails.
 fn fail_save(world: &mut World) {
     world.set_disk_fault(A, Some(DiskFault::Broken));
     world.resume_disk(A).unwrap();
 }
 
 #[test]
-fn view_is_applied_before_command_reply() {
+fn delslots_updates_data_plane_slot_map_before_reply() {
     let mut world = cluster(&[]);
     assert_eq!(world.cmd(A, "CLUSTER DELSLOTS 0"), OK);
     let steps = world.steps(A);
     let view = after(&steps, 0, "view");
     let reply = after(&steps, view, "reply");
-    // A real driver completes a save without fsync before it polls anything else.
+    // The save only has to start before the view is updated. The real server completes a save
+    // without fsync before it handles any other output.
     let save = after(&steps, 0, "save");
     assert!(save < view, "on disk before anybody acts on it: {steps:?}");
     let conf = world.nodes_conf(A).unwrap();
@@ -46,7 +48,7 @@ fn view_is_applied_before_command_reply() {
 }
 
 #[test]
-fn replies_and_packets_wait_for_the_disk() {
+fn bumpepoch_reply_and_bus_packets_wait_until_nodes_conf_is_saved() {
     let mut world = cluster(&[]);
     world.suspend_disk(A);
     let client = world.client(A);
@@ -93,7 +95,7 @@ fn failed_saveconfig_returns_error_and_node_keeps_running() {
 }
 
 #[test]
-fn failed_automatic_save_is_fatal() {
+fn failed_automatic_nodes_conf_save_exits_node() {
     let mut world = cluster(&[]);
     world.suspend_disk(A);
     let client = world.client(A);
@@ -194,7 +196,7 @@ fn demoted_primary_redirects_paused_writes() {
 }
 
 #[test]
-fn reset_replica_is_promoted_and_flushed_once() {
+fn cluster_reset_makes_replica_a_primary_and_flushes_it_once() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(500);

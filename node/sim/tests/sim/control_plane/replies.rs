@@ -26,7 +26,8 @@ fn relocate(json: &str) -> String {
             )
             .replace(&format!("{loopback}{port}"), &(bulk(host) + &port));
     }
-    // Each remaining IP address follows the port of its node.
+    // The remaining addresses list the port before the IP address. Use each port to identify the
+    // node whose IP address follows.
     let mut parts = json.split(r"\r\n:2120");
     let head = parts.next().unwrap_or_default().to_owned();
     parts.fold(head, |json, part| {
@@ -54,8 +55,8 @@ fn client(world: &mut World, n: HostId, resp3: bool) -> Connection {
 }
 
 /// Normalizes a reply by masking times, offsets and buffer sizes, and sorting node lines.
-fn shape(reply: &str) -> String {
-    let mut lines: Vec<String> = reply.split("\r\n").map(plain).collect();
+fn normalize(reply: &str) -> String {
+    let mut lines: Vec<String> = reply.split("\r\n").map(normalize_line).collect();
     let offsets = |line: &str| {
         matches!(
             line,
@@ -71,7 +72,7 @@ fn shape(reply: &str) -> String {
 }
 
 /// Normalizes one RESP line. The node lines within a `CLUSTER NODES` bulk string are sorted.
-fn plain(line: &str) -> String {
+fn normalize_line(line: &str) -> String {
     let counter = |(name, value): (&str, &str)| {
         let volatile = name.starts_with("cluster_stats") && value.parse::<u64>().is_ok();
         volatile.then(|| format!("{name}:<n>"))
@@ -107,7 +108,7 @@ fn without_length(reply: &str) -> &str {
 }
 
 /// Normalizes `CLUSTER INFO`. Drops the per-type message counters, which appear only if nonzero.
-fn info_shape(reply: &str) -> Vec<String> {
+fn normalize_info(reply: &str) -> Vec<String> {
     let optional = |line: &&str| {
         let counted = line.starts_with("cluster_stats_messages_");
         let sum = line.starts_with("cluster_stats_messages_sent:")
@@ -115,31 +116,32 @@ fn info_shape(reply: &str) -> Vec<String> {
         counted && !sum
     };
     let lines = without_length(reply).split("\r\n");
-    lines.filter(|line| !optional(line)).map(plain).collect()
+    lines.filter(|line| !optional(line)).map(normalize_line).collect()
 }
 
-fn same_reply(world: &mut World, n: HostId, entry: &Value, resp3: bool) {
+fn assert_reply_matches(world: &mut World, n: HostId, entry: &Value, resp3: bool) {
     let command = words(entry);
     let expected = text(entry, if resp3 { "resp3" } else { "resp2" });
     let client = client(world, n, resp3);
     let reply = world.ask(client, &command);
     if command == "CLUSTER INFO" {
-        assert_eq!(info_shape(&reply), info_shape(expected), "{entry}");
+        assert_eq!(normalize_info(&reply), normalize_info(expected), "{entry}");
     } else if command == "CLUSTER NODES" {
         let form = |text: &str| text.chars().next();
         assert_eq!(form(&reply), form(expected), "the same type");
         let (reply, expected) = (without_length(&reply), without_length(expected));
-        assert_eq!(shape(reply), shape(expected), "{command} of node {n}");
+        assert_eq!(normalize(reply), normalize(expected), "{command} of node {n}");
     } else {
-        let mut expected = shape(expected);
+        let mut expected = normalize(expected);
         if command.contains("REPLICAS") || command.contains("SLAVES") {
-            // The captured line is longer by the digits of a time.
+            // The node line contains ping and pong times, whose digit counts differ from the
+            // capture. Copy the actual bulk length into the expected reply.
             let line = reply.lines().nth(1).unwrap_or_default().to_owned();
             let old = expected.lines().nth(1).unwrap_or_default().to_owned();
             expected = expected.replacen(&old, &line, 1);
         }
         assert_eq!(
-            shape(&reply),
+            normalize(&reply),
             expected,
             "{command} of node {n}, resp3 {resp3}"
         );
@@ -157,13 +159,13 @@ fn entries(command: &str, note: &str) -> Vec<Value> {
 
 /// Splits a reply into its header and its shards or links, which are sorted for comparison.
 fn sorted_blocks(reply: &str, separator: &str) -> Vec<String> {
-    let reply = shape(reply);
+    let reply = normalize(reply);
     let mut blocks: Vec<String> = reply.split(separator).map(str::to_owned).collect();
     blocks[1..].sort();
     blocks
 }
 
-fn same_blocks(world: &mut World, n: HostId, entry: &Value, separators: [&str; 2]) {
+fn assert_blocks_match(world: &mut World, n: HostId, entry: &Value, separators: [&str; 2]) {
     for (field, separator) in ["resp2", "resp3"].into_iter().zip(separators) {
         let client = client(world, n, field == "resp3");
         let reply = world.ask(client, &words(entry));
@@ -178,8 +180,9 @@ fn same_blocks(world: &mut World, n: HostId, entry: &Value, separators: [&str; 2
 const SHARD: [&str; 2] = ["*4\r\n$5\r\nslots", "%2\r\n$5\r\nslots"];
 const LINK: [&str; 2] = ["*12\r\n$9\r\ndirection", "%6\r\n$9\r\ndirection"];
 
-/// Returns a cluster like the captured one, with a nonzero replication offset.
-fn in_use(more: &str) -> World {
+/// Returns a cluster with the same topology as the captured Redis cluster, and a nonzero
+/// replication offset.
+fn cluster_after_writes(more: &str) -> World {
     let mut world = cluster_with(&[A], more);
     assert_eq!(world.cmd(A, "SET la2 1"), OK);
     assert_eq!(world.cmd(A, "DEL la2"), ":1\r\n");
@@ -189,7 +192,7 @@ fn in_use(more: &str) -> World {
 
 #[test]
 fn cluster_replies_match_redis() {
-    let mut world = in_use("");
+    let mut world = cluster_after_writes("");
     for command in [
         "CLUSTER INFO",
         "CLUSTER NODES",
@@ -205,47 +208,47 @@ fn cluster_replies_match_redis() {
         "CLUSTER SAVECONFIG",
     ] {
         for entry in entries(command, "") {
-            same_reply(&mut world, A, &entry, false);
-            same_reply(&mut world, A, &entry, true);
+            assert_reply_matches(&mut world, A, &entry, false);
+            assert_reply_matches(&mut world, A, &entry, true);
         }
     }
 }
 
 #[test]
 fn cluster_replies_on_replica_match_redis() {
-    let mut world = in_use("");
+    let mut world = cluster_after_writes("");
     for command in ["CLUSTER INFO", "CLUSTER NODES", "CLUSTER SLOTS"] {
         for entry in entries(command, "seen by the replica") {
-            same_reply(&mut world, D, &entry, false);
-            same_reply(&mut world, D, &entry, true);
+            assert_reply_matches(&mut world, D, &entry, false);
+            assert_reply_matches(&mut world, D, &entry, true);
         }
     }
     for entry in entries("CLUSTER SHARDS", "seen by the replica") {
-        same_blocks(&mut world, D, &entry, SHARD);
+        assert_blocks_match(&mut world, D, &entry, SHARD);
     }
 }
 
 #[test]
-fn shards_and_links_match_redis() {
-    let mut world = in_use("");
+fn cluster_shards_and_links_replies_match_redis() {
+    let mut world = cluster_after_writes("");
     for entry in entries("CLUSTER SHARDS", "") {
-        same_blocks(&mut world, A, &entry, SHARD);
+        assert_blocks_match(&mut world, A, &entry, SHARD);
     }
     for entry in entries("CLUSTER LINKS", "") {
-        same_blocks(&mut world, A, &entry, LINK);
+        assert_blocks_match(&mut world, A, &entry, LINK);
     }
 }
 
 #[test]
-fn replica_at_offset_zero_is_omitted_or_shown_as_loading() {
+fn replica_at_offset_zero_is_omitted_from_slots_and_loading_in_shards() {
     let mut world = cluster(&[A]);
     for n in [A, D] {
         for entry in entries("CLUSTER SLOTS", SLOTS_NOTE) {
-            same_reply(&mut world, n, &entry, false);
-            same_reply(&mut world, n, &entry, true);
+            assert_reply_matches(&mut world, n, &entry, false);
+            assert_reply_matches(&mut world, n, &entry, true);
         }
         for entry in entries("CLUSTER SHARDS", SHARDS_NOTE) {
-            same_blocks(&mut world, n, &entry, SHARD);
+            assert_blocks_match(&mut world, n, &entry, SHARD);
         }
     }
 }
@@ -257,13 +260,13 @@ const SHARDS_NOTE: &str = "replica attached, replication offset still 0: health 
 fn endpoints_follow_preferred_endpoint_type() {
     for kind in ["hostname", "unknown-endpoint"] {
         let note = format!("cluster-preferred-endpoint-type {kind}");
-        let mut world = in_use(&format!("{note}\n"));
+        let mut world = cluster_after_writes(&format!("{note}\n"));
         for entry in entries("CLUSTER SLOTS", &note) {
-            same_reply(&mut world, A, &entry, false);
-            same_reply(&mut world, A, &entry, true);
+            assert_reply_matches(&mut world, A, &entry, false);
+            assert_reply_matches(&mut world, A, &entry, true);
         }
         for entry in entries("CLUSTER SHARDS", &note) {
-            same_blocks(&mut world, A, &entry, SHARD);
+            assert_blocks_match(&mut world, A, &entry, SHARD);
         }
     }
 }
@@ -293,7 +296,7 @@ fn help_lists_redis_subcommands_in_same_order() {
         let expected = text(&entry, "resp2");
         let reply = world.cmd(A, "CLUSTER HELP");
         assert_eq!(reply.lines().nth(1), expected.lines().nth(1));
-        // The capture predates the subcommands of Valkey 8 and 9.
+        // Ignore the subcommands added by Valkey 8 and 9, which the Redis 7.2 capture lacks.
         let mut topics = help_topics(&reply);
         topics.retain(|topic| !topic.contains("SLOT") || help_topics(expected).contains(topic));
         topics.retain(|topic| !topic.ends_with("SLOTMIGRATIONS"));
@@ -371,7 +374,7 @@ fn scripts_get_same_cluster_replies_as_clients() {
         };
         let direct = world.cmd(A, &format!("CLUSTER {words}"));
         let script = format!("EVAL return(redis.call('CLUSTER','{command}{argument}')) 0");
-        assert_eq!(shape(&world.cmd(A, &script)), shape(&direct));
+        assert_eq!(normalize(&world.cmd(A, &script)), normalize(&direct));
         assert!(!direct.starts_with('-'), "{direct}");
     }
 }

@@ -16,13 +16,13 @@ const NONE: &str = ":0\r\n";
 const OPTIONS: &str = "cluster-databases 2\n";
 
 /// Returns a cluster whose source has [`KEYS`] keys in [`SLOT`].
-fn filled() -> World {
+fn cluster_with_keys() -> World {
     let mut world = cluster_with(&[TARGET], OPTIONS);
     fill(&mut world, KEYS);
     world
 }
 
-/// Starts the migration and stops time as soon as the target has keys.
+/// Starts the migration, and advances time only until the target has received its first keys.
 fn start_import(world: &mut World) {
     assert_eq!(begin(world), OK);
     while count(world, TARGET) == NONE {
@@ -30,8 +30,8 @@ fn start_import(world: &mut World) {
     }
 }
 
-fn under_way() -> World {
-    let mut world = filled();
+fn cluster_during_import() -> World {
+    let mut world = cluster_with_keys();
     start_import(&mut world);
     world
 }
@@ -83,13 +83,13 @@ fn assert_succeeds(world: &mut World) {
 }
 
 #[test]
-fn import_ended_by_source_is_dropped_at_once() {
+fn target_deletes_imported_keys_at_once_when_source_aborts() {
     for command in [
         "CLUSTER CANCELSLOTMIGRATIONS",
         "CLUSTER DELSLOTS 16000",
         "DEBUG RELOAD",
     ] {
-        let mut world = under_way();
+        let mut world = cluster_during_import();
         assert_eq!(world.run(SOURCE, &[command]), OK, "{command}");
         world.advance_ms(20);
         assert_failed(&mut world, TARGET, "Connection lost to source");
@@ -101,7 +101,7 @@ fn import_ended_by_source_is_dropped_at_once() {
 
 #[test]
 fn flush_on_source_ends_import_at_once() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     migrate(&mut world);
     while world.cmd(TARGET, "CLUSTER GETSLOTMIGRATIONS") == "*0\r\n" {
         world.advance(Duration::from_micros(50));
@@ -114,10 +114,10 @@ fn flush_on_source_ends_import_at_once() {
 }
 
 #[test]
-fn import_with_broken_connection_is_dropped_at_once() {
+fn target_deletes_imported_keys_at_once_when_connection_breaks() {
     let kill: fn(&mut World) = |world| drop(world.cmd(TARGET, "CLIENT KILL TYPE normal"));
     for disconnect in [kill, |world| world.kill(SOURCE)] {
-        let mut world = under_way();
+        let mut world = cluster_during_import();
         disconnect(&mut world);
         world.advance_ms(20);
         assert_failed(&mut world, TARGET, "Connection lost to source");
@@ -127,7 +127,7 @@ fn import_with_broken_connection_is_dropped_at_once() {
 
 #[test]
 fn reshard_after_cancel_keeps_moved_keys_and_deletions() {
-    let mut world = under_way();
+    let mut world = cluster_during_import();
     assert_eq!(world.cmd(SOURCE, "CLUSTER CANCELSLOTMIGRATIONS"), OK);
     world.advance_ms(20);
     assert_eq!(world.cmd(SOURCE, "DEL {a}:1"), ":1\r\n");
@@ -141,7 +141,7 @@ fn reshard_after_cancel_keeps_moved_keys_and_deletions() {
 
 #[test]
 fn migration_restarted_right_after_cancel_succeeds() {
-    let mut world = under_way();
+    let mut world = cluster_during_import();
     assert_eq!(world.cmd(SOURCE, "CLUSTER CANCELSLOTMIGRATIONS"), OK);
     assert_eq!(begin(&mut world), OK);
     assert_succeeds(&mut world);
@@ -160,7 +160,7 @@ fn flush_on_target_fails_migration() {
         &["EVAL return(redis.call('FLUSHALL')) 0"],
     ];
     for commands in flushes {
-        let mut world = under_way();
+        let mut world = cluster_during_import();
         let reply = world.run(TARGET, commands);
         assert!(reply.ends_with(OK), "{commands:?}: {reply}");
         world.advance_ms(100);
@@ -173,7 +173,7 @@ fn flush_on_target_fails_migration() {
 
 #[test]
 fn flushslot_of_other_slot_and_swapdb_leave_migration_running() {
-    let mut world = under_way();
+    let mut world = cluster_during_import();
     assert_eq!(world.cmd(TARGET, "CLUSTER FLUSHSLOT 1"), OK);
     assert!(world.cmd(TARGET, "SWAPDB 0 1").starts_with("-ERR"));
     assert_succeeds(&mut world);
@@ -182,7 +182,7 @@ fn flushslot_of_other_slot_and_swapdb_leave_migration_running() {
 #[test]
 fn reload_on_target_fails_migration_and_allows_retry() {
     for command in ["DEBUG RELOAD", "DEBUG RELOAD NOSAVE", "DEBUG LOADAOF"] {
-        let mut world = filled();
+        let mut world = cluster_with_keys();
         if command == "DEBUG LOADAOF" {
             assert_eq!(world.run(TARGET, &["CONFIG SET appendonly yes"]), OK);
             world.advance_ms(500);
@@ -225,7 +225,7 @@ fn target_without_memory_fails_migration() {
         "allkeys-random",
         "volatile-ttl",
     ] {
-        let mut world = filled();
+        let mut world = cluster_with_keys();
         limit_target(&mut world, policy);
         migrate(&mut world);
         world.advance_ms(100);
@@ -237,12 +237,13 @@ fn target_without_memory_fails_migration() {
 }
 
 #[test]
-fn full_target_evicts_only_its_own_keys() {
-    let mut world = filled();
+fn target_at_maxmemory_evicts_own_keys_but_not_imported_keys() {
+    let mut world = cluster_with_keys();
     assert_eq!(world.cmd(TARGET, "DEBUG POPULATE 1000 {b} 2000"), OK);
     limit_target(&mut world, "allkeys-random");
     migrate(&mut world);
-    // Count before the commit, after which the target may evict these keys as well.
+    // Count the imported keys before the migration commits. After the commit the target owns them,
+    // and may evict them too.
     let complete = (0..100).any(|_| {
         world.advance(Duration::from_micros(200));
         count(&mut world, TARGET) == format!(":{}\r\n", KEYS + 100)
@@ -256,7 +257,7 @@ fn full_target_evicts_only_its_own_keys() {
 
 #[test]
 fn setslot_during_migration_is_refused_on_both_ends() {
-    let mut world = under_way();
+    let mut world = cluster_during_import();
     let mut actions = vec!["STABLE".to_owned()];
     for word in ["IMPORTING", "MIGRATING", "NODE"] {
         actions.extend([SOURCE, TARGET, THIRD].map(|n| format!("{word} {}", id(n))));
@@ -282,10 +283,11 @@ fn migration_during_pending_setslot_is_refused() {
 }
 
 #[test]
-fn slots_seized_by_target_are_not_reported_as_success() {
-    let mut world = filled();
+fn migration_fails_if_target_claims_slots_with_addslots() {
+    let mut world = cluster_with_keys();
     assert_eq!(begin(&mut world), OK);
-    // The keys stay unanswered, so the source learns of the new owner through the cluster bus.
+    // Pause writes on the target, so that it does not acknowledge the imported keys. The source
+    // then learns of the new owner only through the cluster bus.
     assert_eq!(world.cmd(TARGET, "CLIENT PAUSE 1000 WRITE"), OK);
     let ranges = format!("{SLOT} {SLOT} 16000 16383");
     for command in ["DELSLOTSRANGE", "ADDSLOTSRANGE"] {
@@ -300,10 +302,10 @@ fn slots_seized_by_target_are_not_reported_as_success() {
 }
 
 #[test]
-fn target_losing_track_of_source_fails_migration() {
+fn delslots_or_forget_source_on_target_fails_migration() {
     let forget = format!("CLUSTER FORGET {}", id(SOURCE));
     for command in ["CLUSTER DELSLOTS 16000", &forget] {
-        let mut world = under_way();
+        let mut world = cluster_during_import();
         assert_eq!(world.cmd(TARGET, command), OK);
         assert_eq!(count(&mut world, TARGET), NONE, "{command}");
         world.advance_ms(100);
@@ -317,7 +319,7 @@ fn reset_or_replicate_on_empty_target_fails_migration() {
     let replicate = format!("CLUSTER REPLICATE {}", id(THIRD));
     let changes: [&[&str]; 2] = [&["CLUSTER RESET"], &["CLUSTER FLUSHSLOTS", &replicate]];
     for commands in changes {
-        let mut world = filled();
+        let mut world = cluster_with_keys();
         assert_eq!(begin(&mut world), OK);
         assert_eq!(world.run(TARGET, commands), OK, "{commands:?}");
         assert_eq!(state(&mut world, TARGET), "failed", "{commands:?}");
@@ -329,8 +331,8 @@ fn reset_or_replicate_on_empty_target_fails_migration() {
 }
 
 #[test]
-fn other_clients_cannot_access_copies_on_target() {
-    let mut world = under_way();
+fn clients_cannot_access_imported_keys_before_commit() {
+    let mut world = cluster_during_import();
     for command in ["DEL {a}:0", "SET {a}:new x", "GET {a}:0"] {
         let reply = world.run(TARGET, &["ASKING", command]);
         assert!(reply.starts_with("-MOVED"), "{command}: {reply}");
@@ -344,8 +346,8 @@ fn other_clients_cannot_access_copies_on_target() {
 }
 
 #[test]
-fn migration_into_open_slot_is_refused() {
-    let mut world = filled();
+fn migration_into_slot_in_importing_state_is_refused() {
+    let mut world = cluster_with_keys();
     open_slot(&mut world);
     assert_eq!(setslot(&mut world, SOURCE, "STABLE"), OK);
     let reply = begin(&mut world);
@@ -356,9 +358,9 @@ fn migration_into_open_slot_is_refused() {
 }
 
 #[test]
-fn migration_onto_originals_is_refused() {
+fn migration_is_refused_if_target_holds_keys_moved_by_migrate() {
     for closed in [&[SOURCE][..], &[SOURCE, TARGET]] {
-        let mut world = filled();
+        let mut world = cluster_with_keys();
         open_slot(&mut world);
         assert_eq!(migrate_key(&mut world, SOURCE, TARGET, "{a}:0"), OK);
         for n in closed {
@@ -373,8 +375,8 @@ fn migration_onto_originals_is_refused() {
 }
 
 #[test]
-fn copies_left_by_target_failover_are_removed_by_flushslot() {
-    let mut world = under_way();
+fn migration_retry_after_target_failover_succeeds_after_flushslot() {
+    let mut world = cluster_during_import();
     world.suspend_data_plane(SOURCE);
     world.advance_ms(5);
     world.kill(TARGET);
@@ -400,10 +402,11 @@ fn copies_left_by_target_failover_are_removed_by_flushslot() {
 
 #[test]
 fn commit_delayed_until_source_resumes_writes_is_refused() {
-    let mut world = under_way();
+    let mut world = cluster_during_import();
     assert_eq!(world.cmd(TARGET, "CLIENT PAUSE 6000 ALL"), OK);
     world.advance_ms(10);
-    // The target misses the end of the connection, which is retransmitted too late.
+    // Delay the source's closing of the connection with a long retransmission timeout, so that the
+    // target still considers the migration active when its pause ends.
     world.advance(2 * NODE_TIMEOUT - Duration::from_millis(100));
     world.network_mut().faults_mut().retransmit = Duration::from_secs(60);
     world.isolate(TARGET);
@@ -433,7 +436,7 @@ fn migration_to_node_that_just_started_succeeds() {
 
 #[test]
 fn migration_while_a_primary_is_down_fails() {
-    let mut world = filled();
+    let mut world = cluster_with_keys();
     world.kill(THIRD);
     world.advance(3 * NODE_TIMEOUT);
     assert_eq!(begin(&mut world), OK);
@@ -444,8 +447,8 @@ fn migration_while_a_primary_is_down_fails() {
 
 #[test]
 fn slotsrange_with_trailing_nul_is_accepted() {
-    // This is the command that valkey-cli 9.1 sends.
-    let mut world = filled();
+    // valkey-cli 9.1 sends `SLOTSRANGE` with a trailing NUL byte.
+    let mut world = cluster_with_keys();
     let (range, id) = (format!("{SLOT} {SLOT}"), id(TARGET));
     let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE\0 {range} NODE {id}");
     assert_eq!(world.run(SOURCE, &[&command]), OK);
