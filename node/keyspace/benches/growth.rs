@@ -111,7 +111,7 @@ impl Times {
         let nanos = u32::try_from(time.as_nanos()).unwrap_or(u32::MAX);
         self.nanos.push(nanos);
         let median = self.median.as_nanos() as u64;
-        // Moving 1 ns toward each sample converges on the median.
+        // Estimate the median without sorting: move the estimate 1 ns toward each new sample.
         let next = if u64::from(nanos) > median {
             median + 1
         } else {

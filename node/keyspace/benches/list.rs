@@ -15,7 +15,8 @@ use server::{Server, million};
 
 const ELEMENT: &[u8] = b"element-of-16-by";
 
-/// Returns lengths for a list stored inline in its entry, in one node, and in many nodes.
+/// Returns three list lengths: one that is stored inside the key's entry, one that needs a single
+/// listpack node, and one that needs many nodes.
 fn lengths() -> [usize; 3] {
     [10, 300, million()]
 }

@@ -15,7 +15,7 @@ use shoal_rdb::{Writer, WriterConfig};
 
 const BATCH: usize = 1000;
 /// Byte budget per snapshot step.
-const PIECE: usize = 64 * 1024;
+const STEP_BYTES: usize = 64 * 1024;
 
 fn key(n: usize) -> Vec<u8> {
     format!("key:{n:012}").into_bytes()
@@ -44,7 +44,7 @@ fn begin(server: &mut Server, writer: SnapshotWriter) {
 fn snapshot(server: &mut Server, writer: SnapshotWriter) -> usize {
     begin(server, writer);
     let mut bytes = 0;
-    while server.keyspace.advance_snapshot(NOW, PIECE) {
+    while server.keyspace.advance_snapshot(NOW, STEP_BYTES) {
         bytes += server.keyspace.take_snapshot_bytes().len();
     }
     bytes
@@ -89,7 +89,8 @@ fn writes(c: &mut Criterion) {
     group.bench_function("ahead of a snapshot", |b| {
         b.iter(|| {
             if batches % (count / BATCH) == 0 {
-                // Every key has been saved by now. Restart, so that each write hits an unsaved key.
+                // By now, a write has made the snapshot save every key. Restart the snapshot, so
+                // that each measured write again has to save the old value.
                 server.keyspace.abort_snapshot();
                 begin(&mut server, rdb());
             }
@@ -98,7 +99,7 @@ fn writes(c: &mut Criterion) {
             black_box(server.keyspace.take_snapshot_bytes());
         });
     });
-    while server.keyspace.advance_snapshot(NOW, PIECE) {}
+    while server.keyspace.advance_snapshot(NOW, STEP_BYTES) {}
     group.bench_function("behind a snapshot", |b| b.iter(|| set_some(&mut server)));
 }
 

@@ -18,10 +18,11 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use hashbrown::HashMap;
 use server::{Server, million};
 
-/// Ratio of possible scores to members.
+/// Number of distinct possible scores per member of the sorted set.
 const SPREAD: u64 = 4;
 
-/// Returns sizes for a set stored inline in its entry, a small tree, and one larger than any cache.
+/// Returns three sorted set sizes: one that is stored inside the key's entry, one that needs a
+/// small tree, and one that exceeds the CPU caches.
 fn lengths() -> [u64; 3] {
     [10, 1000, million() as u64]
 }

@@ -23,15 +23,15 @@ impl Keyspace {
     #[doc(hidden)]
     pub fn audit(&self) -> Result<(), String> {
         for (number, database) in self.databases.iter().enumerate() {
-            let booked = Totals {
+            let recorded = Totals {
                 keys: database.len(),
                 expiring: database.expiring(),
                 memory: database.memory(),
             };
             let counted = self.count(database)?;
-            if booked != counted {
+            if recorded != counted {
                 return Err(format!(
-                    "database {number}: booked {booked:?}, counted {counted:?}"
+                    "database {number}: booked {recorded:?}, counted {counted:?}"
                 ));
             }
         }

@@ -16,11 +16,13 @@ pub enum Blocking {
     /// The command must not block, and replies as if it had timed out.
     #[default]
     Forbidden,
-    /// The command must not block because a script called it. Some commands return an error.
+    /// The command must not block because a script called it. Most commands reply as if they had
+    /// timed out, but some return an error instead.
     Scripted,
     /// The command may block.
     Allowed,
-    /// The command has blocked and has written no reply.
+    /// The command found no data and has written no reply. The caller must block the client, and
+    /// execute the command again when the [`BlockOn`] condition is met.
     Wanted(Box<BlockOn>),
 }
 
@@ -33,11 +35,15 @@ pub struct BlockOn {
     pub awaited: Awaited,
     /// The timeout, or `None` to block indefinitely.
     pub timeout: Option<Duration>,
-    /// The reply if blocking is not allowed. An actual timeout always yields a null array.
+    /// The kind of null to reply with if blocking is not allowed, as in a transaction. A command
+    /// that did block and then timed out always replies with a null array.
     pub when_forbidden: NullReply,
-    /// Whether to also retry when a key is deleted or replaced, which may remove a consumer group.
+    /// Whether to also retry the command when one of its keys is deleted or replaced. `XREADGROUP`
+    /// sets this, because its consumer group disappears with the key.
     pub even_if_deleted: bool,
-    /// The arguments for the retry, if they differ. For example, `$` must be resolved only once.
+    /// The arguments to use when the command is retried, if they differ from the original ones. For
+    /// example, `XREAD` replaces `$` with the stream's current last ID, because resolving `$` again
+    /// would skip the entries that were added while the client was blocked.
     pub rewritten: Option<Vec<Vec<u8>>>,
 }
 
@@ -62,11 +68,11 @@ impl BlockOn {
 /// The types of values that commands can wait for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Awaited {
-    /// Lists.
+    /// A list, as for `BLPOP`.
     List,
-    /// Sorted sets.
+    /// A sorted set, as for `BZPOPMIN`.
     Zset,
-    /// Streams.
+    /// A stream, as for `XREAD`.
     Stream,
 }
 
@@ -85,8 +91,8 @@ impl Awaited {
 /// The two null replies of RESP2.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum NullReply {
-    /// `*-1`.
+    /// A null array: `*-1`.
     Array,
-    /// `$-1`.
+    /// A null bulk string: `$-1`.
     Bulk,
 }

@@ -1,15 +1,16 @@
 //! Defragments the memory of hash tables after they have grown.
 //!
-//! A table that grows frees its old cell array. In cluster mode, thousands of small tables do so at
-//! different times, so freed arrays are interleaved with live ones and the allocator cannot release
-//! any page. This wastes about 50% on top of the live arrays. Reallocating the live arrays fills
-//! the first gaps and frees whole pages.
+//! A table stores its entry pointers in *cell arrays*, and frees the old array whenever it grows.
+//! In cluster mode, thousands of small tables grow at different times, so freed arrays are
+//! interleaved with live ones and the allocator cannot release any page. This wastes about 50% on
+//! top of the live arrays. Compaction reallocates the live arrays, which packs them into the gaps
+//! and frees whole pages.
 
 use crate::table::{Cells, Table};
 
-/// Minimum total size of the cell arrays, in bytes, for which a pass runs.
+/// Compaction runs only if the hash tables' cell arrays take at least this many bytes in total.
 const MIN_BYTES: usize = 1 << 20;
-/// Fixed cost of visiting a table, in bytes of the budget.
+/// Number of bytes that each table deducts from the compaction budget, even if it moves no memory.
 const PER_TABLE: usize = 64;
 
 /// The state of an incremental compaction pass over all tables of a database.
@@ -22,8 +23,11 @@ pub(crate) struct Compaction {
 }
 
 impl Compaction {
-    /// Reallocates about `budget` bytes of cell arrays if their total size, `cell_bytes`, has
-    /// changed enough since the last pass. Returns the old arrays for the caller to free.
+    /// Continues the current compaction pass by reallocating about `budget` bytes of hash table
+    /// cell arrays. Returns the old arrays for the caller to free.
+    ///
+    /// `cell_bytes` is the total size of all cell arrays. A new pass starts only if that size has
+    /// changed enough since the last pass.
     pub(crate) fn advance(
         &mut self,
         tables: &mut [Table],
@@ -107,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_moves_cells_once_and_preserves_positions() {
+    fn compaction_reallocates_tables_once_and_keeps_entry_positions() {
         let hasher = KeyHasher::new(7);
         for tables in [1, 1000] {
             let mut database = Database::new(tables);

@@ -33,7 +33,8 @@ pub struct Ctx<'a> {
     pub db: usize,
     /// The slot of the command's keys, if routing has already computed it.
     pub slot: Option<Slot>,
-    /// The precomputed [`hash`](crate::KnownKey::hash) of the command's only key, if available.
+    /// The hash of the command's only key, if the caller has already computed it with
+    /// [`Keyspace::know`].
     pub hash: Option<u64>,
     /// The current wall-clock time.
     pub now: UnixMillis,
@@ -66,7 +67,8 @@ impl<'a> Ctx<'a> {
         }
     }
 
-    /// Inserts a new key at the location of a failed lookup, and emits the `new` event.
+    /// Inserts a new key and emits the `new` keyspace event. `location` must come from a lookup
+    /// that did not find the key.
     #[inline(always)]
     pub(crate) fn insert(&mut self, location: Location, key: &[u8], entry: Entry) {
         let access = self.access();
@@ -101,7 +103,8 @@ impl<'a> Ctx<'a> {
     pub(crate) fn refuse(&mut self, refusal: &Refusal) {
         match refusal {
             Refusal::Quoting(text) => {
-                // Trim trailing newlines. The writer replaces the other ones with spaces.
+                // Trim trailing newlines from the message. The reply writer replaces any remaining
+                // newlines with spaces.
                 let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
                 let end = text.iter().rposition(|byte| !line_end(byte));
                 let shown = text.get(..end.map_or(0, |last| last + 1));

@@ -1,4 +1,5 @@
-//! One database: a table per slot in a cluster, or a single table.
+//! One database, which has a hash table per slot in cluster mode, and a single hash table
+//! otherwise.
 
 use shoal_slots::Slot;
 
@@ -14,7 +15,7 @@ pub(crate) struct Database {
     key_counts: KeyCounts,
     /// Memory usage of the entries, in bytes.
     entry_bytes: usize,
-    /// Memory usage of the tables' cell arrays, in bytes.
+    /// Memory usage of the hash tables themselves, excluding their entries, in bytes.
     table_bytes: usize,
     /// Average TTL in milliseconds, as estimated by active expiry.
     average_ttl: i64,
@@ -75,7 +76,8 @@ impl Database {
         self.next_with(index, KeyFilter::All)
     }
 
-    /// Returns the index of the first table at or after `index` that has matching entries.
+    /// Returns the index of the first table at or after `index` that has an entry matching
+    /// `filter`.
     pub(crate) fn next_with(&self, index: usize, filter: KeyFilter) -> Option<usize> {
         let mut index = index;
         loop {
@@ -92,7 +94,7 @@ impl Database {
         self.tables.get(self.index_of_nth(nth, KeyFilter::All)?)
     }
 
-    /// Returns the index of the table that holds the `nth` matching key of the database.
+    /// Returns the index of the table that holds the `nth` key among those that match `filter`.
     pub(crate) fn index_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<usize> {
         let (first, mut left) = self.key_counts.group_of_nth(nth, filter)?;
         for (at, table) in self.tables.get(first..)?.iter().take(GROUP).enumerate() {
@@ -166,7 +168,8 @@ impl Database {
         Some(result)
     }
 
-    /// Detaches the table of a slot in constant time, leaving an empty one.
+    /// Removes and returns the hash table at `index` in constant time, and leaves an empty table in
+    /// its place.
     pub(crate) fn detach(&mut self, index: usize) -> Table {
         let Some(target) = self.tables.get_mut(index) else {
             return Table::default();
@@ -183,7 +186,8 @@ impl Database {
         table
     }
 
-    /// Compacts about `budget` bytes of cell arrays if necessary. Returns the old arrays.
+    /// Defragments about `budget` bytes of hash table memory, if necessary. Returns the old
+    /// allocations for the caller to free. See [`Compaction`].
     pub(crate) fn compact(&mut self, budget: usize) -> Vec<Cells> {
         self.compaction
             .advance(&mut self.tables, self.table_bytes, budget)

@@ -48,7 +48,7 @@ impl Databases {
             .at(location.position?)
     }
 
-    /// Inserts a new key at the location of a failed lookup.
+    /// Inserts a new key. `location` must come from a lookup that did not find the key.
     #[inline(always)]
     pub(crate) fn insert(&mut self, location: Location, entry: Entry, hasher: &KeyHasher) {
         if self.snapshot.is_some() {
@@ -87,7 +87,8 @@ impl Databases {
         db.remove(location.table, location.position?)
     }
 
-    /// Marks a new entry so that the snapshot skips it.
+    /// Marks a new entry so that the snapshot in progress omits it, because it was created after
+    /// the snapshot began.
     #[cold]
     #[inline(never)]
     fn mark_new(&self, location: &Location, entry: &Entry) {
@@ -96,7 +97,8 @@ impl Databases {
         }
     }
 
-    /// Writes an entry to the snapshot before the entry changes, unless it is already written.
+    /// Writes an entry's current value to the snapshot in progress, because the entry is about to
+    /// change. Does nothing if the snapshot has already written the entry.
     #[cold]
     #[inline(never)]
     fn save_early(&mut self, location: &Location) {
@@ -120,8 +122,8 @@ impl Databases {
         }
     }
 
-    /// Removes a whole table in constant time and returns its number of keys. If the snapshot still
-    /// needs the table, freeing it is deferred.
+    /// Removes a whole table in constant time and returns its number of keys. The table goes to the
+    /// lazy-free queue, unless a snapshot in progress has yet to write it and keeps it until then.
     pub(crate) fn detach(&mut self, db: usize, table: usize, graveyard: &mut Graveyard) -> usize {
         let Some(database) = self.all.get_mut(db) else {
             return 0;
@@ -148,7 +150,7 @@ impl Databases {
         keys
     }
 
-    /// Compacts about `budget` bytes of cell arrays in each database that needs it.
+    /// Defragments about `budget` bytes of hash table memory in each database that needs it.
     pub(crate) fn compact(&mut self, budget: usize, graveyard: &mut Graveyard) {
         // Compaction changes neither entries nor their positions, so the snapshot is unaffected.
         for db in &mut self.all {
@@ -168,8 +170,10 @@ impl Databases {
         exist
     }
 
-    /// Takes over the snapshot of `old`, which must have been cleared. The snapshot continues with
-    /// the tables that it retained.
+    /// Takes over the snapshot in progress from `old`, the databases that these ones replace.
+    ///
+    /// `old` must have been cleared. Clearing hands the unwritten tables to the snapshot, which
+    /// then writes only those tables and ignores the new data.
     pub(crate) fn succeed(&mut self, old: &mut Self) {
         self.snapshot = old.snapshot.take();
         if let Some(snapshot) = &mut self.snapshot {
@@ -194,7 +198,9 @@ impl Databases {
         Some((snapshot, &self.all))
     }
 
-    /// Starts a snapshot. The closure creates it from the databases and an unused entry mark.
+    /// Starts a snapshot, which the closure creates. The closure receives the databases and a mark
+    /// number that no entry has, with which the snapshot labels the entries to skip (see
+    /// [`Marks`]).
     pub(crate) fn begin(&mut self, snapshot: impl FnOnce(&[Database], u8) -> Snapshot) {
         let mark = self.marks.begin(&self.all);
         self.snapshot = Some(Box::new(snapshot(&self.all, mark)));
@@ -207,7 +213,8 @@ impl Databases {
         Some(snapshot)
     }
 
-    /// Returns `true` if entries may be marked, because a snapshot is in progress or was aborted.
+    /// Returns `true` if entries may carry a snapshot mark. That is the case during a snapshot, and
+    /// after an aborted one, which does not clear its marks.
     pub(crate) const fn may_have_marks(&self) -> bool {
         self.marks.may_be_left()
     }

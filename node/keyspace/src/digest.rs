@@ -44,7 +44,8 @@ impl Digest {
         self.mix(element.text(&mut itoa::Buffer::new()));
     }
 
-    /// Adds a pair; the order of pairs does not matter.
+    /// Adds a pair, such as a hash field and its value. The order within the pair affects the
+    /// digest, but the order of different pairs does not.
     fn xor_pair(&mut self, first: Element<'_>, mix_second: impl FnOnce(&mut Self)) {
         let mut pair = Self::default();
         pair.mix_element(first);
@@ -178,7 +179,8 @@ fn mix_zset(entry: &Entry, options: &Options, digest: &mut Digest) {
     }
 }
 
-/// Formats a score as the emulated Redis version does.
+/// Formats a score as the emulated Redis version does: with 17 digits for Redis 7.0, and in the
+/// shortest form otherwise.
 fn score_text(score: f64, options: &Options) -> Vec<u8> {
     if options.encodings_of_7_0 && score.is_finite() {
         return shoal_resp::seventeen_digits(score);

@@ -13,7 +13,7 @@ pub enum Propagation {
     /// The command as the client sent it.
     #[default]
     Verbatim,
-    /// Nothing is propagated, although the dataset changed.
+    /// Nothing is propagated, even if the dataset changed.
     Nothing,
     /// Replacement commands, each as a list of arguments.
     Instead(Vec<Vec<Vec<u8>>>),
@@ -35,10 +35,11 @@ pub struct ExpiredKey {
 /// next command.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Effects {
-    /// Whether a replica or the AOF needs the changes. If not, they are only counted in `dirty`,
-    /// without allocating.
+    /// Whether to record changes for propagation to replicas or the AOF. If `false`, changes are
+    /// only counted in `dirty`, which avoids allocations.
     pub enabled: bool,
-    /// Number of changes. If zero, only `expired` needs to be propagated.
+    /// Number of changes that the command made. If zero, the command is not propagated, but the
+    /// deletions in `expired` still are.
     pub dirty: u64,
     /// The form in which to propagate the command.
     pub propagation: Propagation,
@@ -50,7 +51,8 @@ pub struct Effects {
     pub wanted_events: EventClass,
     /// The recorded keyspace events.
     pub events: Vec<KeyEvent>,
-    /// A value that was rejected as corrupt. If set, `propagation` is not `Verbatim`.
+    /// A corrupt serialized value that the command rejected, as `RESTORE` may. If this is set,
+    /// `propagation` is not `Verbatim`.
     pub damaged: Option<DamagedValue>,
 }
 
@@ -87,7 +89,8 @@ impl Effects {
         self.propagation = Propagation::Nothing;
     }
 
-    /// Appends a command to propagate instead of the executed one.
+    /// Records a command to propagate instead of the executed one. Repeated calls record several
+    /// commands, in order.
     pub(crate) fn instead(&mut self, args: &[&[u8]]) {
         if !self.enabled {
             return;

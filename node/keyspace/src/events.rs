@@ -6,27 +6,27 @@ bitflags! {
     /// The classes of events, each a letter of `notify-keyspace-events`.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct EventClass: u16 {
-        /// `g`: commands on keys of any type.
+        /// Events of commands that apply to keys of any type, such as `DEL` (the letter `g`).
         const GENERIC = 1;
-        /// `$`: strings.
+        /// Events of string commands (the character `$`).
         const STRING = 1 << 1;
-        /// `l`: lists.
+        /// Events of list commands (the letter `l`).
         const LIST = 1 << 2;
-        /// `s`: sets.
+        /// Events of set commands (the letter `s`).
         const SET = 1 << 3;
-        /// `h`: hashes.
+        /// Events of hash commands (the letter `h`).
         const HASH = 1 << 4;
-        /// `z`: sorted sets.
+        /// Events of sorted set commands (the letter `z`).
         const ZSET = 1 << 5;
-        /// `x`: expired keys.
+        /// Events for keys that expired (the letter `x`).
         const EXPIRED = 1 << 6;
-        /// `e`: keys evicted for lack of memory.
+        /// Events for keys that were evicted because of `maxmemory` (the letter `e`).
         const EVICTED = 1 << 7;
-        /// `t`: streams.
+        /// Events of stream commands (the letter `t`).
         const STREAM = 1 << 8;
-        /// `m`: lookups of missing keys.
+        /// Events for lookups of missing keys (the letter `m`).
         const KEY_MISS = 1 << 9;
-        /// `n`: new keys.
+        /// Events for newly created keys (the letter `n`).
         const NEW = 1 << 10;
     }
 }

@@ -9,8 +9,8 @@ use crate::key_counts::KeyFilter;
 use crate::keyspace::{Access, Keyspace, Location, is_expired};
 use crate::table::END;
 
-/// Cost of deleting a key, relative to the cost of checking one.
-const DELETION: usize = 4;
+/// Units of the expiry cycle's budget that deleting a key costs. Checking a key costs one unit.
+const DELETION_COST: usize = 4;
 
 /// The position at which the expiry cycle resumes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -84,7 +84,7 @@ impl Keyspace {
                 continue;
             };
             let step = self.expire_step(table, now, &mut ttls, effects);
-            left = left.saturating_sub(1 + step.checked + DELETION * step.expired);
+            left = left.saturating_sub(1 + step.checked + DELETION_COST * step.expired);
             report.checked += step.checked;
             report.expired += step.expired;
         }
@@ -126,7 +126,8 @@ impl Keyspace {
             .map_or(0, Database::average_ttl)
     }
 
-    /// Scans one step of a table, deletes the expired keys, and advances the cycle.
+    /// Scans the next few keys with a TTL in a table, deletes those that have expired, and advances
+    /// the expiry cycle's position.
     fn expire_step(
         &mut self,
         table: usize,

@@ -15,7 +15,8 @@ use crate::table::END;
 
 /// Approximate number of fields of a large hash that are checked in one step.
 const FIELDS_PER_STEP: usize = 64;
-/// Number of fields without a TTL that a listpack can be read past for one unit of the budget.
+/// Number of fields without a TTL that count as one unit of the expiry budget. A small hash has no
+/// index of its TTLs, so active expiry must read these fields too.
 const SKIPPED_PER_UNIT: usize = 32;
 
 /// The position at which the field expiry cycle resumes.
@@ -24,10 +25,11 @@ pub(crate) struct FieldCycle {
     db: usize,
     table: usize,
     position: u64,
-    /// Keys of the hashes that the last scan step found and that remain to be processed. `inside`
-    /// is the scan position within the last of these hashes.
+    /// Keys of the hashes with field TTLs that the scan has found but not yet processed. They are
+    /// processed from last to first.
     hashes: Vec<Vec<u8>>,
-    inside: u64,
+    /// The scan position within the last hash of `hashes`, if that hash is partly processed.
+    position_in_hash: u64,
 }
 
 /// The result of one call of [`Keyspace::expire_fields`]. A call covers a single database, so that
@@ -132,8 +134,8 @@ impl Keyspace {
         true
     }
 
-    /// Removes the expired fields of a hash. A large hash is processed in part and queued again.
-    /// Returns the numbers of checked and of removed fields.
+    /// Removes the expired fields of a hash, and returns the numbers of checked and of removed
+    /// fields. For a large hash, checks only some fields and queues the key again for the rest.
     fn expire_fields_of(
         &mut self,
         key: Vec<u8>,
@@ -141,12 +143,13 @@ impl Keyspace {
         effects: &mut Effects,
     ) -> (usize, usize) {
         let access = Access {
-            // Makes expired fields visible, so that they can be removed.
+            // Look up the key as a command from the primary would. That keeps expired fields
+            // visible, so that they can be removed.
             from_primary: true,
             ..Access::plain(self.field_cycle.db, now)
         };
         let location = self.locate(access, &key);
-        let mut at = core::mem::take(&mut self.field_cycle.inside);
+        let mut at = core::mem::take(&mut self.field_cycle.position_in_hash);
         let (mut checked, mut expired) = (0, Vec::new());
         match self.entry(location).and_then(Hash::view) {
             None => return (1, 0),
@@ -161,7 +164,8 @@ impl Keyspace {
                                 expired.push(entry.key().to_vec());
                             }
                         });
-                    // A step that finds nothing also consumes budget.
+                    // Count at least one field per scan step, so that steps that find no field with
+                    // a TTL still use up the budget.
                     checked = checked.max(before + 1);
                 }
             }
@@ -189,7 +193,7 @@ impl Keyspace {
         }
         if at != END {
             self.field_cycle.hashes.push(key);
-            self.field_cycle.inside = at;
+            self.field_cycle.position_in_hash = at;
         }
         (checked, expired.len())
     }

@@ -113,7 +113,8 @@ impl Keyspace {
         let database = self.databases.get(db)?;
         let mut text = "[Dictionary HT]\n".to_owned();
         text.push_str(&table_report(database.len(), database.overhead()));
-        // Expiry times are stored in the entries, so there is no separate table.
+        // Redis reports a second hash table for expiry times. Shoal stores them in the entries, so
+        // report that table as empty.
         text.push_str("[Expires HT]\n");
         text.push_str(&table_report(0, 0));
         Some(text)

@@ -1,14 +1,15 @@
-//! Key counts of a database, aggregated over ranges of adjacent tables.
+//! Key counts of a database, summed over ranges of adjacent hash tables.
 //!
-//! Checking 16384 tables one by one is too slow for picking a random key or finding the next
-//! non-empty table. Two levels of sums answer both queries within a few cache lines, and cost two
-//! additions per inserted key.
+//! In cluster mode, a database has 16384 tables. Checking them one by one is too slow for picking a
+//! random key or finding the next non-empty table. This module therefore keeps a sum for each
+//! *group* of 8 tables and each *block* of 128 tables. The sums answer both queries within a few
+//! cache lines, and cost two additions per inserted key.
 
 use crate::entry::Entry;
 
-/// Tables per group, the lower level.
+/// Number of adjacent tables in a group, the smaller range for which key counts are summed.
 pub(crate) const GROUP: usize = 8;
-/// Tables per block, the upper level.
+/// Number of adjacent tables in a block, the larger range for which key counts are summed.
 pub(crate) const BLOCK: usize = 128;
 
 /// Selects the keys that a count or a scan covers.
@@ -22,7 +23,8 @@ pub(crate) enum KeyFilter {
 }
 
 impl KeyFilter {
-    /// Returns whether the entry is of this kind. Reads only the tagged pointer.
+    /// Returns `true` if `entry` matches the filter. Reads only the flags in the entry's pointer,
+    /// so it causes no cache miss.
     #[inline]
     pub(crate) fn includes(self, entry: &Entry) -> bool {
         match self {
@@ -55,7 +57,7 @@ impl Count {
     }
 }
 
-/// Key counts per group of tables, per block of tables, and in total.
+/// The key counts of a database: in total, per block of 128 tables, and per group of 8 tables.
 #[derive(Debug)]
 pub(crate) struct KeyCounts {
     blocks: Box<[Count]>,
@@ -88,7 +90,8 @@ impl KeyCounts {
         }
     }
 
-    /// Adds a signed delta to a table's number of hashes with field TTLs. Few datasets have any.
+    /// Adds a signed delta to a table's number of hashes with field TTLs. Marked cold, because few
+    /// datasets have such hashes.
     #[cold]
     pub(crate) fn change_timed(&mut self, table: usize, timed: i32) {
         let (block, group) = (table / BLOCK, table / GROUP);
@@ -102,8 +105,8 @@ impl KeyCounts {
         }
     }
 
-    /// Returns `table` if its group has matching keys, or else the first table of the next group
-    /// that has any.
+    /// Returns the first table index at or after `table` whose group of 8 tables has a key that
+    /// matches `filter`. The table at that index may itself have none.
     pub(crate) fn skip_empty(&self, table: usize, filter: KeyFilter) -> Option<usize> {
         let mut table = table;
         loop {
@@ -120,8 +123,8 @@ impl KeyCounts {
         }
     }
 
-    /// Returns the first table of the group that holds the `nth` matching key, and the rank of the
-    /// key within that group.
+    /// Finds the group of 8 tables that holds the `nth` key matching `filter`. Returns the index of
+    /// the group's first table, and the number of matching keys before that key in the group.
     pub(crate) fn group_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
         let (block, left) = walk(&self.blocks, nth, filter)?;
         let first = block * (BLOCK / GROUP);
@@ -130,7 +133,8 @@ impl KeyCounts {
     }
 }
 
-/// Returns the index of the count that contains the `nth` key, and the key's rank in it.
+/// Treats `counts` as the sizes of consecutive ranges of keys. Returns the index of the range that
+/// contains the `nth` key, and the key's offset within that range.
 fn walk(counts: &[Count], nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
     let mut left = nth;
     for (at, count) in counts.iter().enumerate() {
@@ -148,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn group_of_nth_finds_group_of_every_key() {
+    fn nth_key_lookup_returns_table_group_that_holds_the_key() {
         let keys = [
             (3, 2, 1),
             (7, 1, 0),
@@ -181,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn skip_empty_skips_groups_without_keys() {
+    fn search_for_next_table_skips_table_groups_without_matching_keys() {
         let mut counts = KeyCounts::new(16384);
         counts.change(300, 1, 0);
         assert_eq!(counts.skip_empty(0, KeyFilter::All), Some(296));

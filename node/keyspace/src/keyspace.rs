@@ -88,7 +88,8 @@ pub struct KeyspaceStats {
 pub(crate) struct Access {
     pub(crate) db: usize,
     pub(crate) slot: Option<Slot>,
-    /// The precomputed hash of the key. If set, this context is valid for that key only.
+    /// The hash of the key, if it was computed in advance. An `Access` with a hash must be used
+    /// only to look up that key.
     pub(crate) hash: Option<u64>,
     pub(crate) now: UnixMillis,
     pub(crate) from_primary: bool,
@@ -138,7 +139,8 @@ pub struct Keyspace {
     pub(crate) untouched: bool,
     /// Reusable buffer for modifying collections that are stored inside their entries.
     pub(crate) scratch: Vec<u8>,
-    /// Large input buffers of the current command, which a stored string may share.
+    /// Large input buffers of the current command. A string value can keep a reference to one of
+    /// them instead of copying its bytes.
     pub(crate) shared_input: SharedInput,
     /// A payload that was deserialized in advance for the next `RESTORE`.
     pub(crate) prepared_restore: Option<Unpacking>,
@@ -146,7 +148,7 @@ pub struct Keyspace {
     pub(crate) packed: Option<Box<Packing>>,
     pub(crate) cycle: crate::expiry::CyclePosition,
     pub(crate) field_cycle: crate::field_expiry::FieldCycle,
-    /// Keys that blocked or watching clients care about.
+    /// The keys that clients are blocked on, watch or track, and the pending changes of those keys.
     pub(crate) signals: Signals,
     pub(crate) evictor: crate::eviction::Evictor,
 }
@@ -202,7 +204,8 @@ impl Keyspace {
         self.shared_input.set(input);
     }
 
-    /// Like [`Self::lend_input`], but adds large arguments that have their own allocations.
+    /// Provides further buffers that a stored string may share, in addition to the one from
+    /// [`Self::lend_input`]. Use this for large arguments that have their own allocations.
     pub fn lend_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
         self.shared_input.add(arguments);
     }
@@ -306,7 +309,7 @@ impl Keyspace {
         }
     }
 
-    /// Scans a slot of one database (cluster mode), and calls `visit` with a few keys and their
+    /// Scans a slot of one database (cluster mode), and calls `f` with a few keys and their
     /// type names. Start with `position` 0. Returns the next position, or `None` at the end.
     pub fn scan_slot(
         &self,
@@ -314,13 +317,13 @@ impl Keyspace {
         slot: Slot,
         position: u64,
         now: UnixMillis,
-        visit: &mut dyn FnMut(&[u8], &'static str),
+        f: &mut dyn FnMut(&[u8], &'static str),
     ) -> Option<u64> {
         let database = self.databases.get(db).filter(|_| self.cluster)?;
         let table = database.table(slot.index())?;
         let next = table.scan(mirrored(position), &mut |entry| {
             if !is_expired(entry, now) {
-                visit(entry.key(), entry.kind().name());
+                f(entry.key(), entry.kind().name());
             }
         });
         (next < END).then(|| mirrored(next))
@@ -369,8 +372,8 @@ impl Keyspace {
         self.graveyard.free_some(budget)
     }
 
-    /// Makes this keyspace the replacement of `old`. Takes over its counters and its snapshot in
-    /// progress, and frees its data lazily.
+    /// Makes this keyspace the replacement of `old`, as after a full resync. Takes over the
+    /// statistics and any snapshot in progress from `old`, and frees the old data lazily.
     pub fn succeed(&mut self, mut old: Self) {
         old.flush(None);
         self.databases.succeed(&mut old.databases);
@@ -446,7 +449,7 @@ impl Keyspace {
         let mut location = self.locate(access, key);
         if self
             .entry(location)
-            .is_some_and(|entry| entry.has_expiry() && self.hides(entry, access))
+            .is_some_and(|entry| entry.has_expiry() && self.is_logically_expired(entry, access))
         {
             if !self.replica {
                 self.delete_expired(location, key, effects);
@@ -468,7 +471,7 @@ impl Keyspace {
         let mut location = self.locate(access, key);
         if self
             .entry(location)
-            .is_some_and(|entry| entry.has_expiry() && self.hides(entry, access))
+            .is_some_and(|entry| entry.has_expiry() && self.is_logically_expired(entry, access))
         {
             self.delete_expired(location, key, effects);
             location.position = None;
@@ -476,7 +479,8 @@ impl Keyspace {
         location
     }
 
-    /// Like [`Self::find`], but counts a hit or a miss and updates the LRU or LFU clock.
+    /// Looks up a key for a read command. Expires the key lazily as [`Self::find`] does, counts a
+    /// hit or a miss, and updates the LRU or LFU clock.
     #[inline]
     pub(crate) fn read(
         &mut self,
@@ -565,7 +569,7 @@ impl Keyspace {
     }
 
     /// Returns `true` if the entry has expired and the lookup must treat it as missing.
-    fn hides(&self, entry: &Entry, access: Access) -> bool {
+    fn is_logically_expired(&self, entry: &Entry, access: Access) -> bool {
         !access.from_primary && is_expired(entry, access.now)
     }
 
@@ -579,7 +583,8 @@ impl Keyspace {
         effects.expired(location.db, key);
     }
 
-    /// Inserts a new key at the location of a failed lookup, and initializes its LRU or LFU clock.
+    /// Inserts a new key and initializes its LRU or LFU clock. `location` must come from a lookup
+    /// that did not find the key.
     #[inline(always)]
     pub(crate) fn insert(&mut self, location: Location, access: Access, entry: Entry) {
         self.init_clock(&entry, access.now);
@@ -611,7 +616,8 @@ impl Keyspace {
         })
     }
 
-    /// Removes and returns an entry, and signals the change.
+    /// Removes and returns an entry, and signals the change to blocked, watching and tracking
+    /// clients.
     pub(crate) fn remove(&mut self, location: Location) -> Option<Entry> {
         let entry = self.databases.remove(location)?;
         if !self.signals.is_idle() {

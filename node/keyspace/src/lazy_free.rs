@@ -1,8 +1,8 @@
-//! The lazy-free queue, which holds detached tables and large values until they are freed.
+//! The lazy-free queue, which holds removed hash tables and large values until they are freed.
 //!
 //! Freeing ten million entries takes seconds, so large objects are not freed when they are deleted.
-//! The queue is either freed incrementally or handed to another thread. The pending amount is
-//! tracked in both cases.
+//! The caller either frees the queue incrementally or hands it to another thread. In both cases,
+//! shared counters track the objects and bytes that remain to be freed.
 
 use core::fmt::Debug;
 use std::collections::VecDeque;
@@ -133,7 +133,7 @@ impl Graveyard {
         self.enqueue_if_large(group, bytes);
     }
 
-    /// Queues empty cell arrays.
+    /// Queues the old, empty hash table allocations that remain after defragmentation.
     pub(crate) fn lazy_free_cells(&mut self, cells: Vec<Cells>) {
         if !cells.is_empty() {
             let amount = Amount {
@@ -144,11 +144,11 @@ impl Graveyard {
         }
     }
 
-    /// Frees or queues a tracking table. It is not part of the dataset, so it is not counted in the
-    /// pending objects or bytes.
-    pub(crate) fn lazy_free_tracking(&mut self, copies: TrackingTable) {
-        if copies.count() > LARGE {
-            self.enqueue(Object::Value(Box::new(copies)), Amount::default());
+    /// Frees a small `CLIENT TRACKING` table immediately, and queues a large one. The table is not
+    /// part of the dataset, so it is not counted in the pending objects or bytes.
+    pub(crate) fn lazy_free_tracking(&mut self, table: TrackingTable) {
+        if table.count() > LARGE {
+            self.enqueue(Object::Value(Box::new(table)), Amount::default());
         }
     }
 
@@ -252,7 +252,8 @@ impl Amount {
     }
 }
 
-/// The pending and freed totals, shared with the queues that were split off.
+/// The numbers of pending and freed objects. Queues created by [`Graveyard::take`] share them with
+/// the original queue.
 #[derive(Debug, Default)]
 struct Counters {
     objects: AtomicU64,
@@ -260,7 +261,8 @@ struct Counters {
     freed_objects: AtomicU64,
 }
 
-// The counters are only reported and compared with limits. They do not synchronize other memory.
+// Relaxed ordering suffices, because the counters are only reported and compared with limits. They
+// do not synchronize other memory.
 const ORDER: Ordering = Ordering::Relaxed;
 
 impl Counters {
@@ -281,7 +283,7 @@ impl Counters {
     }
 }
 
-/// A hash or a set.
+/// Frees the hash table of a large hash or set. One unit of the budget frees one element.
 impl LazyFree for Table {
     fn free_some(&mut self, budget: usize) -> usize {
         Self::free_some(self, budget, |entry| {
@@ -295,7 +297,8 @@ impl LazyFree for Table {
     }
 }
 
-/// The old cell arrays that remain after compaction.
+/// Frees the old hash table allocations that remain after defragmentation, one per unit of the
+/// budget.
 impl LazyFree for Vec<Cells> {
     fn free_some(&mut self, budget: usize) -> usize {
         let freed = budget.min(self.len());
@@ -308,7 +311,7 @@ impl LazyFree for Vec<Cells> {
     }
 }
 
-/// A list. The unit of work is a node, which is one allocation.
+/// Frees a large list. One unit of the budget frees one node, which is a single allocation.
 impl LazyFree for VecDeque<Node> {
     fn free_some(&mut self, budget: usize) -> usize {
         let freed = budget.min(self.len());
@@ -321,7 +324,7 @@ impl LazyFree for VecDeque<Node> {
     }
 }
 
-/// A sorted set. The unit of work is an allocation, which holds many members.
+/// Frees a large sorted set. One unit of the budget frees one allocation, which holds many members.
 impl LazyFree for ZsetTree {
     fn free_some(&mut self, budget: usize) -> usize {
         Self::free_some(self, budget)
@@ -332,7 +335,7 @@ impl LazyFree for ZsetTree {
     }
 }
 
-/// A stream, including the pending entries of its consumer groups.
+/// Frees a large stream, including the pending entries of its consumer groups.
 impl LazyFree for Stream {
     fn free_some(&mut self, budget: usize) -> usize {
         Self::free_some(self, budget)
@@ -427,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn taken_queue_shares_counters_with_original() {
+    fn queue_split_off_with_take_shares_counters_with_original() {
         let mut graveyard = Graveyard::default();
         graveyard.lazy_free_table(table(300));
         let taken = graveyard.take();

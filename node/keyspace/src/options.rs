@@ -9,9 +9,9 @@ use crate::eviction::EvictionPolicy;
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Options {
-    /// `hash-max-listpack-entries`: a hash with more fields becomes a table.
+    /// `hash-max-listpack-entries`: a hash with more fields is converted to a hash table.
     pub hash_max_listpack_entries: usize,
-    /// `hash-max-listpack-value`: a hash with a longer field or value becomes a table.
+    /// `hash-max-listpack-value`: a hash with a longer field or value is converted to a hash table.
     pub hash_max_listpack_value: usize,
     /// `list-max-listpack-size`: the maximum number of elements in a list node if positive, or its
     /// maximum size if negative (−1 to −5 for 4, 8, 16, 32 and 64 KiB).
@@ -22,13 +22,15 @@ pub struct Options {
     pub list_packed_threshold: usize,
     /// `set-max-intset-entries`: an intset with more members is converted to another encoding.
     pub set_max_intset_entries: usize,
-    /// `set-max-listpack-entries`: a set with more members becomes a table.
+    /// `set-max-listpack-entries`: a set with more members is converted to a hash table.
     pub set_max_listpack_entries: usize,
-    /// `set-max-listpack-value`: a set with a longer member becomes a table.
+    /// `set-max-listpack-value`: a set with a longer member is converted to a hash table.
     pub set_max_listpack_value: usize,
-    /// `zset-max-listpack-entries`: a sorted set with more members becomes a tree.
+    /// `zset-max-listpack-entries`: a sorted set with more members is converted to the `skiplist`
+    /// encoding.
     pub zset_max_listpack_entries: usize,
-    /// `zset-max-listpack-value`: a sorted set with a longer member becomes a tree.
+    /// `zset-max-listpack-value`: a sorted set with a longer member is converted to the `skiplist`
+    /// encoding.
     pub zset_max_listpack_value: usize,
     /// `hll-sparse-max-bytes`: a larger HyperLogLog is converted to the dense encoding.
     pub hll_sparse_max_bytes: usize,
@@ -39,7 +41,8 @@ pub struct Options {
     /// `encoding-version`: whether to use the encodings of Redis 7.0, in which every list is a
     /// `quicklist` and a set is never a `listpack`.
     pub encodings_of_7_0: bool,
-    /// `encoding-version`: selects the `DUMP` format of hashes with field TTLs.
+    /// `encoding-version`: whether `DUMP` serializes hashes with field TTLs in the format of Redis
+    /// or of Valkey.
     pub family: Family,
     /// Whether `maxmemory` sets a limit.
     pub memory_is_limited: bool,

@@ -35,7 +35,8 @@ impl Keyspace {
         self.pack_for(self.options().family, db, key, now)
     }
 
-    /// Like [`Self::pack`], but for a target server of the given family.
+    /// Like [`Self::pack`], but serializes hashes with field TTLs in the format of `family` (Redis
+    /// or Valkey) instead of the configured one.
     #[must_use]
     pub fn pack_for(
         &self,

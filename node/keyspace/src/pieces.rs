@@ -16,7 +16,8 @@ use crate::parcel::Parcel;
 use crate::stored::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};
 use crate::value::Kind;
 
-/// Minimum memory usage of a value that is split, in bytes. Smaller values serialize in about 1 ms.
+/// Minimum memory usage in bytes of a value that is migrated in chunks. Smaller values are sent
+/// whole, because serializing them takes at most about 1 ms.
 const SPLIT_MIN: usize = 512 * 1024;
 /// Approximate size of a chunk in bytes.
 const CHUNK_SIZE: usize = 16 * 1024;
@@ -46,11 +47,14 @@ pub enum Piece {
 }
 
 impl Keyspace {
-    /// Returns the first chunk of a large value and a cursor for the rest. Returns `None` if the
-    /// key is missing or should be [serialized](Self::pack) as a whole, as streams always are.
+    /// Starts serializing a large value in chunks. Returns the first chunk as a `RESTORE` payload,
+    /// and a cursor for [`Self::next_piece`].
+    ///
+    /// Returns `None` if the key is missing or should be [serialized](Self::pack) as a whole. Small
+    /// values, streams and hashes with field TTLs are never split.
     #[must_use]
     pub fn divide(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<(Parcel, Pieces)> {
-        let entry = self.present(db, key, now)?;
+        let entry = self.unexpired_entry(db, key, now)?;
         if !is_divisible(entry) {
             return None;
         }
@@ -68,24 +72,25 @@ impl Keyspace {
     /// Returns `true` if [`Self::divide`] would split the value of `key`.
     #[must_use]
     pub fn is_divisible(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
-        self.present(db, key, now)
+        self.unexpired_entry(db, key, now)
             .is_some_and(|entry| is_divisible(entry) && entry.kind() != Kind::Stream)
     }
 
     /// Returns the next chunk of a value and advances the cursor.
-    pub fn next_piece(&self, db: usize, key: &[u8], pieces: &mut Pieces, now: UnixMillis) -> Piece {
-        let Some(next) = pieces.next else {
+    pub fn next_piece(&self, db: usize, key: &[u8], cursor: &mut Pieces, now: UnixMillis) -> Piece {
+        let Some(next) = cursor.next else {
             return Piece::End;
         };
-        let Some(entry) = self.present(db, key, now) else {
+        let Some(entry) = self.unexpired_entry(db, key, now) else {
             return Piece::Gone;
         };
         let mut out = Vec::with_capacity(CHUNK_SIZE + CHUNK_SIZE / 4);
-        pieces.next = match next {
+        cursor.next = match next {
             Next::Text(from) => {
                 let mut digits = itoa::Buffer::new();
-                let (piece, next) = cut(entry.string(&mut digits).unwrap_or_default(), from);
-                write_command(&mut out, &[b"APPEND", key, piece]);
+                let (chunk, next) =
+                    string_chunk(entry.string(&mut digits).unwrap_or_default(), from);
+                write_command(&mut out, &[b"APPEND", key, chunk]);
                 next
             }
             Next::Part(at) => match LargeValue::large(entry) {
@@ -99,28 +104,29 @@ impl Keyspace {
         Piece::Command(out)
     }
 
-    fn present(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<&Entry> {
+    fn unexpired_entry(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<&Entry> {
         let entry = self.entry(self.locate(Access::plain(db, now), key))?;
         (!is_expired(entry, now)).then_some(entry)
     }
 }
 
-/// Excludes hashes with field TTLs, because no single command adds fields with different TTLs.
+/// Returns `true` if the value is large enough to be migrated in chunks. Hashes with field TTLs are
+/// never split, because no single command adds fields with different TTLs.
 fn is_divisible(entry: &Entry) -> bool {
     entry.memory() >= SPLIT_MIN && !entry.has_timed_fields()
 }
 
 /// Returns the chunk of `text` that starts at `from`, and the position of the next chunk.
-fn cut(text: &[u8], from: usize) -> (&[u8], Option<Next>) {
+fn string_chunk(text: &[u8], from: usize) -> (&[u8], Option<Next>) {
     let end = from.saturating_add(CHUNK_SIZE).min(text.len());
-    let piece = text.get(from..end).unwrap_or_default();
-    (piece, (end < text.len()).then_some(Next::Text(end)))
+    let chunk = text.get(from..end).unwrap_or_default();
+    (chunk, (end < text.len()).then_some(Next::Text(end)))
 }
 
 fn first_text(entry: &Entry) -> (Vec<u8>, Option<Next>) {
     let mut digits = itoa::Buffer::new();
-    let (piece, next) = cut(entry.string(&mut digits).unwrap_or_default(), 0);
-    (payload::string(piece, PORTABLE_VERSION, false), next)
+    let (chunk, next) = string_chunk(entry.string(&mut digits).unwrap_or_default(), 0);
+    (payload::string(chunk, PORTABLE_VERSION, false), next)
 }
 
 /// Returns a `DUMP` payload with the first elements of a collection, and the next position.
@@ -128,19 +134,19 @@ fn first_parts(whole: LargeValue<'_>) -> Option<(Vec<u8>, Option<Next>)> {
     let mut parts = Vec::new();
     let mut next = Some(whole.first());
     while let Some(at) = next.filter(|_| parts.is_empty()) {
-        next = whole.visit(at, &mut |part| parts.push(part));
+        next = whole.next_parts(at, &mut |part| parts.push(part));
     }
     if matches!(whole, LargeValue::Stream(_)) || parts.is_empty() {
         return None;
     }
     let payload = payload::write(PORTABLE_VERSION, false, |out| {
-        let mut row = PartWriter::Row(match whole {
+        let mut writer = PartWriter::Elements(match whole {
             LargeValue::Hash(_) => out.hash(parts.len()),
             LargeValue::Zset(_) => out.zset(parts.len()),
             LargeValue::List(_) => out.list(parts.len()),
             LargeValue::Set(_) | LargeValue::Stream(_) => out.set(parts.len()),
         });
-        parts.iter().for_each(|part| row.part(*part));
+        parts.iter().for_each(|part| writer.part(*part));
     });
     Some((payload, next.map(Next::Part)))
 }
@@ -155,7 +161,7 @@ fn add_parts(
     let mut arguments = Arguments::default();
     let mut next = Some(from);
     while let Some(at) = next.filter(|_| arguments.bytes.len() < CHUNK_SIZE) {
-        next = whole.visit(at, &mut |part| arguments.add(part));
+        next = whole.next_parts(at, &mut |part| arguments.add(part));
     }
     if arguments.count > 0 {
         let name: &[u8] = match whole {

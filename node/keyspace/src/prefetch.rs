@@ -1,9 +1,10 @@
-//! Prefetches keys before their commands run.
+//! Prefetches keys into the CPU cache before their commands run.
 //!
-//! In a large dataset, a lookup is dominated by three dependent cache misses: the table of the
-//! slot, the cells within the table, and the entry. The keys of a pipeline are known in advance, so
-//! they are prefetched in rounds, in which the cache misses of all keys overlap. Prefetching
-//! changes no state and is not needed for correctness.
+//! In a large dataset, a lookup is dominated by three dependent cache misses: the hash table of the
+//! slot, the table cells that the hash selects, and the entry. The keys of a pipeline are known in
+//! advance, so they are prefetched in three rounds, one for each of these misses. Within a round,
+//! the cache misses of all keys overlap. Prefetching changes no state and is not needed for
+//! correctness.
 
 mod value;
 
@@ -72,7 +73,8 @@ impl Keyspace {
         self.cluster.then(|| Slot::of_key(key))
     }
 
-    /// Prefetches the table that `key` belongs to. This is the first round of prefetching.
+    /// Prefetches the header of the hash table that `key` belongs to. This is the first round of
+    /// prefetching; [`Self::prefetch_cells`] is the second.
     #[inline]
     pub fn prefetch_table(&self, db: usize, key: KnownKey) {
         if let Some(table) = self.table_of(db, key) {
@@ -80,7 +82,8 @@ impl Keyspace {
         }
     }
 
-    /// Prefetches the table cells that may hold `key`. This is the second round of prefetching.
+    /// Prefetches the hash table cells (buckets) that may point to `key`. This is the second round
+    /// of prefetching, after [`Self::prefetch_table`].
     #[inline]
     pub fn prefetch_cells(&self, db: usize, key: KnownKey) {
         if let Some(table) = self.table_of(db, key) {
@@ -88,7 +91,8 @@ impl Keyspace {
         }
     }
 
-    /// Returns the input of [`Self::prefetch`] for a command whose only key is `key`.
+    /// Describes the memory that a command will access, for [`Self::prefetch`]: its only key,
+    /// `key`, and for a collection the element that the arguments name.
     #[inline(always)]
     #[must_use]
     pub fn foresee(
@@ -111,17 +115,17 @@ impl Keyspace {
     /// Prefetches the tables, entries and collection elements that upcoming commands will access.
     pub fn prefetch(&self, keys: &[KeyAhead]) {
         for keys in keys.chunks(PIPELINE_BATCH) {
-            for ahead in keys {
-                self.prefetch_table(ahead.db, ahead.key);
+            for hint in keys {
+                self.prefetch_table(hint.db, hint.key);
             }
-            for ahead in keys {
-                self.prefetch_cells(ahead.db, ahead.key);
+            for hint in keys {
+                self.prefetch_cells(hint.db, hint.key);
             }
             let mut collections = [None; PIPELINE_BATCH];
             let mut count = 0;
-            for ahead in keys {
-                let entry = self.prefetch_entry(ahead.db, ahead.key);
-                if let Some(collection) = entry.zip(ahead.element)
+            for hint in keys {
+                let entry = self.prefetch_entry(hint.db, hint.key);
+                if let Some(collection) = entry.zip(hint.element)
                     && let Some(target) = collections.get_mut(count)
                 {
                     *target = Some(collection);
@@ -132,7 +136,8 @@ impl Keyspace {
         }
     }
 
-    /// Prefetches the entry that probably holds `key`. This is the third round of prefetching.
+    /// Prefetches the entry that probably holds `key`. This is the last round of prefetching a key,
+    /// after its hash table and the table's cells.
     #[inline]
     fn prefetch_entry(&self, db: usize, key: KnownKey) -> Option<&Entry> {
         self.table_of(db, key)?.prefetch_entry(key.hash)

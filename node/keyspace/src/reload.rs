@@ -34,7 +34,7 @@ impl Keyspace {
     /// # Errors
     /// Returns [`ReloadError`] if the data cannot be loaded, which indicates a bug in Shoal.
     pub fn reload(&mut self, now: UnixMillis) -> Result<(), ReloadError> {
-        let mut fresh = self.empty_twin();
+        let mut fresh = self.empty_clone();
         let mut reader = Reader::new(Limits {
             string_len_max: u64::MAX,
             ..Limits::default()
@@ -55,12 +55,12 @@ impl Keyspace {
                 output.write(number, entry);
                 if output.buffered() >= CHUNK_SIZE {
                     reader.feed(&output.take());
-                    fresh.take_items(&mut reader, &mut db, now)?;
+                    fresh.load_parsed_items(&mut reader, &mut db, now)?;
                 }
             }
         }
         reader.feed(&output.finish());
-        fresh.take_items(&mut reader, &mut db, now)?;
+        fresh.load_parsed_items(&mut reader, &mut db, now)?;
         reader.finish()?;
         self.flush(None);
         fresh.databases.succeed(&mut self.databases);
@@ -69,20 +69,20 @@ impl Keyspace {
     }
 
     /// Returns an empty keyspace with the same configuration, hasher and role.
-    fn empty_twin(&self) -> Self {
+    fn empty_clone(&self) -> Self {
         let config = KeyspaceConfig {
             cluster: self.cluster,
             databases: u16::try_from(self.databases.len()).unwrap_or(u16::MAX),
             options: self.options.clone(),
         };
-        let mut twin = Self::new(config, 0);
-        twin.hasher = self.hasher.clone();
-        twin.replica = self.replica;
-        twin
+        let mut empty = Self::new(config, 0);
+        empty.hasher = self.hasher.clone();
+        empty.replica = self.replica;
+        empty
     }
 
     /// Loads all items that `reader` has parsed so far.
-    fn take_items(
+    fn load_parsed_items(
         &mut self,
         reader: &mut Reader,
         db: &mut usize,

@@ -37,18 +37,21 @@ pub enum Interest {
 pub(crate) struct Signals {
     pub(crate) interests: InterestTable,
     pub(crate) copies: TrackingTable,
-    /// Whether changes of all keys are recorded, as broadcast tracking requires.
+    /// Whether changes of all keys are recorded, as `CLIENT TRACKING` with `BCAST` requires.
     tracks_all: bool,
     /// Whether keys are being migrated to another server.
     migrating: bool,
     /// Whether a database was flushed.
     flushed: bool,
     ready: VecDeque<KeyName>,
-    /// Keys that changed, whether or not the command reports a change.
+    /// Keys that changed regardless of the current command's result, for example by expiry or
+    /// eviction. They are always reported.
     touched: Vec<KeyName>,
-    /// Keys that were opened for writing. They count as changed if the command reports a change.
+    /// Keys that the current command accessed for writing. They are reported only if the command
+    /// turns out to have changed data.
     maybe_touched: Vec<KeyName>,
-    /// Like `maybe_touched`, but for changes of metadata only. Recorded only during a migration.
+    /// Streams whose consumer groups the current command accessed for writing. They are recorded
+    /// only during a migration, and reported only if the command turns out to have changed data.
     metadata_touched: Vec<KeyName>,
 }
 
@@ -71,7 +74,7 @@ impl Signals {
         }
     }
 
-    /// Records that a command opened a key for writing.
+    /// Records that a command accessed a key for writing, and so may have changed it.
     #[cold]
     pub(crate) fn maybe_touched(&mut self, hash: u64, db: usize, key: &[u8]) {
         if let Some(name) = self.name_if_observed(hash, db, key) {
@@ -79,7 +82,8 @@ impl Signals {
         }
     }
 
-    /// Records that a command opened a key's metadata, such as its consumer groups, for writing.
+    /// Records that a command may have changed a key's metadata, such as the consumer groups of a
+    /// stream. Only a migration needs to know this.
     #[cold]
     pub(crate) fn metadata_touched(&mut self, _hash: u64, db: usize, key: &[u8]) {
         if self.migrating {
@@ -169,7 +173,7 @@ impl Keyspace {
         self.signals.interests.unregister(hash, db, key, interest);
     }
 
-    /// Sets whether changes of all keys are reported, as broadcast tracking requires.
+    /// Sets whether changes of all keys are reported, as `CLIENT TRACKING` with `BCAST` requires.
     pub fn attend_everything(&mut self, on: bool) {
         self.signals.tracks_all = on;
     }
@@ -198,8 +202,8 @@ impl Keyspace {
         !self.signals.ready.is_empty()
     }
 
-    /// Dequeues the oldest key that may have data for its blocked clients. The key can then be
-    /// signaled again.
+    /// Dequeues the oldest key that may have new data for the clients that are blocked on it. A
+    /// later change can queue the key again.
     pub fn next_ready(&mut self) -> Option<KeyName> {
         let name = self.signals.ready.pop_front()?;
         let hash = self.hasher.hash(&name.key);
@@ -234,8 +238,9 @@ impl Keyspace {
         }
     }
 
-    /// Returns `true` if `key` holds a value of the awaited type. An expired key counts too: the
-    /// retried command then deletes it and propagates the deletion.
+    /// Returns `true` if `key` holds a value of the type that a blocked command waits for. An
+    /// expired key counts too, so that the command is retried, deletes the key and propagates the
+    /// deletion.
     #[must_use]
     pub fn holds(&self, db: usize, key: &[u8], awaited: Awaited) -> bool {
         let location = self.locate(Access::plain(db, UnixMillis(0)), key);
@@ -249,8 +254,11 @@ impl Keyspace {
         }
     }
 
-    /// Signals all existing keys that match the predicate, for an operation on whole databases or
-    /// slots. Call this before and after the operation, because a key may exist in only one state.
+    /// Reports all existing keys that match `filter` as changed, to blocked, watching and tracking
+    /// clients. Used by operations on whole databases or slots, such as `SWAPDB`.
+    ///
+    /// Call this before and after the operation, because a key may exist at only one of these
+    /// times.
     pub(crate) fn signal_all(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
         if !self.signals.copies.is_empty() {
             for name in self.signals.copies.names(&filter) {
@@ -263,7 +271,9 @@ impl Keyspace {
         self.signal_waiting(filter);
     }
 
-    /// Like [`Self::signal_all`], but skips tracked keys, which a flush invalidates all at once.
+    /// Reports all existing keys that match `filter` as changed, but only to blocked and watching
+    /// clients. A flush uses this, because it invalidates all tracked keys at once instead of one
+    /// by one.
     pub(crate) fn signal_waiting(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
         if self.signals.is_idle() {
             return;
@@ -282,8 +292,8 @@ impl Keyspace {
         }
     }
 
-    /// Takes over the registered interests of `old`, which this keyspace replaces. Every key counts
-    /// as modified.
+    /// Takes over the blocked-on, watched and tracked keys of `old`, which this keyspace replaces.
+    /// Every key counts as modified.
     pub fn inherit_signals(&mut self, old: &mut Self) {
         old.signal_waiting(|_, _| true);
         old.signals.note_flush();

@@ -68,7 +68,8 @@ impl fmt::Debug for Text {
     }
 }
 
-/// The input buffers of the current command, which a stored string may share.
+/// The network input buffers of the current command. A large string value can keep a reference to
+/// one of them instead of copying its bytes.
 #[derive(Debug, Default)]
 pub(crate) struct SharedInput(Vec<Bytes>);
 
@@ -81,8 +82,9 @@ impl SharedInput {
         self.0.extend(inputs);
     }
 
-    /// Returns `part` without copying, if it makes up at least 15/16 of an input buffer. The limit
-    /// exists because the result keeps the whole buffer alive.
+    /// Returns a string that shares the memory of `part`, if `part` lies in one of the input
+    /// buffers and makes up at least 15/16 of it. The string keeps the whole buffer alive, so
+    /// sharing a smaller part would waste memory.
     #[inline]
     pub(crate) fn keep(&self, part: &[u8]) -> Option<Text> {
         self.0.iter().find_map(|input| {
@@ -99,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slice_covering_most_of_input_is_not_copied() {
+    fn string_that_fills_most_of_input_buffer_is_stored_without_copy() {
         let input = Bytes::from(vec![b'x'; 1000]);
         let mut shared_input = SharedInput::default();
         assert!(shared_input.keep(&input).is_none());
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn edit_of_shared_text_copies_on_write() {
+    fn editing_shared_string_leaves_original_buffer_unchanged() {
         let input = Bytes::from(vec![b'x'; 100]);
         let mut text = Text::Shared(Box::new(input.clone()));
         text.edit(|text| text.push(b'y'));

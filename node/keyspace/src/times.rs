@@ -99,14 +99,14 @@ pub(crate) enum Target {
 pub(crate) struct SetOptions<'a> {
     pub(crate) only_new: bool,
     pub(crate) only_existing: bool,
-    /// None of the fields may exist.
+    /// `FNX`: set the hash fields only if none of them exists.
     pub(crate) only_new_fields: bool,
-    /// All of the fields must exist.
+    /// `FXX`: set the hash fields only if all of them exist.
     pub(crate) only_existing_fields: bool,
     pub(crate) get: bool,
     pub(crate) keep_ttl: bool,
     pub(crate) persist: bool,
-    /// A condition on the current value.
+    /// A condition on the key's current value, such as `IFEQ`.
     pub(crate) condition: Option<Condition<'a>>,
     time: Option<(TimeForm, &'a [u8])>,
 }
@@ -123,7 +123,8 @@ impl<'a> SetOptions<'a> {
         Ok(options)
     }
 
-    /// Parses one option. Returns `false` if `target` or an earlier option rules it out.
+    /// Parses the option `token`, taking its value from `args` if it has one. Returns `false` if
+    /// the command `target` does not accept the option, or if it conflicts with an earlier option.
     pub(crate) fn take(
         &mut self,
         token: &[u8],
@@ -170,7 +171,8 @@ impl<'a> SetOptions<'a> {
                 self.persist = true;
                 self.time.is_none()
             }
-            // Redis accepts a condition only before `NX` and `XX`, and repeats only of one kind.
+            // Redis accepts a condition such as `IFEQ` only if no `NX` or `XX` precedes it. It
+            // accepts several conditions only if they all use the same keyword.
             Target::Set if !self.only_new && !self.only_existing => {
                 let earlier = self.condition.take();
                 self.condition = Condition::parse(token, args)?;
@@ -186,7 +188,8 @@ impl<'a> SetOptions<'a> {
         self.time.is_some()
     }
 
-    /// Returns the given expiry time in milliseconds since the Unix epoch.
+    /// Returns the expiry time from the `EX`, `PX`, `EXAT` or `PXAT` option, in milliseconds since
+    /// the Unix epoch.
     pub(crate) fn when(
         &self,
         now: UnixMillis,

@@ -22,11 +22,12 @@ pub struct Readers {
     others: Others,
 }
 
-/// All IDs but the smallest. Boxed, because there may be a million keys and most have one reader.
+/// All client IDs except the smallest. The set is optional and boxed to keep [`Readers`] small,
+/// because a million keys may be tracked and most have only one client.
 type Others = Option<Box<BTreeSet<u64>>>;
 
 impl Readers {
-    /// Adds a reader. Returns `false` if it was already present.
+    /// Adds a client ID. Returns `false` if it was already present.
     pub(crate) fn insert(&mut self, reader: u64) -> bool {
         match self.first {
             None => self.first = Some(reader),
@@ -42,12 +43,13 @@ impl Readers {
         true
     }
 
-    /// Removes the readers for which `is_there` returns `false`. Returns the number that remain.
-    fn retain(&mut self, is_there: impl Fn(u64) -> bool) -> usize {
+    /// Removes the client IDs for which `is_connected` returns `false`. Returns the number that
+    /// remain.
+    fn retain(&mut self, is_connected: impl Fn(u64) -> bool) -> usize {
         if let Some(others) = &mut self.others {
-            others.retain(|reader| is_there(*reader));
+            others.retain(|reader| is_connected(*reader));
         }
-        if !self.first.is_some_and(&is_there) {
+        if !self.first.is_some_and(&is_connected) {
             self.first = self.others.as_mut().and_then(|others| others.pop_first());
         }
         if self.others.as_ref().is_some_and(|others| others.is_empty()) {
@@ -56,13 +58,13 @@ impl Readers {
         self.len()
     }
 
-    /// Returns the number of readers.
+    /// Returns the number of clients.
     #[must_use]
     pub fn len(&self) -> usize {
         usize::from(self.first.is_some()) + self.others.as_ref().map_or(0, |others| others.len())
     }
 
-    /// Returns `true` if there are no readers.
+    /// Returns `true` if there are no clients.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.first.is_none()
@@ -129,7 +131,7 @@ pub(crate) struct TrackingTable {
     sweep: Sweep,
 }
 
-/// The state of an incremental scan that removes disconnected readers.
+/// The state of an incremental scan that removes disconnected clients from the tracking table.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sweep {
     next: usize,
@@ -148,7 +150,7 @@ impl TrackingTable {
         found.is_some()
     }
 
-    fn remember(&mut self, db: usize, key: &[u8], reader: u64, hasher: &KeyHasher) {
+    fn track(&mut self, db: usize, key: &[u8], reader: u64, hasher: &KeyHasher) {
         let found = self.table.entry(
             hasher.hash(key),
             |tracked| tracked.is(db, key),
@@ -164,7 +166,7 @@ impl TrackingTable {
         self.counts.readers += usize::from(is_new);
     }
 
-    fn forget(&mut self, hash: u64, db: usize, key: &[u8]) -> Readers {
+    fn untrack(&mut self, hash: u64, db: usize, key: &[u8]) -> Readers {
         let found = self.table.find_entry(hash, |tracked| tracked.is(db, key));
         let readers = found.map_or_else(|_| Readers::default(), |entry| entry.remove().0.readers);
         self.counts.keys -= usize::from(!readers.is_empty());
@@ -183,8 +185,9 @@ impl TrackingTable {
         self.table.get_bucket(index).map(TrackedKey::to_name)
     }
 
-    /// Removes disconnected readers from about `budget` buckets. Returns `true` if buckets remain.
-    fn remove_disconnected(&mut self, budget: usize, is_there: impl Fn(u64) -> bool) -> bool {
+    /// Removes disconnected clients from about `budget` buckets of the table. Returns `true` if
+    /// buckets remain to be scanned.
+    fn remove_disconnected(&mut self, budget: usize, is_connected: impl Fn(u64) -> bool) -> bool {
         let buckets = self.table.num_buckets();
         if self.sweep.buckets != buckets {
             // The table was resized and its entries have moved, so restart the scan.
@@ -196,7 +199,7 @@ impl TrackingTable {
                 continue;
             };
             let before = entry.get().readers.len();
-            let left = entry.get_mut().readers.retain(&is_there);
+            let left = entry.get_mut().readers.retain(&is_connected);
             self.counts.readers -= before - left;
             if left == 0 {
                 self.counts.keys -= 1;
@@ -244,7 +247,8 @@ impl LazyFree for TrackingTable {
 pub struct CopyCounts {
     /// Number of tracked keys.
     pub keys: usize,
-    /// Number of pairs of a key and a client that has cached it.
+    /// Number of tracked keys summed over all clients. A key that two clients have cached counts
+    /// twice.
     pub readers: usize,
 }
 
@@ -258,20 +262,20 @@ impl Keyspace {
     /// let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(1), 0);
     /// keyspace.remember_copy(0, b"session:1", 42);
     /// assert_eq!(keyspace.copy_counts().keys, 1);
-    /// // It changed: a client that has a copy is told, once.
+    /// // When the key changes, each client that has cached it is returned once.
     /// let readers = keyspace.forget_copies(0, b"session:1");
     /// assert!(readers.iter().eq([42]));
     /// assert!(keyspace.forget_copies(0, b"session:1").is_empty());
     /// ```
     pub fn remember_copy(&mut self, db: usize, key: &[u8], reader: u64) {
         let copies = &mut self.signals.copies;
-        copies.remember(db, key, reader, &self.hasher);
+        copies.track(db, key, reader, &self.hasher);
     }
 
     /// Stops tracking `key`, and returns the clients that had cached it.
     pub fn forget_copies(&mut self, db: usize, key: &[u8]) -> Readers {
         let hash = self.hasher.hash(key);
-        self.signals.copies.forget(hash, db, key)
+        self.signals.copies.untrack(hash, db, key)
     }
 
     /// Clears the tracking table. Its memory goes to the [lazy-free queue](Self::graveyard).
@@ -284,9 +288,15 @@ impl Keyspace {
     }
 
     /// Scans about `budget` buckets of the tracking table and removes the clients for which
-    /// `is_there` returns `false`. Returns `true` if the scan is incomplete.
-    pub fn forget_gone_readers(&mut self, budget: usize, is_there: impl Fn(u64) -> bool) -> bool {
-        self.signals.copies.remove_disconnected(budget, is_there)
+    /// `is_connected` returns `false`. Returns `true` if the scan is incomplete.
+    pub fn forget_gone_readers(
+        &mut self,
+        budget: usize,
+        is_connected: impl Fn(u64) -> bool,
+    ) -> bool {
+        self.signals
+            .copies
+            .remove_disconnected(budget, is_connected)
     }
 
     /// Returns a tracked key. Successive calls cycle through all tracked keys.
@@ -306,7 +316,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readers_are_sorted_and_deduplicated() {
+    fn tracking_client_ids_are_sorted_and_deduplicated() {
         let mut readers = Readers::default();
         assert!(readers.is_empty());
         for (reader, new) in [

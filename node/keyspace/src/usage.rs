@@ -10,8 +10,11 @@ use crate::entry::Entry;
 use crate::keyspace::Keyspace;
 
 const CLOCK_MASK: u32 = 0x00ff_ffff;
-/// The clocks wrap around, so an access time after a step back of the wall clock looks like the
-/// distant past. An access time up to this far in the future counts as the present instead.
+/// The largest backward jump of the wall clock that is tolerated, in seconds.
+///
+/// After such a jump, some access times lie in the future. The stored times wrap around, so they
+/// would look like the distant past. An access time up to this far in the future therefore counts
+/// as the present.
 const STEP_BACK_MAX_SECS: u32 = 24 * 60 * 60;
 /// The longest idle time that can be represented, in seconds: 193 days.
 const IDLE_MAX_SECS: u32 = CLOCK_MASK - STEP_BACK_MAX_SECS;

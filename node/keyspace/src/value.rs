@@ -22,7 +22,8 @@ pub(crate) enum Value {
 }
 
 impl Value {
-    /// Creates a collection from the packed elements of an entry.
+    /// Creates a collection from `bytes`, the serialized elements of a small collection as they are
+    /// stored inside an entry.
     pub(crate) fn from_packed(kind: PackKind, bytes: Vec<u8>) -> Self {
         match kind {
             PackKind::Hash => Self::Hash(Hash::Pack(Pack::from_bytes(bytes))),
@@ -34,7 +35,8 @@ impl Value {
         }
     }
 
-    /// Returns the packed elements, or `None` if the value does not have a packed encoding.
+    /// Returns the encoding and the serialized elements of a small collection, which can be stored
+    /// inside an entry. Returns `None` for all other values.
     pub(crate) fn packed(&self) -> Option<(PackKind, &[u8])> {
         match self {
             Self::Hash(Hash::Pack(pack)) => Some((PackKind::Hash, pack.as_bytes())),
@@ -52,7 +54,8 @@ impl Value {
         }
     }
 
-    /// Returns the buffer of a packed value for reuse, or an empty vector for other values.
+    /// Returns the element buffer of a small collection, so that its allocation can be reused.
+    /// Returns an empty vector for other values.
     pub(crate) fn into_buffer(self) -> Vec<u8> {
         match self {
             Self::Hash(Hash::Pack(pack))

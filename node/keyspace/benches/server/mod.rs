@@ -17,8 +17,8 @@ pub(crate) fn million() -> usize {
     }
 }
 
-/// Returns the `i`-th number of a scattered order that visits all numbers below `count`, if `count`
-/// is odd or a power of ten.
+/// Returns element `i` of a pseudorandom permutation of the numbers below `count`. `count` must be
+/// odd or a power of ten.
 pub(crate) const fn scattered(i: usize, count: usize) -> usize {
     i.wrapping_mul(2_654_435_761) % count
 }

@@ -15,11 +15,13 @@ pub(super) mod enums {
     };
 }
 
-/// Returns the `Handler` of a node command, given the kind and the name in its row.
+/// Returns the `Handler` of a command that the server executes outside of the keyspace. `kind` and
+/// `name` are the two identifiers that name its executor in the command table.
 pub(super) const fn node_handler(kind: &str, name: &str) -> Handler {
     match NodeCommand::of_row(kind, name) {
         Some(command) => Handler::Node(command),
-        // Any variant of `NodeCommand` would make an older program execute the wrong command.
+        // The command is newer than the deprecated `NodeCommand` enum, which gets no new variants.
+        // Returning an existing variant would make an older program execute the wrong command.
         None => Handler::Container,
     }
 }
@@ -68,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn frozen_enums_keep_order_and_mapping() {
+    fn deprecated_command_enums_keep_variant_order_and_command_names() {
         let variants = TABLE.all().iter().filter_map(|spec| match spec.handler {
             Handler::Node(command) => Some((command, spec.name)),
             _ => None,
@@ -81,7 +83,8 @@ mod tests {
         let listing: String = variants.iter().map(line).collect();
         let digest = Sha1::digest(&listing);
         let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-        // The digest of the listing in the last release that generated the enums.
+        // The expected digest comes from the last release that generated these enums from the
+        // command table. A mismatch means that a variant was reordered or maps to another command.
         assert_eq!(
             digest, "fa1c609c475d92a286f6a8a0684373f781517dfa",
             "{listing}"
@@ -89,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn row_without_variant_maps_to_container() {
+    fn command_without_node_command_variant_maps_to_container_handler() {
         let ping = find_by_full_name(b"ping").map(|spec| spec.handler);
         assert!(matches!(ping, Some(Handler::Node(NodeCommand::Ping))));
         for (kind, name) in [("node", "New"), ("cluster", "Ping"), ("new", "Help")] {

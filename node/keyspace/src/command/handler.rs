@@ -17,10 +17,12 @@ pub type KeyspaceHandler = fn(&mut Ctx<'_>);
 pub enum Handler {
     /// A keyspace command, which this function executes.
     Keyspace(KeyspaceHandler),
-    /// A command that the node executes, and that existed when `NodeCommand` was frozen.
+    /// A command that the server executes outside of the keyspace, such as `PING`. The
+    /// `NodeCommand` enum is deprecated and gets no variants for new commands.
     Node(super::NodeCommand),
-    /// No function and no `NodeCommand`: either a container, which only groups its `subcommands`,
-    /// or a node command that was added after `NodeCommand` was frozen.
+    /// A command without a handler. It is either a container such as `CONFIG`, which only groups
+    /// its `subcommands`, or a non-keyspace command that is too new to have a `NodeCommand`
+    /// variant.
     #[default]
     Container,
 }

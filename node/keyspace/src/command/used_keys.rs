@@ -24,7 +24,8 @@ use crate::keyspace::{Keyspace, KeyspaceConfig};
 /// Number of random requests per command.
 const REQUESTS: usize = 400;
 
-/// Values for keys, members, groups and all other names.
+/// The strings that requests use as keys, members, groups and other names. Many are also option
+/// keywords, to catch a handler or key spec that confuses the two.
 const NAMES: [&str; 12] = [
     "a",
     "b",
@@ -64,7 +65,8 @@ impl RequestGenerator {
         tokens[self.below(tokens.len())].to_owned()
     }
 
-    /// Generates a request: the positional arguments in order, then the others, possibly reordered.
+    /// Generates a random request for a command. The leading positional arguments keep their order.
+    /// The remaining arguments are sometimes swapped or repeated.
     fn request(&mut self, spec: &CommandSpec) -> Vec<String> {
         let mut tokens: Vec<String> = spec.name.split('|').map(str::to_owned).collect();
         let positional =
@@ -192,9 +194,9 @@ fn has_fixed_key(spec: &CommandSpec) -> bool {
 fn commands_access_only_keys_declared_by_key_specs() {
     let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(2), 7);
     let mut generator = RequestGenerator(Pcg64Mcg::seed_from_u64(48));
-    let (mut unchecked, mut silent) = (BTreeMap::new(), Vec::new());
+    let (mut undeclared, mut never_succeeded) = (BTreeMap::new(), Vec::new());
     for spec in all_commands() {
-        let mut answered = 0;
+        let mut successes = 0;
         for number in 0..REQUESTS {
             if number % 20 == 0 {
                 fill(&mut keyspace, spec.group);
@@ -204,22 +206,23 @@ fn commands_access_only_keys_declared_by_key_specs() {
             LOOKED_UP.take();
             let reply = run(&mut keyspace, &tokens);
             let used = LOOKED_UP.take();
-            answered += usize::from(!reply.is_empty() && reply[0] != b'-');
+            successes += usize::from(!reply.is_empty() && reply[0] != b'-');
             let bytes: Vec<&[u8]> = tokens.iter().map(|token| token.as_bytes()).collect();
             let keys = spec.keys(Args::from_slices(&bytes));
-            let checked: BTreeSet<_> = keys.map(|found| found.key.to_vec()).collect();
-            // `RANDOMKEY` has no key arguments.
-            if !used.is_subset(&checked) && spec.name != "randomkey" {
-                unchecked
+            let declared: BTreeSet<_> = keys.map(|found| found.key.to_vec()).collect();
+            // `RANDOMKEY` is exempt, because it looks up keys but has no key arguments.
+            if !used.is_subset(&declared) && spec.name != "randomkey" {
+                undeclared
                     .entry(spec.name)
                     .or_insert_with(|| request.join(" "));
             }
         }
-        if answered == 0 && !has_fixed_key(spec) {
-            silent.push(spec.name);
+        if successes == 0 && !has_fixed_key(spec) {
+            never_succeeded.push(spec.name);
         }
     }
-    assert_eq!(unchecked, BTreeMap::new());
-    // A command with variable key positions is covered only if some request succeeded.
-    assert_eq!(silent, [""; 0]);
+    assert_eq!(undeclared, BTreeMap::new());
+    // If all generated requests of a command failed, its handler may never have reached its keys.
+    // That is acceptable only for a command with one key at a fixed position.
+    assert_eq!(never_succeeded, [""; 0]);
 }

@@ -24,8 +24,8 @@ fn parse_digits(text: &[u8]) -> Option<f64> {
     Some(number as f64)
 }
 
-/// Parses a range bound. Unlike [`parse`], stops at the first NUL and accepts leading whitespace,
-/// out-of-range values and an empty string.
+/// Parses a bound of a score range, as in `ZRANGEBYSCORE`. Unlike [`parse`], stops at the first NUL
+/// and accepts leading whitespace, out-of-range values and an empty string.
 pub(crate) fn parse_limit(text: &[u8]) -> Option<f64> {
     let end = text.iter().position(|&byte| byte == 0);
     let text = text.get(..end.unwrap_or(text.len()))?;
@@ -41,7 +41,8 @@ pub(crate) fn parse_weight(text: &[u8]) -> Option<f64> {
     parse_limit(text).filter(|_| read_prefix(text).is_none_or(|read| !read.out_of_range))
 }
 
-/// Parses the number that follows any leading whitespace. Its length includes the whitespace.
+/// Skips leading whitespace and parses the number after it. The length in the result includes the
+/// whitespace.
 fn read_prefix(text: &[u8]) -> Option<DoublePrefix> {
     let is_space = |byte: &&u8| matches!(byte, b' ' | b'\t' | b'\n' | b'\x0b' | b'\x0c' | b'\r');
     let spaces = text.iter().take_while(is_space).count();
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn range_bounds_are_parsed_leniently() {
+    fn score_range_bound_accepts_empty_string_leading_space_and_overflow() {
         for (text, value) in [
             ("", 0.0),
             (" 1", 1.0),

@@ -12,7 +12,8 @@ impl Entry {
         Self::allocate(key, payload.fitted(), expiry, 0)
     }
 
-    /// Creates an entry that stores `value` inline if it is small and packed, and boxed otherwise.
+    /// Creates an entry for `value`. A small collection in a compact encoding is stored inside the
+    /// entry's allocation, and any other value is boxed.
     pub(crate) fn of_value(key: &[u8], value: Value, expiry: Option<i64>) -> Self {
         match value.packed() {
             Some((kind, bytes)) if bytes.len() <= PACK_MAX => {
@@ -32,22 +33,24 @@ impl Entry {
         let old = self.take_boxed();
         let payload = payload.fitted();
         let shape = Shape::new(self.shape().key_len, payload.len(), expiry.is_some());
-        if self.suits(shape) {
+        if self.can_reuse_for(shape) {
             self.overwrite(payload, expiry);
         } else {
             let new = Self::new(self.key(), payload, expiry);
-            self.become_entry(new);
+            self.replace_with(new);
         }
         old
     }
 
-    /// Returns `true` if `shape` fits the allocation without wasting more than about half of it.
-    pub(super) fn suits(&self, shape: Shape) -> bool {
+    /// Returns `true` if the allocation is worth reusing for the layout `shape`: it is large
+    /// enough, and at most about half of it would be unused.
+    pub(super) fn can_reuse_for(&self, shape: Shape) -> bool {
         self.fits(shape) && shape.end() + 2 * STEP >= self.capacity() / 2
     }
 
-    /// Replaces this entry with `new`, which has the same key, and keeps the tag, clock and mark.
-    pub(super) fn become_entry(&mut self, mut new: Self) {
+    /// Replaces this entry with `new`, which has the same key. Carries over the hash tag bits in
+    /// the pointer, the LRU or LFU clock and the snapshot mark.
+    pub(super) fn replace_with(&mut self, mut new: Self) {
         new.set_tag(self.tag());
         new.set_clock(self.clock());
         new.set_mark(self.mark());
@@ -65,7 +68,7 @@ impl Entry {
         self.write_expiry(expiry);
     }
 
-    /// Moves the key and the value to an allocation that is large enough for `room`.
+    /// Moves the key and the value to a new allocation that is large enough for the layout `room`.
     fn reallocate(&mut self, room: Shape) {
         let boxed = self.take_boxed();
         let expiry = self.expiry();
@@ -75,7 +78,7 @@ impl Entry {
             None => self.inline_payload(),
         };
         let new = Self::allocate(self.key(), payload, expiry, spare);
-        self.become_entry(new);
+        self.replace_with(new);
     }
 
     /// Zero-extends a string to `new_len` bytes if it is shorter, and copies `data` to offset `at`.
@@ -100,7 +103,8 @@ impl Entry {
         edit_vec(&mut text, new_len, at, data);
         let expiry = self.expiry();
         let new = if text.len() <= INLINE_MAX {
-            // Appends tend to repeat, so double the capacity, up to the inline limit.
+            // A string that is appended to once is likely to be appended to again, so double the
+            // capacity, up to the maximum length of an inline string.
             let spare = text.len().min(INLINE_MAX - text.len());
             Self::allocate(self.key(), Payload::Raw(&text), expiry, spare)
         } else {
@@ -110,10 +114,10 @@ impl Entry {
                 expiry,
             )
         };
-        self.become_entry(new);
+        self.replace_with(new);
     }
 
-    /// Returns an entry with the same value, expiry and clock under a new key.
+    /// Returns an entry with the same value, expiry time and LRU or LFU clock under a new key.
     pub(crate) fn rekeyed(mut self, key: &[u8]) -> Self {
         let expiry = self.expiry();
         let payload = match self.take_boxed() {
@@ -162,7 +166,8 @@ impl Entry {
         Self::new(key, payload, self.expiry())
     }
 
-    /// Returns the inline value as a payload for another entry. Callers handle boxed values.
+    /// Returns the value that is stored inside this entry, in the form needed to create another
+    /// entry. The value must not be boxed; a boxed value yields an empty string.
     fn inline_payload(&self) -> Payload<'_> {
         match self.view() {
             View::Int(value) => Payload::Int(value),
@@ -173,8 +178,10 @@ impl Entry {
         }
     }
 
-    /// Applies `change` to the value, whether packed or boxed, and stores the result in the form
-    /// that fits. Returns `None` for an inline string. `scratch` is a buffer that is reused between
+    /// Applies `change` to the value, and then stores the result inside the entry if it is small
+    /// enough, or in a box otherwise. Returns `None` for a string that is stored inside the entry.
+    ///
+    /// A collection inside the entry is first copied to `scratch`, a buffer that is reused between
     /// calls.
     pub(crate) fn update_value<R>(
         &mut self,
@@ -202,7 +209,8 @@ impl Entry {
         Some(result)
     }
 
-    /// Moves a boxed collection inline once it has shrunk to half the limit, which avoids flapping.
+    /// Moves a boxed collection back into the entry once it has shrunk to half of `PACK_MAX`. The
+    /// margin keeps a collection near the limit from moving back and forth.
     fn try_inline(&mut self) {
         let packed = self.boxed_mut().and_then(|value| value.packed());
         if packed.is_none_or(|(_, bytes)| bytes.len() > PACK_MAX / 2) {
@@ -235,7 +243,8 @@ fn edit_vec(text: &mut Vec<u8>, new_len: usize, at: usize, data: &[u8]) {
     text[at..][..data.len()].copy_from_slice(data);
 }
 
-/// A deep copy that keeps the tag, and is thus valid in the same table cell.
+/// Makes a deep copy. The copy keeps the hash bits in its pointer, so that it can take the same
+/// position in a cloned hash table.
 impl Clone for Entry {
     fn clone(&self) -> Self {
         let mut copy = self.copied(self.key());

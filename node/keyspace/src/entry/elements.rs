@@ -5,20 +5,22 @@ use shoal_rdb::listpack::{EncodedElement, bare};
 use super::{Entry, PACK_MAX, PackKind, Payload, Shape, View};
 
 impl Entry {
-    /// Replaces the element at byte offset `at`. Returns `true` on success, or if the element is
-    /// already equal. Returns `false` and changes nothing if the pack is not inline or would not
-    /// fit.
+    /// Replaces the collection element at byte offset `at` with `text`. Returns `true` on success,
+    /// or if the element already equals `text`. Returns `false` and changes nothing if the
+    /// collection is not stored inside the entry, or would become too large for it.
     pub(crate) fn replace_element(&mut self, at: usize, text: &[u8]) -> bool {
         let elements = match self.view() {
             View::Packed(_, elements) => elements,
             View::Boxed(value) => value.packed().map_or(&[][..], |(_, elements)| elements),
             View::Bytes(_) | View::Int(_) => return false,
         };
-        let (element, row) = (EncodedElement::new(text), elements.get(at..).unwrap_or(&[]));
-        element.is_at(row) || bare::size(row).is_some_and(|old| self.splice(at, old, &[element]))
+        let (element, tail) = (EncodedElement::new(text), elements.get(at..).unwrap_or(&[]));
+        element.is_at(tail) || bare::size(tail).is_some_and(|old| self.splice(at, old, &[element]))
     }
 
-    /// Appends elements. Returns `false`, changing nothing, unless the result fits inline.
+    /// Appends elements to a collection that is stored inside the entry. Returns `false` and
+    /// changes nothing if the collection is stored elsewhere, or would become too large for the
+    /// entry.
     pub(crate) fn append_elements<const COUNT: usize>(&mut self, texts: [&[u8]; COUNT]) -> bool {
         let View::Packed(_, elements) = self.view() else {
             return false;
@@ -43,7 +45,7 @@ impl Entry {
         }
         let was = self.shape();
         let shape = Shape::new(was.key_len, len, was.expires);
-        if self.suits(shape) {
+        if self.can_reuse_for(shape) {
             let value = self.resize_value(len.max(old_len));
             value.copy_within(at + old..old_len, at + added);
         } else {
@@ -52,7 +54,7 @@ impl Entry {
             let value = resized.resize_value(len);
             value[..at].copy_from_slice(before);
             value[at + added..].copy_from_slice(after);
-            self.become_entry(resized);
+            self.replace_with(resized);
         }
         let (value, mut at) = (self.resize_value(len), at);
         for part in new.iter().flat_map(EncodedElement::bare_parts) {

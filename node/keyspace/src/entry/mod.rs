@@ -9,13 +9,17 @@
 //! then      [expiry i64, only if the entry has one] [key] [value]
 //! ```
 //!
-//! `units` is the size of the allocation in multiples of 16 bytes, rounded to a size class of the
-//! common allocators. The value is the bytes of a string, the elements of a small collection, an
-//! `i64`, or a pointer to a boxed [`Value`].
+//! An entry has the *wide* header if its key or value is longer than 255 bytes. `clock` is the LRU
+//! or LFU data, `mark` makes a snapshot skip the entry, and `repr` is the kind of value. `units` is
+//! the size of the allocation in multiples of 16 bytes, rounded to a size class of the common
+//! allocators. A [`Shape`] describes where the parts of one entry lie.
 //!
-//! The top 16 bits of the pointer hold bits of the key's hash, so that a table can probe without
-//! reading entries. The lowest two bits are the flags "has a TTL" and "is a hash with field TTLs",
-//! so that active expiry can skip other entries without reading them.
+//! The value is either *inline* (the bytes of a string, an `i64`, or the *packed* elements of a
+//! small collection) or *boxed* (a pointer to a [`Value`]).
+//!
+//! The top 16 bits of the pointer are the *tag*: bits of the key's hash, which let a table probe
+//! without reading entries. The lowest two bits are the flags "has a TTL" and "is a hash with field
+//! TTLs", so that active expiry can skip other entries without reading them.
 
 mod edit;
 mod elements;
@@ -42,28 +46,28 @@ const EMBSTR_MAX: usize = 44;
 pub(crate) enum Payload<'a> {
     /// A string that was set as a whole: `embstr` or `raw`, depending on its length.
     Bytes(&'a [u8]),
-    /// String bytes that were edited in place: always `raw`.
+    /// A string that was modified after it was set, as by `APPEND`. Its encoding is always `raw`.
     Raw(&'a [u8]),
-    /// A string that is the decimal form of this number.
+    /// A string that is the decimal form of this integer.
     Int(i64),
     /// The elements of a small collection.
     Packed(PackKind, &'a [u8]),
-    /// Any other value, in a separate allocation.
+    /// A long string, a large collection or a stream, in a separate allocation.
     Boxed(Box<Value>),
 }
 
 /// The encoding of a small collection that is packed inside an entry.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum PackKind {
-    /// A pack of fields and values.
+    /// A hash, as alternating fields and values.
     Hash,
-    /// A pack of fields, values and expiry times.
+    /// A hash with field TTLs, as a sequence of fields, values and expiry times.
     TimedHash,
     List,
     Set,
     /// A set of integers.
     Ints,
-    /// A pack of members and scores.
+    /// A sorted set, as alternating members and scores.
     Zset,
 }
 
@@ -113,7 +117,7 @@ pub(crate) enum View<'a> {
     Int(i64),
     /// The elements of a small collection.
     Packed(PackKind, &'a [u8]),
-    /// Any other value, in a separate allocation.
+    /// A long string, a large collection or a stream, in a separate allocation.
     Boxed(&'a Value),
 }
 
@@ -135,13 +139,13 @@ impl View<'_> {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[repr(u8)]
 enum Repr {
-    /// String bytes inside the entry, called `embstr`.
+    /// String bytes inside the entry, for which `OBJECT ENCODING` reports `embstr`.
     Embedded = 0,
-    /// String bytes inside the entry, called `raw`.
+    /// String bytes inside the entry, for which `OBJECT ENCODING` reports `raw`.
     Raw = 1,
     Int = 2,
     Boxed = 3,
-    /// The elements of a collection inside the entry: one for each [`PackKind`].
+    /// The elements of a small hash inside the entry. Each [`PackKind`] has such a variant.
     PackedHash = 4,
     PackedList = 5,
     PackedSet = 6,

@@ -39,7 +39,8 @@ struct Header {
     clock: Cell<[u8; 3]>,
     mark: Cell<u8>,
     repr: Repr,
-    /// All zero in a wide entry.
+    /// The sizes of the entry. They are all zero if the entry has a [`WideHeader`], which then
+    /// holds the actual sizes.
     sizes: Sizes<u8>,
 }
 
@@ -89,7 +90,8 @@ impl Entry {
         let shape = Shape::new(key.len(), payload.len(), expiry.is_some());
         let mut units = size_class(shape.end() + spare) / STEP;
         if !shape.wide {
-            // A compact shape ends at byte 526 at most, so this only limits the spare room.
+            // The compact header stores `units` in one byte. An entry with this header needs at
+            // most 526 bytes, so the cap can only reduce the spare room.
             units = units.min(u8::MAX.into());
         }
         assert!(shape.end() <= units * STEP, "entry size overflows");
@@ -99,7 +101,7 @@ impl Entry {
             handle_alloc_error(layout)
         };
         if base.addr().get() & !ADDRESS != 0 {
-            // Such an address cannot carry a tag.
+            // The address uses pointer bits that are reserved for the hash tag and the flags.
             handle_alloc_error(layout);
         }
         let mut header = Header {
@@ -109,8 +111,9 @@ impl Entry {
             sizes: Sizes::default(),
         };
         let mut entry = Self(base);
-        // SAFETY: the allocation is aligned and holds `shape`, as asserted above. The header is
-        // written first, with the width of `shape`, and then all other parts of `shape`.
+        // SAFETY: the allocation is aligned, and large enough for `shape`, as asserted above. The
+        // header is written first, in the compact or wide form that `shape` requires. The remaining
+        // calls then initialize the expiry, the key and the value.
         unsafe {
             if shape.wide {
                 let sizes = Sizes {
@@ -130,7 +133,8 @@ impl Entry {
     }
 
     fn layout(units: usize) -> Layout {
-        // Sizes come from slices that exist, so this fails for no real input.
+        // The size derives from the lengths of slices in memory, so it cannot be too large for a
+        // `Layout` in practice.
         Layout::from_size_align(units.saturating_mul(STEP), ALIGN)
             .unwrap_or_else(|_| handle_alloc_error(Layout::new::<u64>()))
     }
@@ -149,7 +153,8 @@ impl Entry {
     /// Prefetches a small entry: its first cache line, and the next one if it may extend into it.
     #[inline]
     pub(crate) fn prefetch(&self) {
-        /// An entry with a key and a value of about 16 bytes each extends beyond this offset.
+        /// The offset of the second prefetch. An entry with a key and a value of about 16 bytes
+        /// each extends beyond it, possibly into the next cache line.
         const NEXT: usize = 32;
         prefetch(self.base());
         prefetch(self.at::<u8>(NEXT));
@@ -197,7 +202,8 @@ impl Entry {
         }
     }
 
-    /// Returns `true` if `shape` fits the current allocation and header width.
+    /// Returns `true` if the entry can take the layout `shape` without reallocating: the allocation
+    /// is large enough, and the header keeps its form (compact or wide).
     #[inline]
     pub(super) fn fits(&self, shape: Shape) -> bool {
         shape.wide == self.is_wide() && shape.end() <= self.capacity()
@@ -210,8 +216,8 @@ impl Entry {
     /// caller must put the key and the value at their new offsets before the entry is used again.
     #[inline]
     unsafe fn set_shape(&mut self, shape: Shape, expiry: Option<i64>) {
-        // SAFETY: `shape` fits, so the entry has a header of that width and room for the expiry.
-        // `EXPIRES` is not an address bit.
+        // SAFETY: the caller guarantees that `shape` fits, so the entry has the header form that
+        // `shape` requires and room for the expiry. The `EXPIRES` flag is not an address bit.
         unsafe {
             if shape.wide {
                 let sizes = &mut (*self.at::<WideHeader>(0)).sizes;
@@ -233,7 +239,8 @@ impl Entry {
     /// The value of the current shape must start at `offset` and be `payload.len()` bytes long.
     #[inline]
     unsafe fn write_payload(&mut self, offset: usize, payload: Payload<'_>) {
-        // SAFETY: each arm writes `payload.len()` bytes, in the form that `payload.repr()` denotes.
+        // SAFETY: the caller guarantees room for `payload.len()` bytes at `offset`. Each arm writes
+        // exactly that many, in the representation that is recorded in the header.
         unsafe {
             (*self.at::<Header>(0)).repr = payload.repr();
             match payload {
@@ -264,7 +271,8 @@ impl Entry {
         (self.0.addr().get() >> TAG_SHIFT) as u16
     }
 
-    /// Returns the pointer as an integer, which is never zero and has the tag in its top 16 bits.
+    /// Returns the tagged pointer as an integer. It is never zero, and its top 16 bits are bits of
+    /// the key's hash.
     #[inline]
     pub(crate) fn pointer_bits(&self) -> usize {
         self.0.addr().get()
@@ -273,7 +281,8 @@ impl Entry {
     /// Sets the hash bits in the pointer.
     #[inline]
     pub(crate) fn set_tag(&mut self, tag: u16) {
-        // SAFETY: the tag bits are neither address bits nor `EXPIRES`.
+        // SAFETY: the mask selects only the top 16 bits, which are neither address bits nor the
+        // `EXPIRES` flag.
         unsafe { self.set_pointer_bits(usize::MAX << TAG_SHIFT, usize::from(tag) << TAG_SHIFT) }
     }
 
@@ -294,13 +303,15 @@ impl Entry {
         self.0.addr().get() & EXPIRES != 0
     }
 
-    /// Returns the last result of [`Self::note_timed_fields`]. Does not touch the allocation.
+    /// Returns `true` if the value is a hash with field TTLs, as last determined by
+    /// [`Self::note_timed_fields`]. Reads a flag in the pointer, not the allocation.
     #[inline]
     pub(crate) fn has_timed_fields(&self) -> bool {
         self.0.addr().get() & TIMED_FIELDS != 0
     }
 
-    /// Checks whether the value is a hash with a field that expires, and caches the result.
+    /// Checks whether the value is a hash with field TTLs, and caches the result in a flag of the
+    /// pointer.
     #[inline]
     pub(crate) fn note_timed_fields(&mut self) -> bool {
         let timed = match self.repr() {
@@ -318,7 +329,7 @@ impl Entry {
     /// Returns the expiry time in milliseconds since the Unix epoch.
     #[inline]
     pub(crate) fn expiry(&self) -> Option<i64> {
-        // SAFETY: a shape with an expiry has eight initialized bytes for it.
+        // SAFETY: an entry whose `EXPIRES` flag is set has eight initialized bytes at this offset.
         self.has_expiry()
             .then(|| unsafe { self.at::<i64>(self.shape().expiry_at()).read_unaligned() })
     }
@@ -332,7 +343,8 @@ impl Entry {
         let expires = expiry.is_some();
         let new = Shape { expires, ..old };
         assert!(self.fits(new), "entry has no room for an expiry");
-        // SAFETY: both shapes fit, and the key and the value move to their offsets in `new`.
+        // SAFETY: the old and the new layout both fit the allocation, and the key and the value
+        // move to their offsets in the new layout.
         unsafe {
             if old.expires != expires {
                 let len = old.key_len + old.val_len;
@@ -349,20 +361,23 @@ impl Entry {
         u32::from_le_bytes([low, middle, high, 0])
     }
 
-    /// Sets the LRU or LFU clock; reads do this too, so it takes a shared reference.
+    /// Sets the LRU or LFU clock. Takes a shared reference, because read commands update the clock
+    /// too.
     #[inline]
     pub(crate) fn set_clock(&self, clock: u32) {
         let [low, middle, high, _] = clock.to_le_bytes();
         self.header().clock.set([low, middle, high]);
     }
 
-    /// Returns the snapshot mark, which makes the matching snapshot skip this entry.
+    /// Returns the snapshot mark. A snapshot skips the entries whose mark equals its own number,
+    /// because they are already written or were created after it began.
     #[inline]
     pub(crate) fn mark(&self) -> u8 {
         self.header().mark.get()
     }
 
-    /// Sets the snapshot mark. Takes a shared reference, because a snapshot otherwise only reads.
+    /// Sets the mark that makes a snapshot skip this entry. Takes a shared reference, because a
+    /// snapshot has only read access to the entries.
     #[inline]
     pub(crate) fn set_mark(&self, mark: u8) {
         self.header().mark.set(mark);
@@ -436,8 +451,8 @@ impl Entry {
         let old = self.shape();
         let new = Shape::new(old.key_len, payload.len(), expiry.is_some());
         assert!(self.fits(new), "entry has no room for the value");
-        // SAFETY: both shapes fit. The key moves to its offset in `new`, and the payload fills the
-        // value of `new`.
+        // SAFETY: the old and the new layout both fit the allocation. The key moves to its offset
+        // in the new layout, and the payload initializes the whole value.
         unsafe {
             if old.expires != new.expires {
                 ptr::copy::<u8>(self.at(old.key_at()), self.at(new.key_at()), old.key_len);
@@ -470,12 +485,13 @@ impl Entry {
             repr != Repr::Int && repr != Repr::Boxed,
             "value is not bytes"
         );
-        // The first check keeps `new.end()` from overflowing.
+        // Check `len` on its own first, because a huge length would overflow in `fits`.
         let fits = len <= self.capacity() && self.fits(new);
         assert!(fits, "entry has no room for the value");
         let value = self.at::<u8>(new.value_at());
-        // SAFETY: `new` fits, the key and the value keep their offsets, and the added bytes are
-        // zeroed. Any bytes are valid for this representation, and `&mut self` borrows them.
+        // SAFETY: the new layout fits the allocation, the key and the value keep their offsets, and
+        // the added bytes are zeroed. The value is neither an integer nor a pointer, so any bytes
+        // are valid for it, and `&mut self` borrows them.
         unsafe {
             if len > old.val_len {
                 value.add(old.val_len).write_bytes(0, len - old.val_len);

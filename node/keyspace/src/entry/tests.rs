@@ -66,7 +66,7 @@ fn entry_round_trips_key_value_and_metadata() {
 }
 
 #[test]
-fn replace_works_between_all_value_sizes() {
+fn replacing_value_with_any_size_keeps_key_and_metadata() {
     for key in keys() {
         for (_, old) in payloads() {
             for (_, new) in payloads() {
@@ -97,7 +97,7 @@ fn replace_works_between_all_value_sizes() {
 }
 
 #[test]
-fn set_expiry_preserves_key_value_and_tag() {
+fn set_expiry_preserves_key_value_and_hash_bits() {
     for key in keys() {
         for (_, value) in payloads() {
             let mut entry = make(&key, &value, None);
@@ -115,7 +115,7 @@ fn set_expiry_preserves_key_value_and_tag() {
 }
 
 #[test]
-fn edit_string_grows_from_inline_to_boxed() {
+fn edit_string_keeps_contents_and_ttl_when_string_outgrows_entry() {
     for key in keys() {
         let mut entry = Entry::new(&key, Payload::Int(12345), Some(9));
         let mut expected = b"12345".to_vec();
@@ -137,18 +137,18 @@ fn edit_string_grows_from_inline_to_boxed() {
 }
 
 fn packed(texts: &[Vec<u8>]) -> Vec<u8> {
-    let mut row = Vec::new();
-    texts.iter().for_each(|text| bare::encode(text, &mut row));
-    row
+    let mut bytes = Vec::new();
+    texts.iter().for_each(|text| bare::encode(text, &mut bytes));
+    bytes
 }
 
 #[test]
-fn packed_elements_are_edited_in_place_up_to_size_limit() {
+fn small_collection_is_edited_inside_entry_up_to_size_limit() {
     for key in keys() {
         for expiry in [None, Some(7)] {
             let mut texts = vec![b"first".to_vec()];
-            let row = packed(&texts);
-            let mut entry = Entry::new(&key, Payload::Packed(PackKind::Hash, &row), expiry);
+            let bytes = packed(&texts);
+            let mut entry = Entry::new(&key, Payload::Packed(PackKind::Hash, &bytes), expiry);
             entry.set_tag(0x4321);
             entry.set_clock(12);
             for round in 0..400usize {
@@ -168,7 +168,7 @@ fn packed_elements_are_edited_in_place_up_to_size_limit() {
                 }
                 let expected = packed(&texts);
                 assert!(
-                    matches!(entry.view(), View::Packed(PackKind::Hash, row) if row == expected)
+                    matches!(entry.view(), View::Packed(PackKind::Hash, bytes) if bytes == expected)
                 );
                 assert_eq!((entry.key(), entry.expiry()), (&key[..], expiry));
                 assert_eq!((entry.tag(), entry.clock()), (0x4321, 12));
@@ -232,7 +232,7 @@ fn resize_value_after_truncation_fills_with_zeros() {
 }
 
 #[test]
-fn in_place_edit_with_broken_precondition_panics() {
+fn in_place_edit_with_invalid_size_or_type_panics_and_leaves_entry_unchanged() {
     let boxed = Payload::Boxed(Box::new(Value::Hash(Hash::default())));
     let full = || Payload::Bytes(b"1234567");
     let cases: [(_, fn(&mut Entry)); 7] = [

@@ -58,9 +58,10 @@ pub(crate) struct Sweep {
 pub(crate) struct Evictor {
     pool: Pool,
     sweep: Sweep,
-    /// The policy whose scores are in the pool.
+    /// The policy under which the candidates in `pool` were scored. The pool is cleared when the
+    /// policy changes.
     policy: EvictionPolicy,
-    /// The slots whose keys are not evicted, if there are any.
+    /// The slots whose keys must not be evicted, or `None` if no slot is exempt.
     exempt: Option<Box<SlotSet>>,
 }
 
@@ -116,7 +117,8 @@ impl Keyspace {
         }
     }
 
-    /// Returns `true` if a slot that is not exempt has a key that the policy may evict.
+    /// Returns `true` if a key that matches `filter` exists outside of the slots that are exempt
+    /// from eviction.
     fn has_evictable(&self, filter: KeyFilter) -> bool {
         self.databases.iter().any(|db| {
             let next = |table: &usize| db.next_with(table + 1, filter);
@@ -154,8 +156,8 @@ impl Keyspace {
         }
     }
 
-    /// Pops the best candidate that is still valid. A key may have been deleted, accessed or made
-    /// persistent since it entered the pool.
+    /// Pops the best eviction candidate that is still valid. A candidate is discarded if its key
+    /// was deleted, accessed or made persistent after it entered the pool.
     fn best_candidate(
         &mut self,
         filter: KeyFilter,
@@ -201,7 +203,8 @@ impl Keyspace {
         }
     }
 
-    /// Scans for an evictable key for a bounded number of steps, and adds it to the pool.
+    /// Scans the tables for an evictable key, for a bounded number of steps, and adds that key to
+    /// the candidate pool. This is the fallback when random sampling finds none.
     fn sweep(&mut self, filter: KeyFilter, order: Order, now: UnixMillis) {
         let mut found = None;
         for _ in 0..SWEEP_STEPS {

@@ -19,7 +19,7 @@ pub enum EvictionPolicy {
     AllKeysLfu,
     /// Random keys.
     AllKeysRandom,
-    /// No keys. Commands that need more memory are rejected.
+    /// No key is evicted. Commands that need more memory are rejected.
     #[default]
     NoEviction,
 }
@@ -40,7 +40,8 @@ impl EvictionPolicy {
         matches!(self, Self::VolatileLfu | Self::AllKeysLfu)
     }
 
-    /// Returns `true` for the LRU and LFU policies, which depend on the clocks of entries.
+    /// Returns `true` for the LRU and LFU policies, which depend on the access time or frequency
+    /// that is stored with each key.
     #[must_use]
     pub const fn needs_clocks(self) -> bool {
         self.counts_uses() || matches!(self, Self::VolatileLru | Self::AllKeysLru)

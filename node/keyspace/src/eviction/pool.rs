@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_keeps_best_sixteen_in_score_order() {
+    fn pool_keeps_16_highest_scoring_candidates_in_order() {
         let mut pool = Pool::default();
         for n in 0..100u64 {
             let score = n * 37 % 101;

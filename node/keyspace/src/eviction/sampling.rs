@@ -9,10 +9,11 @@ use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 use crate::table::{END, POSITION_BITS, Table};
 
-/// Number of random cells that are tried per sample. Most cells are occupied.
-const CELLS: usize = 4;
-/// Number of neighboring entries that a search chooses from. With only one, the chance of an entry
-/// would be proportional to the gap before it.
+/// Number of random hash table cells that are probed for each sample, before sampling falls back to
+/// [`search`]. Most cells hold an entry, so few probes are needed.
+const PROBES: usize = 4;
+/// Number of adjacent matching entries among which [`search`] picks one at random. Taking the first
+/// match after a random position would favor entries that follow a long gap.
 const NEIGHBORS: usize = 4;
 
 /// Maximum number of entries that are sampled in one batch.
@@ -65,10 +66,11 @@ impl<'k> Source<'k> {
     }
 }
 
-/// Returns `count` random matching entries, at most [`BATCH_SIZE`], padded with `None`. All keys
-/// have nearly the same probability.
+/// Returns `count` random entries that match `filter`, at most [`BATCH_SIZE`], padded with `None`.
+/// All keys have nearly the same probability.
 ///
-/// Sampling is dominated by cache misses, so all cells are prefetched first, and then all entries.
+/// Sampling is dominated by cache misses. To overlap them, the hash table cells of all samples are
+/// prefetched first, and then the entries that those cells point to.
 pub(super) fn sample<'k>(
     databases: &'k [Database],
     filter: KeyFilter,
@@ -81,7 +83,7 @@ pub(super) fn sample<'k>(
         *source = Source::draw(databases, filter, total, rng);
     }
     let mut samples = [None; BATCH_SIZE];
-    for _ in 0..CELLS {
+    for _ in 0..PROBES {
         let cells = sources.map(|source| source?.table.random_cell(rng));
         for ((source, cell), sample) in sources.iter_mut().zip(cells).zip(&mut samples) {
             if let Some(Some(entry)) = cell
@@ -102,7 +104,8 @@ pub(super) fn sample<'k>(
     samples
 }
 
-/// Returns a random entry of this kind from a table in which random cells did not hold one.
+/// Returns a random entry of `table` that matches `filter`. This is the slower fallback for when
+/// probing random cells has found no match.
 fn search<'t>(table: &'t Table, filter: KeyFilter, rng: &mut Pcg64Mcg) -> Option<&'t Entry> {
     if filter == KeyFilter::All {
         return table.random(rng);
@@ -110,7 +113,8 @@ fn search<'t>(table: &'t Table, filter: KeyFilter, rng: &mut Pcg64Mcg) -> Option
     let wanted = NEIGHBORS.min(table.count(filter));
     let mut position = rng.next_u64() >> (64 - POSITION_BITS);
     let (mut seen, mut chosen) = (0, None);
-    // The scan skips segments without such entries, so a few steps suffice.
+    // The scan skips the table segments that have no matching entry, so the loop ends after a few
+    // steps.
     while seen < wanted {
         position = table.scan_filtered(position % END, filter, &mut |entry| {
             seen += 1;

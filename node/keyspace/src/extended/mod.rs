@@ -112,11 +112,13 @@ impl Extended {
         if distance > 66 {
             return large;
         }
-        // Align the operands: shift the larger left as far as possible, and the smaller right.
+        // Align the exponents: shift the larger operand left by up to 63 bits, and the smaller
+        // operand right by the rest of the difference.
         let (up, down) = (distance.min(63), distance.saturating_sub(63));
         let a = u128::from(large.mantissa) << up;
         let lost = u128::from(small.mantissa) & ((1 << down) - 1) != 0;
-        // Rounding discards 60 bits above the lost ones, so a sticky bit represents them.
+        // If set bits were shifted out, set the lowest bit (a "sticky bit") so that rounding
+        // accounts for them. One bit is enough, because rounding discards at least 60 more bits.
         let b = (u128::from(small.mantissa) >> down) | u128::from(lost);
         let exponent = large.exponent - up as i32;
         if large.negative == small.negative {
@@ -221,7 +223,8 @@ mod tests {
             ("2.0005", 2001),
             ("1e-300", 1),
             ("-0.0001", 0),
-            // Multiplied by 1000, this is slightly greater than -2.
+            // The binary approximation of -0.002, times 1000, is slightly greater than -2. It
+            // therefore rounds up to -1.
             ("-0.002", -1),
             ("-1", -1000),
             ("9223372036854775", 9_223_372_036_854_775_000),
@@ -236,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_match_redis() {
+    fn long_double_sums_match_redis() {
         for (a, b, expected) in [
             ("3.0", "1.1", "4.1"),
             ("10.5", "0.1", "10.6"),

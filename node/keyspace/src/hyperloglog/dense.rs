@@ -19,7 +19,8 @@ fn pack([a, b, c, d]: [u8; 4]) -> [u8; 3] {
 
 /// Counts how many registers have each value.
 pub(super) fn count_registers(body: &[u8], histogram: &mut [u32; 64]) {
-    // Adjacent registers are often equal. Separate histograms avoid dependent increments.
+    // Use four histograms and sum them at the end. Adjacent registers are often equal, so with one
+    // histogram each increment would have to wait for the previous one.
     let mut tables = [[0u32; 64]; 4];
     for &group in body.as_chunks::<3>().0 {
         for (table, register) in tables.iter_mut().zip(unpack(group)) {

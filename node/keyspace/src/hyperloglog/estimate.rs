@@ -21,8 +21,8 @@ pub(super) fn cardinality(histogram: &[u32; 64]) -> u64 {
     round(ALPHA * m * m / z)
 }
 
-/// Rounds as Redis does on x86, where an overflow yields `i64::MIN`. Only register values that no
-/// hash produces can cause an overflow.
+/// Rounds the estimate to an integer as Redis does on x86, where an overflow yields `i64::MIN`. An
+/// overflow needs crafted register values, which `PFADD` never produces.
 fn round(estimate: f64) -> u64 {
     if estimate < i64::MAX as f64 {
         estimate.round() as u64

@@ -6,12 +6,13 @@ const SEED: u64 = 0xadc8_3b19;
 const MULTIPLIER: u64 = 0xc6a4_a793_5bd1_e995;
 const SHIFT: u32 = 47;
 
-/// Returns an element's register index, and one plus the trailing zeros of the remaining hash bits.
+/// Hashes an element, and returns its register index and register value. The low 14 bits of the
+/// hash are the index. The value is one plus the number of trailing zeros in the other bits.
 pub(super) fn register_of(element: &[u8]) -> (usize, u8) {
     let hash = murmur(element);
     let index = hash as usize & (REGISTERS - 1);
     let bits = REGISTERS.trailing_zeros();
-    // A sentinel bit above the hash limits the count of zeros.
+    // Set the bit above the 50 remaining hash bits, so that at most 50 trailing zeros are counted.
     let rest = (hash >> bits) | 1 << (u64::BITS - bits);
     (index, rest.trailing_zeros() as u8 + 1)
 }

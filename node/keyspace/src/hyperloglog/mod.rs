@@ -31,7 +31,7 @@ pub(crate) const AT_CARDINALITY: usize = 8;
 const AT_STALE: usize = 15;
 const STALE: u8 = 0x80;
 
-/// The error for a sparse value whose runs do not cover exactly all registers.
+/// The error for a sparse HyperLogLog whose run lengths do not add up to the number of registers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Corrupt;
 
@@ -41,7 +41,7 @@ pub(crate) enum Encoding {
     Sparse,
 }
 
-/// Registers, one byte each, for the union of several values.
+/// Unpacked HyperLogLog registers, one byte each, for computing the union of several HyperLogLogs.
 #[derive(Clone, Debug)]
 pub(crate) struct Registers(Box<[u8; REGISTERS]>);
 
@@ -123,7 +123,8 @@ impl<'a> Hll<'a> {
         Ok(estimate::cardinality(&histogram))
     }
 
-    /// Merges this value into `registers` by maximum. An error may leave the merge incomplete.
+    /// Sets each of `registers` to the maximum of itself and this HyperLogLog's register. An error
+    /// may leave the merge incomplete.
     pub(crate) fn merge_into(&self, registers: &mut Registers) -> Result<(), Corrupt> {
         match self.encoding {
             Encoding::Dense => dense::merge_into(self.body, &mut registers.0),
@@ -148,7 +149,8 @@ impl<'a> Hll<'a> {
 #[derive(Debug)]
 pub(crate) struct HllMut<'a> {
     text: &'a mut Vec<u8>,
-    /// `hll-sparse-max-bytes`.
+    /// The size in bytes above which the sparse encoding is converted to dense
+    /// (`hll-sparse-max-bytes`).
     sparse_max: usize,
 }
 
@@ -174,7 +176,8 @@ impl<'a> HllMut<'a> {
         self.raise(index, value)
     }
 
-    /// Sets a register to `value` (at least 1) if it is lower. Returns `true` if it changed.
+    /// Raises register `index` to `value`, which must be at least 1, unless the register is already
+    /// that high. Returns `true` if the register changed.
     pub(crate) fn raise(&mut self, index: usize, value: u8) -> Result<bool, Corrupt> {
         if self.encoding() == Encoding::Sparse {
             match sparse::raise(self.text, index, value, self.sparse_max)? {
@@ -189,7 +192,8 @@ impl<'a> HllMut<'a> {
         Ok(dense::raise(&mut self.text[HEADER..], index, value))
     }
 
-    /// Sets all registers to `registers`, which must be a union that includes this value.
+    /// Overwrites this HyperLogLog's registers with `registers`. None may decrease, so `registers`
+    /// must be a union that includes this HyperLogLog.
     pub(crate) fn raise_all(&mut self, registers: &Registers) -> Result<(), Corrupt> {
         for (index, value) in registers.filled() {
             if self.encoding() == Encoding::Dense {

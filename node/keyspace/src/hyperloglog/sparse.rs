@@ -34,7 +34,8 @@ impl Run {
         let low = usize::from(byte & 0x3f);
         let (value, len, bytes) = match byte >> 6 {
             0 => (0, low + 1, 1),
-            // If the second byte is missing, Redis reads the string's terminating zero.
+            // A run of many zeros takes two bytes. If the string ends after the first, use zero for
+            // the second, as Redis does by reading the string's terminating NUL.
             1 => (0, (low << 8 | second(body, at)) + 1, 2),
             _ => ((byte >> 2 & 0x1f) + 1, low % VALUE_RUN_MAX + 1, 1),
         };
@@ -62,7 +63,7 @@ pub(super) fn runs(body: &[u8]) -> impl Iterator<Item = Run> + use<'_> {
 pub(super) fn checked_runs(
     body: &[u8],
 ) -> Result<impl Iterator<Item = (usize, Run)> + use<'_>, Corrupt> {
-    // There are no more runs than bytes, and a run is short: the sum cannot overflow.
+    // The sum cannot overflow: a run covers at most 16384 registers and takes at least one byte.
     if runs(body).map(|run| run.len).sum::<usize>() != REGISTERS {
         return Err(Corrupt);
     }
@@ -79,7 +80,8 @@ pub(super) enum Raised {
     /// The register already has at least this value.
     No,
     Yes,
-    /// The value must be converted to the dense encoding first.
+    /// The update does not fit the sparse encoding. The HyperLogLog must be converted to the dense
+    /// encoding first.
     NoRoom,
 }
 
@@ -93,7 +95,8 @@ struct Found {
     first: usize,
 }
 
-/// Sets a register to `value` if it is lower. `text` includes the header, and does not grow beyond
+/// Raises register `index` to `value`, unless the register is already that high. `text` is the
+/// whole HyperLogLog string, including the header. Returns `NoRoom` instead of growing it beyond
 /// `bytes_max` bytes.
 pub(super) fn raise(
     text: &mut Vec<u8>,
@@ -166,7 +169,8 @@ const fn value_run(value: u8, len: usize) -> u8 {
     0x80 | (value - 1) << 2 | (len - 1) as u8
 }
 
-/// Appends a run, unless `len` is zero. A run of a nonzero value has at most four registers.
+/// Appends a run of `len` registers that hold `value`, unless `len` is zero. If `value` is not
+/// zero, `len` must be at most four.
 fn push(out: &mut Vec<u8>, value: u8, len: usize) {
     match (value, len) {
         (_, 0) => {}

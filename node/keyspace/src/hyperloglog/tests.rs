@@ -29,7 +29,7 @@ fn format_runs(text: &[u8]) -> String {
 }
 
 #[test]
-fn empty_value_is_single_zero_run() {
+fn empty_hll_is_encoded_as_one_run_of_zero_registers() {
     let text = HllMut::empty_text();
     assert_eq!(text, b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\0\x7f\xff");
     assert_eq!(Hll::new(&text).unwrap().cached(), Some(0));
@@ -59,7 +59,7 @@ fn cached_cardinality_is_invalidated_by_new_element() {
 }
 
 #[test]
-fn register_above_32_converts_to_dense() {
+fn register_value_above_32_converts_sparse_hll_to_dense() {
     let mut text = HllMut::empty_text();
     let mut hll = HllMut::new(&mut text, 3000).unwrap();
     assert_eq!((hll.raise(7, 32), hll.raise(8, 33)), (Ok(true), Ok(true)));
@@ -80,9 +80,10 @@ fn invalid_header_or_length_is_rejected() {
     }
 }
 
-/// CVE-2025-32023: runs that go beyond the last register, or do not reach it.
+/// Regression test for CVE-2025-32023: the runs of a sparse HyperLogLog must not extend beyond the
+/// last register, or end before it.
 #[test]
-fn row_31_runs_with_wrong_total_length_are_corrupt() {
+fn row_31_sparse_hll_with_wrong_register_count_is_rejected_as_corrupt() {
     let header = &HllMut::empty_text()[..HEADER];
     let bodies: [&[u8]; 7] = [
         b"",
@@ -131,7 +132,8 @@ fn count_of_saturated_registers_does_not_panic() {
     assert_eq!(registers.count() as i64, i64::MIN);
 }
 
-/// Generates mostly adjacent registers with few distinct values, so that runs split and merge.
+/// Generates register updates as pairs of index and value. Most indexes are close together and many
+/// values are equal, so that the runs of the sparse encoding split and merge often.
 fn changes() -> impl Strategy<Value = Vec<(usize, u8)>> {
     let index = prop_oneof![0..40usize, 16340..REGISTERS, 0..REGISTERS];
     vec((index, prop_oneof![1..4u8, 1..33u8, 1..64u8]), 0..300)

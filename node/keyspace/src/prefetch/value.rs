@@ -10,8 +10,8 @@ use crate::entry::{Entry, View};
 use crate::table::Table;
 use crate::value::Value;
 
-/// Prefetches the value of an entry that is already cached. Returns the value if it is boxed, and
-/// thus needs further steps.
+/// Prefetches the value of an entry that is already in the CPU cache. Returns the value if it has
+/// its own allocation, in which case [`prefetch_step`] continues with its elements.
 #[inline]
 pub(super) fn prefetch_value(entry: &Entry) -> Option<&Value> {
     match entry.view() {
@@ -70,9 +70,9 @@ fn in_list(list: ListRef<'_>, step: usize) -> bool {
         (ListRef::Quicklist(list), _) => list.ends(),
     };
     for node in ends.into_iter().flatten() {
-        let row = node.row().as_ptr_range();
-        prefetch(row.start);
-        prefetch(row.end.wrapping_sub(1));
+        let bytes = node.row().as_ptr_range();
+        prefetch(bytes.start);
+        prefetch(bytes.end.wrapping_sub(1));
     }
     false
 }

@@ -1,8 +1,11 @@
-//! Entry marks, which make a snapshot skip entries that it must not write.
+//! Snapshot marks: a byte in each entry that makes a snapshot skip the entry.
+//!
+//! Each snapshot has a number. An entry is marked with that number if it was created after the
+//! snapshot began, or was written ahead of the snapshot's traversal because it was about to change.
 //!
 //! Only entries that the traversal has not reached are marked, and the traversal clears each mark,
-//! so none remain after a complete snapshot. An aborted snapshot leaves its marks in place, which
-//! makes aborting free: the next snapshot uses a different number and ignores the old marks.
+//! so none remain after a complete snapshot. An aborted snapshot leaves its marks in place, so
+//! aborting needs no scan. The next snapshot uses a different number and ignores the old marks.
 
 use crate::database::Database;
 
@@ -12,12 +15,13 @@ pub(crate) const NONE: u8 = 0;
 /// Allocates the mark numbers for successive snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
-    /// The highest mark that entries may still have.
+    /// The number of the latest snapshot, which is the highest mark that an entry may still have.
+    /// It is `NONE` after a complete snapshot.
     last: u8,
 }
 
 impl Marks {
-    /// Returns a mark that no entry has.
+    /// Returns the number for a new snapshot, which no entry has as its mark yet.
     ///
     /// After 255 consecutive aborted snapshots the numbers run out, and this clears the marks of
     /// all entries in a full scan.
@@ -30,7 +34,8 @@ impl Marks {
         self.last
     }
 
-    /// Records the end of a snapshot. A complete snapshot has cleared all marks.
+    /// Records the end of a snapshot. If it was complete, it has cleared the marks of all entries,
+    /// so the numbering starts over.
     pub(crate) const fn end(&mut self, complete: bool) {
         if complete {
             self.last = NONE;

@@ -22,7 +22,8 @@ use shoal_slots::UnixMillis;
 
 use crate::keyspace::{Access, Keyspace};
 
-/// The bytes of old values after which a batch of expiry or eviction stops.
+/// Maximum number of bytes that one batch of expiry or eviction may add to the snapshot's buffer.
+/// During a snapshot, deleting a key first serializes its old value.
 const BATCH_MAX: usize = 1024 * 1024;
 
 /// Options that select the contents of a snapshot.
@@ -93,21 +94,24 @@ impl Keyspace {
         snapshot.advance(databases, now, budget, &mut self.graveyard)
     }
 
-    /// Returns the number of buffered snapshot bytes, including old values saved by write commands.
+    /// Returns the number of snapshot bytes that are ready to be taken. This includes the old
+    /// values that were serialized because commands changed them.
     #[must_use]
     pub fn snapshot_buffered(&self) -> usize {
         let snapshot = self.databases.snapshot();
         snapshot.map_or(0, |snapshot| snapshot.output().buffered())
     }
 
-    /// Returns the extra memory that the snapshot holds, in bytes: its buffered output, which is
-    /// mostly old values, and removed tables that it has yet to write.
+    /// Returns the extra memory that the snapshot holds, in bytes. This is its buffered output,
+    /// mostly old values of changed keys, plus flushed or dropped hash tables that it has yet to
+    /// write.
     #[must_use]
     pub fn snapshot_memory(&self) -> usize {
         self.databases.snapshot().map_or(0, Snapshot::memory)
     }
 
-    /// Returns the part of [`Self::snapshot_memory`] that belongs to removed tables, in bytes.
+    /// Returns the part of [`Self::snapshot_memory`] that belongs to flushed databases and dropped
+    /// slots, whose keys the snapshot has yet to write. The unit is bytes.
     #[must_use]
     pub fn snapshot_flushed_memory(&self) -> usize {
         self.databases
@@ -115,8 +119,11 @@ impl Keyspace {
             .map_or(0, Snapshot::detached_bytes)
     }
 
-    /// Returns a value of [`Self::snapshot_memory`] at which a batch of deletions should stop, so
-    /// that the caller can take the old values before more are serialized.
+    /// Returns the value of [`Self::snapshot_memory`] at which a batch of deletions that starts now
+    /// should stop.
+    ///
+    /// During a snapshot, each deletion may serialize the old value into the snapshot's buffer.
+    /// Stopping lets the caller drain that buffer before it grows further.
     #[must_use]
     pub fn snapshot_batch_limit(&self) -> usize {
         self.snapshot_memory() + BATCH_MAX
@@ -137,8 +144,10 @@ impl Keyspace {
         Some(self.databases.end()?.into_output().finish())
     }
 
-    /// Returns `true` if modifying `key` would first have to write a huge value to the snapshot in
-    /// one step. The caller should delay the command and call [`Self::hurry_snapshot`].
+    /// Returns `true` if `key` has a huge value that the snapshot has not finished writing.
+    ///
+    /// Modifying the key now would serialize the value in one slow step. The caller should instead
+    /// delay the command and call [`Self::hurry_snapshot`].
     #[must_use]
     pub fn is_owed_to_snapshot(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         let location = self.locate(Access::plain(db, now), key);
@@ -149,14 +158,16 @@ impl Keyspace {
             .is_some_and(|(snapshot, entry)| snapshot.must_write_first(&location, entry))
     }
 
-    /// Makes the snapshot write `key` next, in parts, if [`Self::is_owed_to_snapshot`] is true.
+    /// Makes the snapshot write `key` next, incrementally, so that a command that is waiting to
+    /// modify the key can run soon. Does nothing unless [`Self::is_owed_to_snapshot`] returns
+    /// `true`.
     pub fn hurry_snapshot(&mut self, db: usize, key: &[u8], now: UnixMillis) {
         let location = self.locate(Access::plain(db, now), key);
         self.databases.prioritize(location);
     }
 
-    /// Returns the number of large values that the snapshot has written. When it increases,
-    /// commands that were delayed for such a value can be retried.
+    /// Returns the number of large values that the snapshot has written incrementally. When it
+    /// increases, retry the commands that were delayed because of [`Self::is_owed_to_snapshot`].
     #[must_use]
     pub fn snapshot_large_done(&self) -> u64 {
         self.databases.snapshot().map_or(0, Snapshot::large_done)

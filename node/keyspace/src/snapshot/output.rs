@@ -37,9 +37,10 @@ struct Target {
     selected: Option<usize>,
 }
 
-/// A partly written value, and a side buffer for the keys that must follow it in the output.
+/// A large value that is partly written. Other keys cannot be written in the middle of it, so they
+/// are buffered in `aside` and appended once the value is complete.
 #[derive(Debug)]
-struct Open {
+struct PartialValue {
     value: OpenValue,
     aside: Target,
 }
@@ -47,7 +48,7 @@ struct Open {
 #[derive(Debug)]
 pub(crate) struct Output {
     main: Target,
-    open: Option<Open>,
+    open: Option<PartialValue>,
     options: SnapshotOptions,
     usage: Usage,
     sizes: Vec<Size>,
@@ -92,14 +93,14 @@ impl Output {
     }
 
     /// Returns `true` if the entry belongs in the snapshot.
-    pub(super) fn wants(&self, entry: &Entry) -> bool {
+    pub(super) fn includes(&self, entry: &Entry) -> bool {
         self.options.keep_expired || !is_expired(entry, self.options.now)
     }
 
     /// Writes a key. `db` is the index of its database when the snapshot began.
     pub(crate) fn write(&mut self, db: usize, entry: &Entry) {
         self.progress.done += 1;
-        if self.wants(entry) {
+        if self.includes(entry) {
             let attributes = self.attributes(entry);
             self.select(db);
             self.target().writer.entry(entry, &attributes);
@@ -126,12 +127,12 @@ impl Output {
         false
     }
 
-    fn begin(&mut self, db: usize, entry: &Entry, whole: LargeValue<'_>) -> Open {
+    fn begin(&mut self, db: usize, entry: &Entry, whole: LargeValue<'_>) -> PartialValue {
         self.progress.done += 1;
         let attributes = self.attributes(entry);
         self.select(db);
         let Target { writer, selected } = &mut self.main;
-        Open {
+        PartialValue {
             value: OpenValue::begin(entry, whole, &attributes, writer),
             aside: Target {
                 writer: writer.aside(),
@@ -150,7 +151,8 @@ impl Output {
         self.main.writer.buffered()
     }
 
-    /// Returns the number of buffered bytes, including the side buffer.
+    /// Returns the number of buffered bytes, including keys that are held back until a partly
+    /// written large value is complete.
     pub(super) fn memory(&self) -> usize {
         let aside = self.open.as_ref().map(|open| open.aside.writer.buffered());
         self.buffered() + aside.unwrap_or(0)
@@ -166,7 +168,8 @@ impl Output {
         self.main.writer.finish()
     }
 
-    /// Returns the writer for whole keys, which is the side buffer while a value is partly written.
+    /// Returns the writer for a key that is written in one piece. While a large value is partly
+    /// written, this is a side buffer, so that the key does not end up in the middle of that value.
     const fn target(&mut self) -> &mut Target {
         match &mut self.open {
             Some(open) => &mut open.aside,

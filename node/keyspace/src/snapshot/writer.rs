@@ -10,12 +10,13 @@ use crate::stored::{self, LargeValue, PartCursor, PartWriter};
 /// The writer of a snapshot, which determines its format.
 #[derive(Debug)]
 pub enum SnapshotWriter {
-    /// RDB. The caller writes AUX fields and functions first.
+    /// The RDB format. The caller writes AUX fields and functions before the snapshot begins.
     ///
-    /// If any hash has field TTLs when the snapshot begins, versions 10 and 11 are raised to 12.
-    /// That changes the header, so take no output from the writer beforehand.
+    /// If any hash has field TTLs when the snapshot begins, RDB versions 10 and 11 are raised to
+    /// 12. That changes the header, so take no output from the writer beforehand.
     Rdb(Writer),
-    /// Commands. The caller writes the timestamp and functions first.
+    /// RESP commands, as in an AOF. The caller writes the timestamp and functions before the
+    /// snapshot begins.
     Commands(CommandWriter),
 }
 
@@ -23,8 +24,9 @@ impl SnapshotWriter {
     /// Selects an RDB version that can encode hash field TTLs.
     pub(super) fn allow_field_ttls(&mut self) {
         if let Self::Rdb(writer) = self {
-            // If the caller has taken the header, the version stays. The file is still readable;
-            // see `Writer::check_version`.
+            // This fails if the caller has already taken the file header with the old version.
+            // Ignore the error, because Shoal and Redis 8 can still read such a file; see
+            // `Writer::check_version`.
             let _ = writer.allow_field_ttls();
         }
     }
@@ -72,7 +74,8 @@ impl SnapshotWriter {
         }
     }
 
-    /// Returns a side writer for keys that must follow a partly written value.
+    /// Returns an empty writer of the same format. It buffers the keys that are saved while a large
+    /// value is partly written, until they can be [appended](Self::append).
     pub(super) fn aside(&self) -> Self {
         match self {
             Self::Rdb(writer) => Self::Rdb(writer.aside()),
@@ -80,7 +83,7 @@ impl SnapshotWriter {
         }
     }
 
-    /// Appends the output of a side writer.
+    /// Appends the output of a temporary writer that [`Self::aside`] created.
     pub(super) fn append(&mut self, aside: Self) {
         match (self, aside) {
             (Self::Rdb(writer), Self::Rdb(aside)) => writer.append(aside),
@@ -94,7 +97,7 @@ impl SnapshotWriter {
 #[derive(Debug)]
 pub(super) struct OpenValue {
     next: PartCursor,
-    row: OpenCollection,
+    collection: OpenCollection,
 }
 
 impl OpenValue {
@@ -110,7 +113,7 @@ impl OpenValue {
         }
         Self {
             next: whole.first(),
-            row: OpenCollection::new(whole),
+            collection: OpenCollection::new(whole),
         }
     }
 
@@ -124,15 +127,17 @@ impl OpenValue {
         let next = match writer {
             SnapshotWriter::Rdb(writer) => {
                 let mut out = PartWriter::resume(whole, writer);
-                let next = whole.visit(self.next, &mut |part| out.part(part));
+                let next = whole.next_parts(self.next, &mut |part| out.part(part));
                 if next.is_none() {
                     out.end(whole);
                 }
                 next
             }
             SnapshotWriter::Commands(writer) => {
-                let row = &mut self.row;
-                let next = whole.visit(self.next, &mut |part| writer.part(entry, whole, row, part));
+                let collection = &mut self.collection;
+                let next = whole.next_parts(self.next, &mut |part| {
+                    writer.part(entry, whole, collection, part)
+                });
                 if next.is_none() {
                     writer.end(entry, whole);
                 }

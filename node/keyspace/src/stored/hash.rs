@@ -29,9 +29,9 @@ impl Storable for Hash {
                     .iter()
                     .all(|(field, value)| self.set(field, value, tools))
             }),
-            Stored::TimedHash(fields) => fields.iter().all(|all| {
-                let lifetime = all.expire_at.map_or(Lifetime::Forever, Lifetime::Until);
-                let before = self.put(&all.field, &all.value, lifetime, tools);
+            Stored::TimedHash(fields) => fields.iter().all(|timed| {
+                let lifetime = timed.expire_at.map_or(Lifetime::Forever, Lifetime::Until);
+                let before = self.put(&timed.field, &timed.value, lifetime, tools);
                 before == Before::Missing
             }),
             _ => false,
@@ -43,9 +43,9 @@ impl Storable for Hash {
             HashRef::Pack(pack) => out.hash_listpack(&pack.to_listpack()),
             HashRef::Timed(timed) => {
                 let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
-                let mut row = out.timed_hash(timed.len());
+                let mut writer = out.timed_hash(timed.len());
                 for (name, field) in timed.fields() {
-                    row.timed(name.text(&mut a), field.value.text(&mut b), field.expire_at);
+                    writer.timed(name.text(&mut a), field.value.text(&mut b), field.expire_at);
                 }
             }
             HashRef::Table(table) => LargeValue::Hash(table.table()).save(out),

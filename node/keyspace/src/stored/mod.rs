@@ -28,11 +28,12 @@ use crate::keyspace::{Access, Keyspace, Location};
 use crate::prefetch::KnownKey;
 use crate::value::Kind;
 
-/// The RDB version of `DUMP` payloads, which Redis 7.0 can read. It lacks listpack sets and the
-/// active time of stream consumers.
+/// The RDB version that Shoal uses for `DUMP` payloads, so that Redis 7.0 can read them. This
+/// version lacks listpack sets and the active time of stream consumers.
 pub(crate) const PORTABLE_VERSION: u16 = 10;
 
-/// Number of elements whose table cells are prefetched together while a large value is loaded.
+/// Number of elements whose hash table cells are prefetched together while a large hash or set is
+/// loaded.
 const PREFETCHED: usize = 32;
 
 /// The result of loading a key.
@@ -70,7 +71,8 @@ impl Keyspace {
         self.insert_known(db, key, known, value, attributes, now)
     }
 
-    /// Like [`Self::insert_loaded`], for a key whose slot and hash were computed for prefetching.
+    /// Like [`Self::insert_loaded`], but takes the key's slot and hash, which the caller has
+    /// already computed with [`Self::know`].
     pub fn insert_known(
         &mut self,
         db: usize,
@@ -117,7 +119,7 @@ impl Keyspace {
         let access = loading(db, now);
         let location = self.locate(access, key);
         let Some(entry) = self.entry(location) else {
-            // The first part was skipped because the key had expired.
+            // The key is missing because `insert_loaded` skipped it as expired.
             return Loaded::Expired;
         };
         let fine = match entry.kind() {
@@ -162,8 +164,11 @@ pub(crate) fn write_entry(entry: &Entry, attributes: &Attributes, writer: &mut W
 
 /// A collection that can be loaded from and saved to RDB.
 trait Storable: Collection {
-    /// Adds the elements of a validated value, or of a part of one. Returns `false` for a wrong
-    /// type or a duplicate element, because the reader does not detect duplicates across parts.
+    /// Adds the elements of a value that the RDB reader has validated. A large value arrives in
+    /// several parts, with one call for each.
+    ///
+    /// Returns `false` if the part has the wrong type or repeats an element. The reader cannot
+    /// detect duplicates across parts.
     fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool;
 
     /// Writes the collection in RDB encoding.
@@ -187,8 +192,8 @@ fn save_as<C: Storable>(entry: &Entry, out: ValueWriter<'_>) {
     }
 }
 
-/// Returns the `DUMP` payload of an entry in RDB version `version`. A hash with field TTLs instead
-/// uses the version that `family` requires.
+/// Returns the `DUMP` payload of an entry in RDB version `version`. A hash with field TTLs needs a
+/// newer version, which depends on whether `family` is Redis or Valkey.
 pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     let version = if entry.has_timed_fields() {
         family.version_with_timed_fields()
@@ -198,7 +203,8 @@ pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     payload::write(version, true, |out| save(entry, out))
 }
 
-/// Converts a validated DUMP payload to [`PORTABLE_VERSION`], or returns `None` if it is not newer.
+/// Converts a validated `DUMP` payload to [`PORTABLE_VERSION`], which Redis 7.0 can read. Returns
+/// `None` if the payload already has that version or an older one.
 ///
 /// `entry` is the value that was loaded from the payload. It must not have field TTLs.
 pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>> {
@@ -209,7 +215,8 @@ pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>
     if u16::from_le_bytes([low, high]) <= PORTABLE_VERSION {
         return None;
     }
-    // The encoding of a type never changes, so replacing the footer avoids compressing again.
+    // A value type that version 10 knows is encoded identically in later versions. For such a type,
+    // replace only the footer, which avoids serializing and compressing the value again.
     Some(if *body.first()? <= LAST_PORTABLE_TYPE {
         payload::seal(body.to_vec(), PORTABLE_VERSION)
     } else {

@@ -22,7 +22,8 @@ impl Packing {
         self.0.go_on()
     }
 
-    /// Returns the payload in three chunks, or `None` if the entry no longer holds the same string.
+    /// Finishes the `DUMP` payload and returns it as three buffers to be concatenated. Returns
+    /// `None` if `entry` no longer holds the string that was serialized.
     pub(crate) fn payload_of(self, entry: &Entry) -> Option<[Bytes; 3]> {
         let is_same = core::ptr::eq(long_string(entry)?, self.0.text());
         is_same.then(|| self.0.finish())
@@ -42,7 +43,8 @@ impl Keyspace {
     #[must_use]
     pub fn begin_packing(&mut self, db: usize, key: &[u8], now: UnixMillis) -> Option<Packing> {
         let location = self.locate(Access::plain(db, now), key);
-        // The value does not change, so bypass the signals for `WATCH` and tracking.
+        // Sharing the buffer does not change the value. Edit the database directly, so that `WATCH`
+        // and client tracking do not see a modification.
         let text = self
             .databases
             .edit(location, |entry| match entry.boxed_mut() {
@@ -52,7 +54,8 @@ impl Keyspace {
         Some(Packing(LongString::new(text??, PORTABLE_VERSION)))
     }
 
-    /// Provides a prepared payload for the next `DUMP` of the same string. `None` discards it.
+    /// Provides a payload that was serialized in advance, which the next `DUMP` of the same string
+    /// then returns. `None` discards the stored payload.
     pub fn offer_packed(&mut self, packing: Option<Packing>) {
         self.packed = packing.map(Box::new);
     }

@@ -1,6 +1,7 @@
-//! Splits large values into parts, so that they can be written incrementally.
+//! Splits large collections into parts, so that they can be serialized incrementally.
 //!
-//! A cursor records where to resume. It is valid only while the value is unchanged.
+//! A *part* is one element of a hash, set or sorted set, or one node of a list or stream. A cursor
+//! records where to resume. It is valid only while the collection is unchanged.
 
 use shoal_rdb::{RowWriter, StreamId, StreamWriter, ValueWriter, Writer};
 
@@ -16,7 +17,7 @@ use crate::value::Value;
 
 /// Memory usage in bytes above which a value is written in parts.
 const LARGE: usize = 32 * 1024;
-/// Number of sorted set members that are visited per step.
+/// Number of sorted set members that are serialized per step.
 const MEMBERS: usize = 16;
 
 /// A collection that can be written in parts.
@@ -43,8 +44,9 @@ pub(crate) enum Part<'a> {
 pub(crate) enum PartCursor {
     /// A scan position in a hash table.
     Position(u64),
-    /// The number of remaining members of a sorted set. RDB stores the members in descending order.
-    Lowest(usize),
+    /// The number of sorted set members that remain to be written. These are the lowest-ranked
+    /// ones, because RDB stores members in descending order.
+    Remaining(usize),
     /// The index of a list node.
     Node(usize),
     /// The lowest ID of the next stream node.
@@ -75,42 +77,43 @@ impl<'a> LargeValue<'a> {
     pub(crate) fn first(self) -> PartCursor {
         match self {
             Self::Hash(_) | Self::Set(_) => PartCursor::Position(0),
-            Self::Zset(tree) => PartCursor::Lowest(tree.len()),
+            Self::Zset(tree) => PartCursor::Remaining(tree.len()),
             Self::List(_) => PartCursor::Node(0),
             Self::Stream(_) => PartCursor::Id(id::MIN),
         }
     }
 
-    /// Calls `visit` for a few parts, and returns the next cursor, or `None` at the end.
-    pub(crate) fn visit(
+    /// Calls `emit` for the next few elements or nodes, starting at the cursor `at`. Returns the
+    /// next cursor, or `None` at the end.
+    pub(crate) fn next_parts(
         self,
         at: PartCursor,
-        visit: &mut dyn FnMut(Part<'a>),
+        emit: &mut dyn FnMut(Part<'a>),
     ) -> Option<PartCursor> {
         match (self, at) {
             (Self::Hash(table), PartCursor::Position(at)) => scan(table, at, &mut |entry| {
                 if let Some(field) = field_of(entry) {
-                    visit(Part::Field(entry.key(), field));
+                    emit(Part::Field(entry.key(), field));
                 }
             }),
             (Self::Set(table), PartCursor::Position(at)) => {
-                scan(table, at, &mut |entry| visit(Part::Member(entry.key())))
+                scan(table, at, &mut |entry| emit(Part::Member(entry.key())))
             }
-            (Self::Zset(tree), PartCursor::Lowest(left)) => {
+            (Self::Zset(tree), PartCursor::Remaining(left)) => {
                 let members = tree.walk(left.wrapping_sub(1), true);
                 for (member, score) in members.take(MEMBERS.min(left)) {
-                    visit(Part::Scored(member, score));
+                    emit(Part::Scored(member, score));
                 }
                 let left = left.saturating_sub(MEMBERS);
-                (left > 0).then_some(PartCursor::Lowest(left))
+                (left > 0).then_some(PartCursor::Remaining(left))
             }
             (Self::List(list), PartCursor::Node(at)) => {
-                visit(Part::ListNode(list.nodes().nth(at)?));
+                emit(Part::ListNode(list.nodes().nth(at)?));
                 Some(PartCursor::Node(at + 1))
             }
             (Self::Stream(stream), PartCursor::Id(at)) => {
                 let (id, node) = stream.nodes_from(at).next()?;
-                visit(Part::StreamNode(id, node));
+                emit(Part::StreamNode(id, node));
                 id::next(id).map(PartCursor::Id)
             }
             _ => None,
@@ -122,22 +125,22 @@ impl<'a> LargeValue<'a> {
         let mut out = PartWriter::begin(self, out);
         let mut next = Some(self.first());
         while let Some(at) = next {
-            next = self.visit(at, &mut |part| out.part(part));
+            next = self.next_parts(at, &mut |part| out.part(part));
         }
         out.end(self);
     }
 }
 
-fn scan<'t>(table: &'t Table, at: u64, visit: &mut dyn FnMut(&'t Entry)) -> Option<PartCursor> {
-    let next = table.scan(at, visit);
+fn scan<'t>(table: &'t Table, at: u64, emit: &mut dyn FnMut(&'t Entry)) -> Option<PartCursor> {
+    let next = table.scan(at, emit);
     (next != END).then_some(PartCursor::Position(next))
 }
 
 /// Writes a value in RDB, part by part.
 pub(crate) enum PartWriter<'w> {
-    Row(RowWriter<'w>),
+    Elements(RowWriter<'w>),
     /// The fields of a hash, with their expiry times.
-    TimedRow(RowWriter<'w>),
+    TimedFields(RowWriter<'w>),
     Stream(StreamWriter<'w>),
 }
 
@@ -146,12 +149,12 @@ impl<'w> PartWriter<'w> {
     pub(crate) fn begin(whole: LargeValue<'_>, out: ValueWriter<'w>) -> Self {
         match whole {
             LargeValue::Hash(table) if table.expiring() > 0 => {
-                Self::TimedRow(out.timed_hash(table.len()))
+                Self::TimedFields(out.timed_hash(table.len()))
             }
-            LargeValue::Hash(table) => Self::Row(out.hash(table.len())),
-            LargeValue::Set(table) => Self::Row(out.set(table.len())),
-            LargeValue::Zset(tree) => Self::Row(out.zset(tree.len())),
-            LargeValue::List(list) => Self::Row(out.list(list.nodes().len())),
+            LargeValue::Hash(table) => Self::Elements(out.hash(table.len())),
+            LargeValue::Set(table) => Self::Elements(out.set(table.len())),
+            LargeValue::Zset(tree) => Self::Elements(out.zset(tree.len())),
+            LargeValue::List(list) => Self::Elements(out.list(list.nodes().len())),
             LargeValue::Stream(stream) => Self::Stream(out.stream(stream.node_count())),
         }
     }
@@ -160,31 +163,33 @@ impl<'w> PartWriter<'w> {
     pub(crate) fn resume(whole: LargeValue<'_>, out: &'w mut Writer) -> Self {
         match whole {
             LargeValue::Stream(_) => Self::Stream(out.resume_stream()),
-            LargeValue::Hash(table) if table.expiring() > 0 => Self::TimedRow(out.resume_row()),
-            _ => Self::Row(out.resume_row()),
+            LargeValue::Hash(table) if table.expiring() > 0 => Self::TimedFields(out.resume_row()),
+            _ => Self::Elements(out.resume_row()),
         }
     }
 
     pub(crate) fn part(&mut self, part: Part<'_>) {
         match (self, part) {
-            (Self::Row(row), Part::Field(name, field)) => {
-                row.pair(name, field.value.text(&mut itoa::Buffer::new()));
+            (Self::Elements(writer), Part::Field(name, field)) => {
+                writer.pair(name, field.value.text(&mut itoa::Buffer::new()));
             }
-            (Self::TimedRow(row), Part::Field(name, field)) => {
+            (Self::TimedFields(writer), Part::Field(name, field)) => {
                 let mut digits = itoa::Buffer::new();
-                row.timed(name, field.value.text(&mut digits), field.expire_at);
+                writer.timed(name, field.value.text(&mut digits), field.expire_at);
             }
-            (Self::Row(row), Part::Member(member)) => row.member(member),
-            (Self::Row(row), Part::Scored(member, score)) => row.scored(member, score),
-            (Self::Row(row), Part::ListNode(node)) => super::list::write_node(node, row),
+            (Self::Elements(writer), Part::Member(member)) => writer.member(member),
+            (Self::Elements(writer), Part::Scored(member, score)) => writer.scored(member, score),
+            (Self::Elements(writer), Part::ListNode(node)) => super::list::write_node(node, writer),
             (Self::Stream(stream), Part::StreamNode(id, node)) => stream.node(id, node),
-            (Self::Row(_), Part::StreamNode(..)) | (Self::TimedRow(_) | Self::Stream(_), _) => {
+            (Self::Elements(_), Part::StreamNode(..))
+            | (Self::TimedFields(_) | Self::Stream(_), _) => {
                 debug_assert!(false, "a part of another value");
             }
         }
     }
 
-    /// Writes the data that follows the last part: the metadata and groups of a stream.
+    /// Writes the metadata and the consumer groups of a stream, which follow its last node. Does
+    /// nothing for other types.
     pub(crate) fn end(self, whole: LargeValue<'_>) {
         if let (Self::Stream(out), LargeValue::Stream(stream)) = (self, whole) {
             stream::save_rest(stream, out);

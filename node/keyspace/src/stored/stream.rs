@@ -48,8 +48,9 @@ fn push_nodes(stream: &mut Stream, nodes: Vec<StreamNode>) -> bool {
         .all(|(id, node)| stream.push_node(id, node.to_vec()).is_ok())
 }
 
-/// Returns `None` if two consumers have the same name, or if a consumer's pending entry is not in
-/// the group's list. The RDB reader produces neither.
+/// Builds a consumer group from its RDB form. Returns `None` if two consumers have the same name,
+/// or if a consumer's pending entry is not in the group's pending entries list. The RDB reader
+/// already rejects both cases.
 fn load_group(group: &StreamGroup) -> Option<Group> {
     let mut loaded = Group::new(group.last_id, group.entries_read);
     for consumer in &group.consumers {

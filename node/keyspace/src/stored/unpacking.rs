@@ -1,7 +1,7 @@
 //! Incremental deserialization of `DUMP` payloads for `RESTORE`.
 //!
-//! A value is built part by part. Duplicates are detected on insertion, which avoids sorting
-//! millions of elements.
+//! A value is built in parts of about 1000 elements. Duplicate elements are detected as they are
+//! inserted into the collection, because a separate check would have to sort millions of elements.
 
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
@@ -26,7 +26,8 @@ pub struct Unpacking {
     unpacked: Option<Unpacked>,
     /// The error that ended deserialization.
     failure: Option<DumpError>,
-    /// The footer (with the checksum) and the length of the payload, which identify it.
+    /// The footer (which includes the checksum) and the length of the payload. `RESTORE` compares
+    /// them with its argument to check that this is the same payload.
     fingerprint: ([u8; FOOTER_LEN], usize),
 }
 
@@ -50,8 +51,8 @@ impl Unpacking {
         })
     }
 
-    /// Deserializes the next part, which has at most about 1000 elements unless the value has a
-    /// compact encoding. Returns `true` if more may remain.
+    /// Deserializes up to about 1000 more elements, or the whole value if it has a compact encoding
+    /// such as a listpack. Returns `true` if more may remain.
     fn advance(&mut self, tools: Tools<'_>) -> bool {
         match self.take(tools) {
             Ok(more) => more,
@@ -66,7 +67,7 @@ impl Unpacking {
         let Some(part) = self.parts.next()? else {
             return Ok(false);
         };
-        let twice = match part {
+        let duplicate_error = match part {
             Stored::Hash(_) | Stored::TimedHash(_) => RdbErrorKind::DuplicateField,
             _ => RdbErrorKind::DuplicateMember,
         };
@@ -81,7 +82,7 @@ impl Unpacking {
         if added {
             Ok(!self.parts.is_empty())
         } else {
-            Err(DumpError::BadFormat(twice))
+            Err(DumpError::BadFormat(duplicate_error))
         }
     }
 
@@ -114,7 +115,8 @@ impl Keyspace {
         unpacking.advance(self.tools())
     }
 
-    /// Provides a prepared value for the next `RESTORE` of the same payload. `None` discards it.
+    /// Provides a value that was deserialized in advance, which the next `RESTORE` of the same
+    /// payload then uses. `None` discards the stored value.
     pub fn offer_unpacked(&mut self, unpacking: Option<Unpacking>) {
         let old = core::mem::replace(&mut self.prepared_restore, unpacking);
         if let Some(Unpacked::Collection(value)) = old.and_then(|old| old.unpacked) {
@@ -122,7 +124,8 @@ impl Keyspace {
         }
     }
 
-    /// Creates an entry from a `DUMP` payload, reusing a matching prepared value.
+    /// Creates an entry from a `DUMP` payload. If the same payload was deserialized in advance and
+    /// passed to [`Self::offer_unpacked`], uses that result.
     pub(crate) fn unpack(
         &mut self,
         key: &[u8],
@@ -163,8 +166,8 @@ fn from_first_part(part: Stored, tools: Tools<'_>) -> Option<Unpacked> {
     collection(part, tools).map(Unpacked::Collection)
 }
 
-/// Creates a collection from its first or only part. Returns `None` if the part has a duplicate
-/// element or is not a collection.
+/// Creates a collection from an RDB value, or from the first part of a large one. Returns `None` if
+/// the value has a duplicate element or is not a collection.
 pub(super) fn collection(part: Stored, tools: Tools<'_>) -> Option<Value> {
     fn loaded<C: Storable>(part: Stored, tools: Tools<'_>) -> Option<Value> {
         let mut collection = C::default();

@@ -1,4 +1,8 @@
-//! The segments of a table that has outgrown a single one, and the directory over them.
+//! The directory and the segments of a hash table that has outgrown a single segment.
+//!
+//! This is extendible hashing. The *directory* is an array that is indexed by the top bits of a
+//! hash, and each *directory slot* points to a leaf. A *leaf* is a segment together with the hash
+//! prefix that its entries share. The *depth* is the number of bits in a prefix.
 
 use super::segment::{FEW_ENTRIES, MAX_ENTRIES, Segment};
 use super::tag_at;
@@ -7,11 +11,12 @@ use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::key_counts::KeyFilter;
 
-/// Maximum number of hash bits that index the directory. A segment at this depth grows beyond its
-/// usual size instead of splitting.
+/// Maximum number of hash bits that index the directory. A segment whose hash prefix already has
+/// this many bits cannot be split, so it grows beyond its usual size instead.
 pub(super) const MAX_DEPTH: u32 = 22;
 
-/// A segment, which holds the hashes whose first `depth` bits equal `prefix`.
+/// A segment of the hash table, which holds the entries whose hash starts with the `depth` bits of
+/// `prefix`.
 #[derive(Clone, Debug)]
 pub(super) struct Leaf {
     pub(super) segment: Segment,
@@ -31,12 +36,14 @@ pub(super) struct Leaves {
     cell_bytes: usize,
     /// The largest capacity that any segment has had, in cells.
     cells_max: usize,
-    /// Expected minimum number of entries per segment in a presized table, or else zero.
+    /// If the table was presized, the number of entries that each segment is expected to reach at
+    /// least. Segments grow faster up to this size. Zero if the table was not presized.
     expected: usize,
 }
 
 impl Leaves {
-    /// Creates a directory of depth 0 for a single, full segment.
+    /// Creates a directory whose only element is `single`, the full segment of a table that is
+    /// about to split for the first time.
     pub(super) fn new(single: Segment) -> Self {
         let (len, cell_bytes) = (single.len(), single.bytes());
         let cells_max = single.capacity();
@@ -61,18 +68,20 @@ impl Leaves {
 
     /// Creates enough empty segments to hold `entries` entries, usually without splitting.
     pub(super) fn for_entries(entries: usize) -> Self {
-        /// Caps the reservation at about 512 KiB. Larger tables grow by splitting.
+        /// Limits presizing to 2^14 segments, which take about 512 KiB while empty. Larger tables
+        /// grow by splitting segments.
         const DEPTH_MAX: u32 = 14;
-        /// Target load, with headroom because random hashes fill segments unevenly.
-        const USUAL: usize = MAX_ENTRIES - MAX_ENTRIES / 8;
-        let wanted = entries.div_ceil(USUAL).min(1 << DEPTH_MAX);
+        /// The planned number of entries per segment. It is below the maximum, because random
+        /// hashes fill the segments unevenly.
+        const TARGET_LOAD: usize = MAX_ENTRIES - MAX_ENTRIES / 8;
+        let wanted = entries.div_ceil(TARGET_LOAD).min(1 << DEPTH_MAX);
         let depth = wanted.next_power_of_two().trailing_zeros();
         let leaf = |prefix| Leaf {
             segment: Segment::default(),
             prefix,
             depth,
         };
-        let share = (entries >> depth).min(USUAL);
+        let share = (entries >> depth).min(TARGET_LOAD);
         Self {
             directory: (0..1 << depth).collect(),
             depth,
@@ -96,10 +105,11 @@ impl Leaves {
             + self.volatile.bytes()
     }
 
-    /// Returns the index of the leaf for `hash`.
+    /// Returns the index in `leaves` of the segment that `hash` belongs to.
     #[inline]
     fn index_of(&self, hash: u64) -> u32 {
-        // Two shifts, because shifting by 64 at depth 0 would not be defined.
+        // Take the top `depth` bits of the hash. This needs two shifts, because a single shift by
+        // 64 would overflow when `depth` is 0.
         let index = (hash >> 1) >> (63 - self.depth);
         self.directory
             .get(index as usize)
@@ -112,27 +122,30 @@ impl Leaves {
         self.leaves.get(self.index_of(hash) as usize)
     }
 
-    /// Returns the leaf of `hash` if it has entries of this kind, or else the next one that may.
+    /// Returns the leaf (segment) that `hash` belongs to, if it has entries that match `filter`.
+    /// Otherwise returns the next leaf in hash order that may have some.
     pub(super) fn leaf_with(&self, hash: u64, filter: KeyFilter) -> Option<&Leaf> {
         let leaf = self.leaf_of(hash)?;
         if leaf.segment.count(filter) > 0 {
             return Some(leaf);
         }
-        let end = self.first_slot(leaf.prefix + 1, leaf.depth);
+        let end = self.directory_index(leaf.prefix + 1, leaf.depth);
         let index = self.directory.get(self.volatile.next(end, filter)?)?;
         self.leaves.get(*index as usize)
     }
 
-    /// Returns the first directory slot of the hashes that start with `prefix`.
-    const fn first_slot(&self, prefix: u32, depth: u32) -> usize {
+    /// Returns the first directory index for the hashes that start with the `depth` bits of
+    /// `prefix`.
+    const fn directory_index(&self, prefix: u32, depth: u32) -> usize {
         (prefix as usize) << (self.depth - depth)
     }
 
-    /// Updates the index after the volatile counts of a leaf changed.
+    /// Updates the bitmap of segments that hold entries with TTLs, after the number of such entries
+    /// in segment `index` has changed.
     #[inline]
     pub(super) fn reindex(&mut self, index: u32) {
         if let Some(leaf) = self.leaves.get(index as usize) {
-            let slot = self.first_slot(leaf.prefix, leaf.depth);
+            let slot = self.directory_index(leaf.prefix, leaf.depth);
             self.volatile.set(slot, leaf.segment.volatile());
         }
     }
@@ -162,7 +175,7 @@ impl Leaves {
         self.cells_max
     }
 
-    /// Returns the number of leaves.
+    /// Returns the number of segments.
     pub(super) const fn count(&self) -> usize {
         self.leaves.len()
     }
@@ -176,7 +189,8 @@ impl Leaves {
 
     pub(super) fn insert(&mut self, hash: u64, mut entry: Entry, hasher: &KeyHasher) {
         self.len += 1;
-        // Each iteration splits a full leaf. The depth limit guarantees termination.
+        // Split the target segment until it has room. The loop terminates, because a segment at
+        // `MAX_DEPTH` accepts the entry even if it is full.
         loop {
             let index = self.index_of(hash);
             let Some(leaf) = self.leaves.get_mut(index as usize) else {
@@ -198,7 +212,7 @@ impl Leaves {
         }
     }
 
-    /// Splits a leaf by the next bit of the hash.
+    /// Splits a full segment in two, dividing its entries by the next bit of their hashes.
     fn split(&mut self, index: u32, hasher: &KeyHasher) {
         let Some(leaf) = self.leaves.get_mut(index as usize) else {
             return;
@@ -210,7 +224,8 @@ impl Leaves {
         let upper = leaf.segment.len() - lower;
         let mut halves = [lower, upper].map(Segment::with_room_for);
         let [low, high] = &mut halves;
-        // Hashes are not stored, so every key must be read. Overlap the cache misses.
+        // Entries do not store their full hash, so every key must be read and hashed again.
+        // Prefetch all entries first, so that their cache misses overlap.
         leaf.segment.prefetch_all();
         for mut entry in leaf.segment.drain() {
             let half = if is_lower(&entry) {
@@ -243,13 +258,14 @@ impl Leaves {
             self.depth = depth;
             self.volatile = self.volatile.doubled(self.directory.len());
         }
-        self.point(prefix | 1, depth, sibling);
+        self.update_directory(prefix | 1, depth, sibling);
         self.reindex(index);
         self.reindex(sibling);
     }
 
-    /// Points all directory slots for the hashes with this prefix to `leaf`.
-    fn point(&mut self, prefix: u32, depth: u32, leaf: u32) {
+    /// Updates the directory so that all hashes that start with the `depth` bits of `prefix` map to
+    /// `leaf`.
+    fn update_directory(&mut self, prefix: u32, depth: u32, leaf: u32) {
         let width = self.depth - depth;
         let start = (prefix as usize) << width;
         if let Some(range) = self.directory.get_mut(start..start + (1 << width)) {
@@ -269,14 +285,17 @@ impl Leaves {
             self.reindex(leaf);
         }
         if few {
-            self.join(leaf);
+            self.merge_with_sibling(leaf);
         }
         Some(entry)
     }
 
-    /// Merges a leaf with its sibling if both have few entries. No rehashing is needed: each tag
-    /// drops its last bit and gains the bit that distinguished the siblings.
-    fn join(&mut self, index: u32) {
+    /// Merges a segment with its sibling, whose hash prefix differs only in the last bit, if both
+    /// have few entries.
+    ///
+    /// No key is rehashed. An entry's tag holds the 16 hash bits after the prefix, so the new tag
+    /// is the bit that distinguished the siblings, followed by the first 15 bits of the old tag.
+    fn merge_with_sibling(&mut self, index: u32) {
         let Some(leaf) = self.leaves.get(index as usize) else {
             return;
         };
@@ -288,13 +307,13 @@ impl Leaves {
         let Some(&sibling) = self.directory.get(sibling_at) else {
             return;
         };
-        let joinable = self.leaves.get(sibling as usize).is_some_and(|other| {
+        let mergeable = self.leaves.get(sibling as usize).is_some_and(|other| {
             other.depth == depth && sibling != index && other.segment.len() <= FEW_ENTRIES
         });
-        if !joinable {
+        if !mergeable {
             return;
         }
-        let mut joined = Segment::default();
+        let mut merged = Segment::default();
         let mut freed = 0;
         for (at, bit) in [(index, prefix & 1), (sibling, !prefix & 1)] {
             let Some(segment) = self.segment_mut(at) else {
@@ -303,29 +322,30 @@ impl Leaves {
             freed += segment.bytes();
             for mut entry in segment.drain() {
                 entry.set_tag((entry.tag() >> 1) | ((bit as u16) << 15));
-                joined.insert(entry);
+                merged.insert(entry);
             }
         }
-        self.cell_bytes = self.cell_bytes + joined.bytes() - freed;
-        self.point(prefix >> 1, depth - 1, index);
+        self.cell_bytes = self.cell_bytes + merged.bytes() - freed;
+        self.update_directory(prefix >> 1, depth - 1, index);
         if let Some(leaf) = self.leaves.get_mut(index as usize) {
             *leaf = Leaf {
-                segment: joined,
+                segment: merged,
                 prefix: prefix >> 1,
                 depth: depth - 1,
             };
         }
-        let upper_half = self.first_slot(prefix | 1, depth);
+        let upper_half = self.directory_index(prefix | 1, depth);
         self.volatile.set(upper_half, VolatileCounts::default());
         self.reindex(index);
-        self.forget(sibling);
+        self.remove_leaf(sibling);
     }
 
-    /// Removes a leaf that the directory no longer points to. The last leaf takes over its index.
-    fn forget(&mut self, index: u32) {
+    /// Removes a leaf that the directory no longer points to. The last element of `leaves` moves
+    /// into the gap, and the directory is updated for it.
+    fn remove_leaf(&mut self, index: u32) {
         self.leaves.swap_remove(index as usize);
         if let Some(moved) = self.leaves.get(index as usize) {
-            self.point(moved.prefix, moved.depth, index);
+            self.update_directory(moved.prefix, moved.depth, index);
         }
     }
 

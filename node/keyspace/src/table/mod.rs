@@ -1,5 +1,8 @@
 //! A hash table of entries, using extendible hashing over small segments.
 //!
+//! A *segment* is a small open-addressing table. Its *cells* are the buckets, each of which is
+//! empty or points to an entry. The pointer includes a *tag*: 16 bits of the key's hash.
+//!
 //! A table starts as one segment. A full segment is split by the next bit of the hash, and a
 //! directory maps the top bits of a hash to its segment. Growth therefore moves only a few hundred
 //! entries at a time, and doubling the directory copies only indexes. Entries are ordered by hash,
@@ -25,7 +28,8 @@ use leaves::Leaves;
 use segment::{MAX_ENTRIES, Segment};
 use volatile::VolatileCounts;
 
-/// Returns the tag of `hash`: the 16 bits after the `depth` bits that select its segment.
+/// Returns the 16 bits of `hash` that follow its first `depth` bits. The first bits select a
+/// segment, and these 16 bits (the tag) locate the entry within that segment.
 #[inline]
 const fn tag_at(hash: u64, depth: u32) -> u16 {
     ((hash << depth) >> 48) as u16
@@ -41,7 +45,7 @@ pub(crate) struct Position {
 /// A set of entries with distinct keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
-    /// The only segment, while there is no directory.
+    /// The only segment of a small table. It is empty once the table has grown and uses `leaves`.
     single: Segment,
     leaves: Option<Box<Leaves>>,
     /// Number of entries with a TTL.
@@ -75,7 +79,7 @@ impl Table {
         self.timed as usize
     }
 
-    /// Returns the number of entries of one kind.
+    /// Returns the number of entries that match `filter`.
     pub(crate) fn count(&self, filter: KeyFilter) -> usize {
         match filter {
             KeyFilter::All => self.len(),
@@ -123,7 +127,7 @@ impl Table {
         })
     }
 
-    /// Prefetches the cells that may hold the entry with this hash.
+    /// Prefetches the cells (buckets) in which a lookup of `hash` starts.
     #[inline]
     pub(crate) fn prefetch_cells(&self, hash: u64) {
         if let Some((segment, tag)) = self.segment_of(hash) {
@@ -131,7 +135,8 @@ impl Table {
         }
     }
 
-    /// Prefetches and returns the first entry whose tag matches `hash`, without comparing keys.
+    /// Prefetches and returns the first entry whose stored hash bits match `hash`. Keys are not
+    /// compared, so it may be the entry of another key.
     #[inline]
     pub(crate) fn prefetch_entry(&self, hash: u64) -> Option<&Entry> {
         let (segment, tag) = self.segment_of(hash)?;
@@ -147,7 +152,8 @@ impl Table {
         }
     }
 
-    /// Returns the segment for `hash`, and the hash's tag in that segment.
+    /// Returns the segment that `hash` belongs to, and the 16 hash bits (the tag) that locate an
+    /// entry within that segment.
     #[inline]
     fn segment_of(&self, hash: u64) -> Option<(&Segment, u16)> {
         match &self.leaves {
@@ -188,7 +194,8 @@ impl Table {
         Some(result)
     }
 
-    /// Updates the totals and the index after an entry of `leaf` gained or lost a TTL.
+    /// Updates the table's TTL counts and its bitmap of segments with TTLs, after an entry in
+    /// segment `leaf` gained or lost a TTL.
     fn recount(&mut self, leaf: u32, before: VolatileCounts, after: VolatileCounts) {
         self.expiring =
             (self.expiring + u32::from(after.expiring)).saturating_sub(before.expiring.into());
@@ -220,9 +227,11 @@ impl Table {
         }
     }
 
-    /// Reallocates about `budget` bytes of cell arrays, starting at segment `first`, and adds the
-    /// old arrays to `old_cells`. Returns the next segment, or `None` at the end. Positions stay
-    /// valid.
+    /// Defragments the table by reallocating about `budget` bytes of cell arrays, starting at
+    /// segment `first`. Adds the old arrays to `old_cells` for the caller to free.
+    ///
+    /// Returns the segment at which to resume, or `None` at the end. The [`Position`]s of entries
+    /// stay valid.
     pub(crate) fn relocate_some(
         &mut self,
         first: usize,
@@ -268,8 +277,8 @@ impl Table {
         self.remove_at(position)
     }
 
-    /// Drops about `budget` entries, to free a detached table incrementally. Returns the unused
-    /// budget, which is nonzero only if the table is now empty.
+    /// Removes about `budget` entries and passes them to `free`, in order to free a discarded table
+    /// incrementally. Returns the unused budget, which is nonzero only if the table is now empty.
     pub(crate) fn free_some(
         &mut self,
         budget: usize,

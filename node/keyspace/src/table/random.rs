@@ -1,7 +1,8 @@
 //! Uniform random selection of entries by rejection sampling.
 //!
-//! Every segment is treated as if it were as large as the largest one. A draw that hits a
-//! nonexistent or empty cell is repeated.
+//! Each attempt picks a random segment of the table, and a random cell index up to the size of the
+//! largest segment, so that all cells are equally likely. An attempt that hits a nonexistent or
+//! empty cell is repeated.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,8 @@ impl Table {
 
     /// Returns the position of a random entry, or `None` if the table is empty.
     pub(crate) fn random_position<R: Rng>(&self, rng: &mut R) -> Option<Position> {
-        // About half of the draws usually succeed. Only a nearly emptied table needs many.
+        // Usually, about half of the random cells hold an entry. Only a nearly emptied table can
+        // fail this many times, and then falls back to a linear search.
         const DRAWS: usize = 200;
         if self.is_empty() {
             return None;
@@ -74,18 +76,19 @@ impl Table {
         }
     }
 
-    /// Calls `visit` for `count` distinct random entries, or for all if there are fewer.
+    /// Calls `f` for `count` distinct random entries, or for all if there are fewer.
     pub(crate) fn random_distinct<'t, R: Rng>(
         &'t self,
         count: usize,
         rng: &mut R,
-        mut visit: impl FnMut(&'t Entry),
+        mut f: impl FnMut(&'t Entry),
     ) {
         if count.saturating_mul(3) > self.len() {
-            draw_some(self.iter(), self.len(), count, rng).for_each(visit);
+            draw_some(self.iter(), self.len(), count, rng).for_each(f);
             return;
         }
-        // The sample is a small fraction of the table, so duplicates are rare.
+        // At most a third of the entries are wanted, so drawing at random and skipping duplicates
+        // needs few retries.
         let mut seen = BTreeSet::new();
         while seen.len() < count
             && let Some(position) = self.random_position(rng)
@@ -93,7 +96,7 @@ impl Table {
             if seen.insert(position)
                 && let Some(entry) = self.at(position)
             {
-                visit(entry);
+                f(entry);
             }
         }
     }

@@ -1,15 +1,17 @@
 //! Incremental scanning of a table that may change between steps.
 //!
 //! A scan position is the first 38 bits of a hash. Entries are visited in the order of these bits,
-//! regardless of how the table is segmented. A scan therefore returns every entry that is present
-//! throughout: a split only subdivides ranges that are either already scanned or still to come.
+//! regardless of how the table is divided into segments. Splitting a segment does not move an entry
+//! from one side of the position to the other, so a scan returns every entry that is present
+//! throughout.
 
 use super::{Table, tag_at};
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::key_counts::KeyFilter;
 
-/// Number of bits in a scan position: the maximum directory depth plus the width of a tag.
+/// Number of hash bits in a scan position: up to 22 bits that select a segment, plus the 16 bits
+/// that order the entries within a segment.
 pub(crate) const POSITION_BITS: u32 = 38;
 /// The scan position after the last entry.
 pub(crate) const END: u64 = 1 << POSITION_BITS;
@@ -17,9 +19,9 @@ pub(crate) const END: u64 = 1 << POSITION_BITS;
 const TAG_BITS: u32 = 16;
 
 impl Table {
-    /// Visits a few entries (usually one cache line of cells), starting at `position`. Returns the
-    /// next position, which is [`END`] after the last entry.
-    pub(crate) fn scan<'t>(&'t self, position: u64, visit: &mut dyn FnMut(&'t Entry)) -> u64 {
+    /// Calls `f` for the next few entries, starting at `position`. One call usually covers up to
+    /// eight entries. Returns the next position, which is [`END`] after the last entry.
+    pub(crate) fn scan<'t>(&'t self, position: u64, f: &mut dyn FnMut(&'t Entry)) -> u64 {
         if position >= END {
             return END;
         }
@@ -31,18 +33,19 @@ impl Table {
                 None => return END,
             },
         };
-        position_after(prefix, depth, segment.scan(tag_at(hash, depth), visit))
+        position_after(prefix, depth, segment.scan(tag_at(hash, depth), f))
     }
 
-    /// Like [`Self::scan`], but visits only entries of one kind, about eight per call at most.
+    /// Like [`Self::scan`], but calls `f` only for entries that match `filter`, at most about eight
+    /// per call.
     ///
-    /// For volatile entries, a complete scan takes at most one call per such entry plus one,
-    /// whatever the size of the table.
+    /// If the filter selects entries with TTLs, a complete scan takes at most one call per such
+    /// entry plus one, whatever the size of the table.
     pub(crate) fn scan_filtered<'t>(
         &'t self,
         position: u64,
         filter: KeyFilter,
-        visit: &mut dyn FnMut(&'t Entry),
+        f: &mut dyn FnMut(&'t Entry),
     ) -> u64 {
         if position >= END {
             return END;
@@ -56,29 +59,35 @@ impl Table {
         };
         let position = position.max(u64::from(prefix) << (POSITION_BITS - depth));
         let from = tag_at(hash_at(position), depth);
-        position_after(prefix, depth, segment.scan_filtered(from, filter, visit))
+        position_after(prefix, depth, segment.scan_filtered(from, filter, f))
     }
 
-    /// Like [`Self::scan`], but never visits an entry twice. After segments merge, their tags
-    /// resolve fewer hash bits than `position` has, so entries with the first tag are rehashed and
-    /// compared.
+    /// Like [`Self::scan`], but never returns an entry twice, even if the table shrinks between
+    /// calls.
+    ///
+    /// A scan finds its place by the hash bits that are stored with each entry (the tag). After
+    /// segments merge, the tags hold fewer hash bits than `position`, so entries with the same tag
+    /// may lie on either side of it. This method hashes those keys again and skips the ones before
+    /// `position`.
     pub(crate) fn scan_once<'t>(
         &'t self,
         position: u64,
         hasher: &KeyHasher,
-        visit: &mut dyn FnMut(&'t Entry),
+        f: &mut dyn FnMut(&'t Entry),
     ) -> u64 {
         let first_tag = self.segment_of(hash_at(position)).map(|(_, tag)| tag);
         self.scan(position, &mut |entry| {
             let is_first = Some(entry.tag()) == first_tag;
             if !is_first || position_of(hasher.hash(entry.key())) >= position {
-                visit(entry);
+                f(entry);
             }
         })
     }
 }
 
-/// Returns the position of `tag` in a segment, or the position after the segment for `None`.
+/// Converts a position within a segment (`tag`) to a scan position in the whole table. `None`
+/// yields the position just after the segment. `prefix` and `depth` are the segment's hash prefix
+/// and its length in bits.
 fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
     let start = u64::from(prefix) << (POSITION_BITS - depth);
     match tag {
@@ -87,10 +96,10 @@ fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
     }
 }
 
-/// Converts between a scan position and a client's cursor by reversing the bits.
+/// Converts between a scan position and a client's `SCAN` cursor by reversing the bits.
 ///
-/// In a small table, the low bits of positions are zero. Reversing keeps cursors small, which
-/// matters because some tools (`redis-cli --cluster import`) support only 31 bits.
+/// In a small table, the low bits of positions are zero, so reversing yields small cursors. That
+/// matters because some tools (`redis-cli --cluster import`) support only 31-bit cursors.
 #[inline]
 pub(crate) const fn mirrored(position: u64) -> u64 {
     position.reverse_bits() >> (64 - POSITION_BITS)

@@ -1,9 +1,14 @@
-//! A segment: a small open-addressing table, whose groups of eight cells are one cache line each.
+//! A segment: a small open-addressing hash table, of which a [`Table`](super::Table) has one or
+//! more.
 //!
-//! An entry's home group is its 16-bit tag scaled to the number of groups. This preserves the order
-//! of tags, and lets resizing read only the tagged pointers, not the keys. If the home group is
-//! full, the entry overflows to the next group with a free cell. Removal shifts overflowed entries
-//! back, so there are no tombstones and lookups never degrade.
+//! A *cell* is a bucket, which is empty or holds a pointer to an entry. The top bits of the pointer
+//! are the entry's *tag*, 16 bits of its key's hash. Eight cells form a *group*, which is the size
+//! of a cache line.
+//!
+//! An entry's *home group*, where probing starts, is its tag scaled to the number of groups. This
+//! preserves the order of tags, and lets resizing read only the pointers, not the keys. If the home
+//! group is full, the entry overflows to the next group with a free cell. Removal shifts overflowed
+//! entries back, so there are no tombstones and lookups never degrade.
 
 use shoal_prefetch::prefetch;
 
@@ -11,19 +16,22 @@ use super::volatile::VolatileCounts;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 
-/// Cells per group.
+/// Number of cells (buckets) that are probed together as a group. Eight pointers fill a cache line.
 const GROUP: usize = 8;
-/// The allowed numbers of groups. They match allocator size classes, in steps that waste little.
+/// The sizes that a segment can have, in groups of eight cells. They match the size classes of
+/// common allocators, and are close together so that little memory is unused.
 const SIZES: [usize; 16] = [1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16, 20, 24, 28, 32];
 
 /// The usual maximum number of cells in a segment.
 pub(super) const CELLS_MAX: usize = 32 * GROUP;
 /// The most entries that a segment holds before it has to be split.
 pub(super) const MAX_ENTRIES: usize = limit(CELLS_MAX);
-/// Sibling segments are merged if neither has more entries than this.
+/// Two segments that resulted from one split are merged again if neither has more entries than
+/// this.
 pub(super) const FEW_ENTRIES: usize = MAX_ENTRIES / 6;
 
-/// Returns the maximum number of entries for `cells` cells: 90%, or 100% for a single group.
+/// Returns the maximum number of entries for a segment of `cells` cells. The load factor is 90%, or
+/// 100% for a segment of up to eight cells.
 const fn limit(cells: usize) -> usize {
     if cells <= GROUP {
         cells
@@ -58,7 +66,7 @@ impl Segment {
         self.volatile
     }
 
-    /// Returns the number of entries of one kind.
+    /// Returns the number of entries that match `filter`.
     pub(super) const fn count(&self, filter: KeyFilter) -> usize {
         match filter {
             KeyFilter::All => self.len(),
@@ -98,13 +106,15 @@ impl Segment {
         self.cells.get(start..end).unwrap_or_default()
     }
 
-    /// Returns the group at which probing for `tag` starts.
+    /// Returns the index of the group of eight cells at which probing starts for the hash bits
+    /// `tag`.
     #[inline]
     pub(super) const fn home(&self, tag: u16) -> usize {
         (tag as usize * self.groups()) >> 16
     }
 
-    /// Returns the smallest tag whose home is `group`, or 65536 past the last group.
+    /// Returns the smallest tag (16 bits of a hash) for which probing starts at `group`. This is
+    /// the inverse of [`Self::home`]. Returns 65536 if `group` is the number of groups.
     const fn first_tag(&self, group: usize) -> u32 {
         ((group << 16).div_ceil(self.groups())) as u32
     }
@@ -140,13 +150,14 @@ impl Segment {
         None
     }
 
-    /// Prefetches the home group of `tag`.
+    /// Prefetches the group of eight cells at which probing for `tag` starts.
     #[inline]
     pub(super) fn prefetch_cells(&self, tag: u16) {
         prefetch(self.group(self.home(tag)).as_ptr());
     }
 
-    /// Prefetches and returns the first entry with this tag, without comparing keys.
+    /// Prefetches and returns the first entry whose stored hash bits equal `tag`. Keys are not
+    /// compared, so it may be the entry of another key.
     #[inline]
     pub(super) fn prefetch_entry(&self, tag: u16) -> Option<&Entry> {
         let groups = self.groups();
@@ -187,13 +198,15 @@ impl Segment {
         &self.cells
     }
 
-    /// Inserts an entry, growing if necessary. The key must be new and the tag must be set.
+    /// Inserts an entry, growing the segment if necessary. The key must not be in the segment, and
+    /// the caller must have stored its hash bits with [`Entry::set_tag`].
     pub(super) fn insert(&mut self, entry: Entry) {
         self.insert_towards(entry, 0);
     }
 
-    /// Like [`Self::insert`], but doubles the capacity until it reaches `expected`, because each
-    /// resize moves all entries. Beyond that, grows in the usual small steps.
+    /// Inserts an entry into a segment that is expected to reach `expected` entries. Each resize
+    /// moves all entries, so the capacity doubles until it reaches `expected`. Beyond that, it
+    /// grows in the usual small steps.
     #[inline]
     pub(super) fn insert_towards(&mut self, entry: Entry, expected: usize) {
         if self.len() >= limit(self.cells.len()) {
@@ -205,7 +218,8 @@ impl Segment {
         self.len += 1;
     }
 
-    /// Stores an entry in the first free cell from its home group on. Callers ensure one exists.
+    /// Stores an entry in the first free cell of its probe sequence. The caller must ensure that
+    /// the segment has a free cell.
     fn place(&mut self, entry: Entry) {
         let groups = self.groups();
         let start = self.home(entry.tag()) * GROUP;
@@ -224,9 +238,12 @@ impl Segment {
         }
     }
 
-    /// Like [`Segment::place`], but usually without searching, because a resize fills each group
-    /// from its start. `filled` counts the cells of each group that hold entries whose home it is;
-    /// overflowed entries may occupy further cells.
+    /// Stores an entry during a resize, usually without searching for a free cell.
+    ///
+    /// A resize fills each group of cells from its start, and `filled` counts the entries that this
+    /// method has stored in each group, so the count is the index of the next free cell. If the
+    /// group is full, or an entry from another group has overflowed into that cell, this falls back
+    /// to [`Segment::place`].
     #[inline]
     fn place_next(&mut self, entry: Entry, filled: &mut [u8]) {
         let home = self.home(entry.tag());
@@ -268,8 +285,12 @@ impl Segment {
         Some(entry)
     }
 
-    /// Backward-shift deletion: moves an overflowed entry into the hole, and repeats with the new
-    /// hole until it reaches a group that was not full.
+    /// Repairs the probe sequences after the entry in cell `at` was removed (backward-shift
+    /// deletion).
+    ///
+    /// A lookup stops at the first group with an empty cell, so it would miss entries that
+    /// overflowed past the new hole. This moves such an entry back into the hole, and repeats with
+    /// the resulting hole until it reaches a group that was not full.
     fn close_hole(&mut self, at: usize) {
         let groups = self.groups();
         let mut hole = at;
@@ -306,16 +327,17 @@ impl Segment {
         core::mem::take(&mut self.cells).into_iter().flatten()
     }
 
-    /// Visits the entries of one home group whose tags are at least `from`. Returns the next tag,
-    /// or `None` after the last group.
-    pub(super) fn scan<'s>(&'s self, from: u16, visit: &mut dyn FnMut(&'s Entry)) -> Option<u16> {
+    /// Performs one scan step. Calls `f` for the entries whose tag (16 hash bits) is at least
+    /// `from`, and whose probing starts in the same group of cells as for `from`. Returns the tag
+    /// at which to resume, or `None` after the last group.
+    pub(super) fn scan<'s>(&'s self, from: u16, f: &mut dyn FnMut(&'s Entry)) -> Option<u16> {
         let groups = self.groups();
         let home = self.home(from);
         for step in 0..groups {
             let cells = self.group((home + step) % groups);
             for entry in cells.iter().flatten() {
                 if entry.tag() >= from && self.home(entry.tag()) == home {
-                    visit(entry);
+                    f(entry);
                 }
             }
             if cells.iter().any(Option::is_none) {
@@ -329,13 +351,13 @@ impl Segment {
         }
     }
 
-    /// Like [`Self::scan`], but visits only entries of one kind and covers as many home groups as
-    /// hold about eight of them.
+    /// Like [`Self::scan`], but calls `f` only for entries that match `filter`. The rarer those
+    /// entries are, the more groups of cells one call covers, so that it finds about eight of them.
     pub(super) fn scan_filtered<'s>(
         &'s self,
         from: u16,
         filter: KeyFilter,
-        visit: &mut dyn FnMut(&'s Entry),
+        f: &mut dyn FnMut(&'s Entry),
     ) -> Option<u16> {
         let groups = self.groups();
         let home = self.home(from);
@@ -346,10 +368,11 @@ impl Segment {
             let cells = self.group(group);
             for entry in cells.iter().flatten() {
                 if filter.includes(entry) && tags.contains(&entry.tag().into()) {
-                    visit(entry);
+                    f(entry);
                 }
             }
-            // Entries overflow only past full groups.
+            // Stop at the first group with an empty cell once the requested range is covered.
+            // Entries overflow only out of full groups, so none of the range can lie further on.
             if step + 1 >= span && cells.iter().any(Option::is_none) {
                 break;
             }
@@ -358,13 +381,15 @@ impl Segment {
     }
 }
 
-/// Returns a bit mask of the cells in a group that have `tag`, and whether any cell is empty.
+/// Compares a group of cells with the hash bits `tag`. Returns a bit mask of the cells that match,
+/// and whether any cell is empty.
 ///
 /// The comparison is branchless. The matching cell is unpredictable, and a misprediction would keep
 /// the CPU from overlapping the cache miss with the next command.
 #[inline]
 fn compare(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
-    // Most groups have all eight cells, so the loop can have a constant length.
+    // Most groups have all eight cells. Passing them as an array gives the inlined loop a constant
+    // length.
     match cells.first_chunk::<GROUP>() {
         Some(group) => compare_all(group, tag),
         None => compare_all(cells, tag),
@@ -379,7 +404,8 @@ fn compare_all(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
         matches |= u32::from((pointer >> 48) as u16 == tag) << i;
         empty |= pointer == 0;
     }
-    // An empty cell matches tag zero. Callers then find no entry in that cell.
+    // If `tag` is zero, empty cells match too. That is harmless, because callers check that a
+    // matching cell holds an entry.
     (matches, empty)
 }
 
@@ -396,6 +422,7 @@ fn cells_for(len: usize) -> usize {
         .iter()
         .map(|groups| groups * GROUP)
         .find(|&cells| limit(cells) >= len);
-    // A segment exceeds the usual maximum only at the directory's depth limit.
+    // No standard size is large enough. This happens only if the segment cannot be split, because
+    // the directory has reached its maximum depth.
     fitting.unwrap_or_else(|| (len + len / 4).next_multiple_of(GROUP))
 }

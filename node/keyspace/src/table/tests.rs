@@ -34,7 +34,8 @@ fn scan_all(table: &Table) -> BTreeMap<Vec<u8>, usize> {
     seen
 }
 
-/// Checks that a filtered scan visits each entry of its kind once, and skips the others cheaply.
+/// Checks that a filtered scan returns each matching entry exactly once. A scan for entries with
+/// TTLs must also take at most one step per such entry, plus one.
 fn check_scan_filtered(table: &Table) {
     for filter in [KeyFilter::All, KeyFilter::Expiring, KeyFilter::Timed] {
         let (mut seen, mut position, mut steps) = (Vec::new(), 0, 0);
@@ -57,7 +58,7 @@ fn check_scan_filtered(table: &Table) {
 }
 
 #[test]
-fn filtered_scan_survives_edits_splits_and_merges() {
+fn scan_for_entries_with_ttl_is_complete_after_edits_growth_and_shrinking() {
     let size = if cfg!(miri) { 600 } else { 30_000 };
     for presized in [0, size] {
         let (hasher, mut table) = (KeyHasher::new(11), Table::default());
@@ -82,7 +83,7 @@ fn filtered_scan_survives_edits_splits_and_merges() {
             edit(&mut table, n, &|entry| entry.set_expiry(None));
         }
         check_scan_filtered(&table);
-        // The volatile entries go last, so that they take part in the joins.
+        // Remove the entries with TTLs last, so that they are still present when segments merge.
         let (volatile, plain): (Vec<u64>, Vec<u64>) = (0..size).partition(|n| n % 1000 < 3);
         for (removed, n) in plain.into_iter().chain(volatile).enumerate() {
             assert!(table.remove(hasher.hash(&key(n)), &key(n)).is_some());
@@ -150,7 +151,7 @@ fn table_matches_model_through_growth_and_shrinking() {
 }
 
 #[test]
-fn churn_at_a_constant_size_does_not_lose_entries() {
+fn repeated_insert_and_remove_at_constant_size_loses_no_entries() {
     let (hasher, mut table) = (KeyHasher::new(7), Table::default());
     let mut model = BTreeSet::new();
     let window = if cfg!(miri) { 100 } else { 230 };
@@ -168,7 +169,7 @@ fn churn_at_a_constant_size_does_not_lose_entries() {
 
 /// The `SCAN` guarantee: an entry that is present throughout the scan is returned.
 #[test]
-fn scan_during_resizing_returns_all_stable_entries() {
+fn scan_during_resizing_returns_all_entries_present_throughout() {
     for seed in 0..if cfg!(miri) { 1 } else { 20 } {
         let (hasher, mut rng) = (KeyHasher::new(seed), Pcg64Mcg::seed_from_u64(seed));
         let mut table = Table::default();
@@ -231,7 +232,8 @@ fn random_entry_is_uniformly_distributed() {
         let sum = chi_squared(&table, &mut rng);
         assert!(plausible(&table, sum), "{sum} with {len}");
     }
-    // Empty half of the hash range almost completely, so that segment sizes differ widely.
+    // Remove most of the entries whose hash starts with a 0 bit, so that the segments differ widely
+    // in size.
     for n in (0..6000).filter(|n| n % 60 != 0) {
         let key = key(n);
         let hash = hasher.hash(&key);
@@ -279,41 +281,43 @@ fn free_some_frees_table_in_bounded_steps() {
 }
 
 #[test]
-fn scan_once_resumes_exactly_within_a_tag() {
+fn scan_once_returns_no_entry_before_its_cursor_position() {
     let hasher = KeyHasher::new(3);
     let mut table = Table::default();
     (0..200).for_each(|n| insert(&mut table, &hasher, n));
     let position = |entry: &Entry| position_of(hasher.hash(entry.key()));
     for entry in table.iter() {
-        // Simulates a cursor from before a merge, when tags resolved more bits of the hash.
+        // A cursor that was issued before two segments merged is more precise than the hash bits
+        // that the table now stores. A scan that resumes exactly at the entry's position must
+        // return it, and a scan that resumes one position later must not.
         for start in [position(entry), position(entry) + 1] {
-            let mut met = false;
+            let mut found_entry = false;
             table.scan_once(start, &hasher, &mut |found| {
                 assert!(position(found) >= start);
-                met |= found.key() == entry.key();
+                found_entry |= found.key() == entry.key();
             });
-            assert_eq!(met, start == position(entry));
+            assert_eq!(found_entry, start == position(entry));
         }
     }
 }
 
 #[test]
-fn presized_table_works_with_any_size_hint() {
+fn presized_table_holds_all_entries_even_if_size_hint_is_wrong() {
     let hasher = KeyHasher::new(5);
     let most = if cfg!(miri) { 600 } else { 20_000 };
-    for (expected, come) in [(10, 300), (most, most), (most, 50), (usize::MAX, most)] {
+    for (expected, inserted) in [(10, 300), (most, most), (most, 50), (usize::MAX, most)] {
         let mut table = Table::default();
         table.expect(expected);
         let empty = table.bytes();
         assert!(empty < 1 << 20, "{empty} bytes for a promise of {expected}");
         let mut model = BTreeSet::new();
-        for n in 0..come as u64 {
+        for n in 0..inserted as u64 {
             insert(&mut table, &hasher, n);
             model.insert(n);
         }
         assert_eq!(scan_all(&table).len(), model.len());
         assert!(table.random(&mut Pcg64Mcg::seed_from_u64(1)).is_some());
-        for n in 0..come as u64 {
+        for n in 0..inserted as u64 {
             let key = key(n);
             assert!(table.remove(hasher.hash(&key), &key).is_some());
         }

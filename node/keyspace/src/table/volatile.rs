@@ -8,7 +8,8 @@
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 
-/// Numbers of volatile entries in a segment. Fits in the padding of the segment.
+/// The numbers of entries with TTLs in a segment. The fields are small enough to fit in the padding
+/// of the `Segment` struct.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct VolatileCounts {
     /// Entries with a TTL.
@@ -18,7 +19,7 @@ pub(super) struct VolatileCounts {
 }
 
 impl VolatileCounts {
-    /// Returns the contribution of one entry.
+    /// Returns the counts for a single entry, each of which is 0 or 1.
     #[inline]
     pub(super) fn of(entry: &Entry) -> Self {
         Self {
@@ -32,7 +33,8 @@ impl VolatileCounts {
         self == Self::default()
     }
 
-    // A segment holds about a thousand entries in the largest possible table, so neither wraps.
+    // The 16-bit counts never actually wrap, because a segment holds only about a thousand entries
+    // even in the largest possible table.
     #[inline]
     pub(super) const fn add(&mut self, other: Self) {
         self.expiring = self.expiring.wrapping_add(other.expiring);
@@ -48,23 +50,24 @@ impl VolatileCounts {
 
 const WORD_BITS: usize = u64::BITS as usize;
 
-/// The bits of 64 consecutive directory slots.
+/// The part of the [`VolatileIndex`] bitmaps that covers 64 consecutive directory indexes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Word {
     expiring: u64,
     timed: u64,
 }
 
-/// One bit per directory slot and kind of volatile entry. A bit is set if the slot is the first one
-/// of a segment that holds such an entry.
+/// Two bitmaps that show which segments of a table hold keys with a TTL, and which hold hashes with
+/// field TTLs.
 ///
-/// A word covers several thousand entries, so a linear search takes microseconds even in a table
-/// of a hundred million.
+/// Each bitmap has one bit per index of the table's directory. Several indexes may point to the
+/// same segment, in which case only the first one's bit is used. A 64-bit word covers several
+/// thousand entries, so a linear search takes microseconds even in a table of a hundred million.
 #[derive(Clone, Debug)]
 pub(super) struct VolatileIndex(Box<[Word]>);
 
 impl VolatileIndex {
-    /// Creates an empty index for a directory with `slots` slots.
+    /// Creates empty bitmaps for a table directory of length `slots`.
     pub(super) fn new(slots: usize) -> Self {
         Self(vec![Word::default(); slots.div_ceil(WORD_BITS)].into())
     }
@@ -74,7 +77,8 @@ impl VolatileIndex {
         size_of_val::<[Word]>(&self.0)
     }
 
-    /// Records the counts of the segment that starts at `slot`.
+    /// Sets or clears the bits of the segment whose first directory index is `slot`, depending on
+    /// whether its `counts` of entries with TTLs are nonzero.
     #[inline]
     pub(super) fn set(&mut self, slot: usize, counts: VolatileCounts) {
         if let Some(word) = self.0.get_mut(slot / WORD_BITS) {
@@ -85,7 +89,8 @@ impl VolatileIndex {
         }
     }
 
-    /// Returns the first slot at or after `slot` where a segment with such entries may start.
+    /// Returns the first directory index at or after `slot` whose segment may hold entries that
+    /// match `filter`.
     pub(super) fn next(&self, slot: usize, filter: KeyFilter) -> Option<usize> {
         let first = slot / WORD_BITS;
         let mut mask = u64::MAX << (slot % WORD_BITS);
@@ -104,7 +109,8 @@ impl VolatileIndex {
         None
     }
 
-    /// Returns the index for the directory after it has doubled to `slots` slots.
+    /// Returns the bitmaps for a table directory that has doubled to length `slots`. Doubling moves
+    /// the segment at directory index `n` to index `2 * n`.
     pub(super) fn doubled(&self, slots: usize) -> Self {
         let mut doubled = Self::new(slots);
         for (halves, old) in doubled.0.chunks_mut(2).zip(&self.0) {

@@ -60,16 +60,16 @@ impl Node {
     /// Executes RESP-encoded commands as AOF loading does, and asserts that none fails.
     pub(crate) fn replay(&mut self, commands: &[u8], now: i64) {
         self.from_primary = true;
-        for words in split(commands) {
-            if let [name, db] = &words[..]
+        for tokens in split(commands) {
+            if let [name, db] = &tokens[..]
                 && name == b"SELECT"
             {
                 self.db = str::from_utf8(db).unwrap().parse().unwrap();
                 continue;
             }
-            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            let reply = self.run(&words, now);
-            assert_ne!(reply[0], b'-', "{words:?}: {}", reply.escape_ascii());
+            let tokens: Vec<&[u8]> = tokens.iter().map(Vec::as_slice).collect();
+            let reply = self.run(&tokens, now);
+            assert_ne!(reply[0], b'-', "{tokens:?}: {}", reply.escape_ascii());
         }
     }
 
@@ -85,10 +85,10 @@ pub(crate) fn split(commands: &[u8]) -> Vec<Vec<Vec<u8>>> {
     let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::from(commands));
     let mut all = Vec::new();
     while let Some(frame) = decoder.decode(&mut input).unwrap() {
-        let words = frame.as_items().unwrap().iter();
+        let tokens = frame.as_items().unwrap().iter();
         all.push(
-            words
-                .map(|word| word.as_bytes().unwrap().to_vec())
+            tokens
+                .map(|token| token.as_bytes().unwrap().to_vec())
                 .collect(),
         );
     }

@@ -1,4 +1,4 @@
-//! Random argument generators shared by all command families.
+//! Random argument generators that the tests of all command groups share.
 
 use rand_core::Rng;
 
@@ -46,7 +46,7 @@ pub(crate) fn value<R: Rng>(rng: &mut R) -> Vec<u8> {
 ///
 /// Placeholders: `K` key, `V` value, `I` integer, `F` float, `f` field or member, `N` five-digit
 /// number, `S` seconds, `A` Unix seconds, `M` Unix milliseconds, `P` pattern, `O` offset.
-pub(crate) fn argument<R: Rng>(rng: &mut R, word: &str) -> Vec<u8> {
+pub(crate) fn argument<R: Rng>(rng: &mut R, token: &str) -> Vec<u8> {
     const INTS: &[&str] = &[
         "0",
         "1",
@@ -85,7 +85,7 @@ pub(crate) fn argument<R: Rng>(rng: &mut R, word: &str) -> Vec<u8> {
     let number = |rng: &mut R, from: i64, to: i64| {
         (from + (rng.next_u64() % (to - from) as u64) as i64).to_string()
     };
-    match word {
+    match token {
         "K" => format!("k{}", rng.next_u32() % 12).into(),
         "V" => value(rng),
         "I" => pick(rng, INTS).into(),

@@ -5,7 +5,8 @@ use rand_core::Rng;
 use crate::arguments::pick;
 use crate::compare::{Family, compare};
 
-/// Placeholders: `B` bitmap, `O` bit offset, `R` range bound, `T` bitfield type, `I` integer.
+/// Templates of random commands. Placeholders: `B` bitmap, `O` bit offset, `R` range bound, `T`
+/// bitfield type, `I` integer.
 const TEMPLATES: &[&str] = &[
     "SET K B",
     "SET K B",
@@ -112,7 +113,7 @@ const TEMPLATES: &[&str] = &[
 ];
 
 pub(crate) const FAMILY: Family = Family {
-    word: |rng, word| argument(rng, word),
+    token: |rng, token| argument(rng, token),
     ..Family::new(TEMPLATES)
 };
 
@@ -121,8 +122,9 @@ fn bitmap_replies_match_redis() {
     compare(FAMILY);
 }
 
-/// Expands this family's placeholders.
-fn argument<R: Rng>(rng: &mut R, word: &str) -> Option<Vec<u8>> {
+/// Returns a random argument for a placeholder in the bitmap command templates, or `None` for other
+/// tokens.
+fn argument<R: Rng>(rng: &mut R, token: &str) -> Option<Vec<u8>> {
     const INTS: &[&str] = &[
         "0",
         "1",
@@ -137,7 +139,7 @@ fn argument<R: Rng>(rng: &mut R, word: &str) -> Option<Vec<u8>> {
         "9223372036854775807",
         "4611686018427387904",
     ];
-    Some(match word {
+    Some(match token {
         "K" => format!("k{}", rng.next_u32() % 5).into(),
         "B" => bits(rng),
         "O" => (rng.next_u32() % 160).to_string().into(),

@@ -36,7 +36,8 @@ pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, ver
     let mut rng = Pcg64Mcg::seed_from_u64(seed);
     node.version = version;
     let mut history: Vec<String> = Vec::new();
-    // Differing errors leave the data in sync, so collect them to report more in one run.
+    // If both sides reply with an error but the texts differ, their data is still the same. Collect
+    // these mismatches instead of stopping, so that one run reports all of them.
     let mut other_errors: BTreeMap<[String; 2], String> = BTreeMap::new();
     for _ in 0..commands() {
         let args = random_command(&mut rng, family);
@@ -75,7 +76,8 @@ pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, ver
     assert!(same_reply(&keys, &want, &got), "seed {seed}");
 }
 
-/// Returns a keyspace with low encoding limits, and the encodings of the Redis version under test.
+/// Returns a keyspace that is configured like the Redis server under test: with the encodings of
+/// that version, and with listpack limits low enough for small test values to exceed.
 pub(crate) fn node(family: Family) -> Node {
     let mut config = KeyspaceConfig::standalone(16);
     let options = &mut config.options;

@@ -48,8 +48,8 @@ const VALKEY_9_1: &[&str] = &[
     "SCAN 0 COUNT 1000 NOVALUES",
 ];
 
-/// Commands added in Redis 8.4 and 8.6. Placeholders: `v` one of a few values, `D` the digest of
-/// such a value, `C` condition, `T` expiry option.
+/// Templates of the commands added in Redis 8.4 and 8.6. Placeholders: `v` one of a few values, `D`
+/// the digest of such a value, `C` condition, `T` expiry option.
 const SINCE_REDIS_8_4: &[&str] = &[
     "SET K v",
     "SET K v",
@@ -106,7 +106,7 @@ const SINCE_REDIS_8_4: &[&str] = &[
 
 pub(crate) const OF_VALKEY: Family = Family {
     same: |args, want, got| {
-        let names_only = |word: &&[u8]| matches!(*word, b"NOVALUES" | b"NOSCORES");
+        let names_only = |token: &&[u8]| matches!(*token, b"NOVALUES" | b"NOSCORES");
         let shown = |reply| canonical("SSCAN", reply);
         let is_page = args.iter().any(names_only);
         is_page.then(|| shown(want) == shown(got))
@@ -129,9 +129,9 @@ pub(crate) const OF_REDIS: Family = Family {
         ("E", ODD_TIMES),
     ],
     mangled: true,
-    word: |rng, word| {
+    token: |rng, token| {
         let value = pick(rng, &["a", "12", "", "hello world"]);
-        match word {
+        match token {
             "v" => Some(value.into()),
             "D" if rng.next_u32().is_multiple_of(8) => {
                 Some(format!("{:016X}", xxh3_64(value.as_bytes())).into())

@@ -92,7 +92,8 @@ fn compare_events(family: Family) {
             })
             .collect();
         for events in [&mut want, &mut got] {
-            // Redis 7.0 creates consumers at a different point.
+            // With Redis 7.0, ignore consumer events, because that version creates stream consumers
+            // at a different point.
             events.retain(|(channel, _)| !(old && channel.ends_with("consumer")));
         }
         assert_eq!(want, got, "{} with seed {}", show(&args), seed());
@@ -124,7 +125,8 @@ impl Listener {
         listener
     }
 
-    /// Returns the channel and key of each event before the next message on the `fence` channel.
+    /// Returns the channel and key of each keyspace event, up to the next message on the `fence`
+    /// channel. The test publishes that message after each command to mark the end of its events.
     fn until_fence(&mut self) -> Vec<(String, Vec<u8>)> {
         let mut events = Vec::new();
         loop {

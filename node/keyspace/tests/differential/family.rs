@@ -9,7 +9,8 @@ use crate::arguments::{argument, pick};
 
 /// Default number of commands per run.
 pub(crate) const COMMANDS: usize = 20_000;
-/// An encoding limit low enough for small test values to exceed.
+/// The maximum number of listpack entries on both servers, low enough for small test values to
+/// exceed.
 pub(crate) const LISTPACK_ENTRIES: usize = 8;
 pub(crate) const LISTPACK_VALUE: usize = 20;
 
@@ -20,31 +21,35 @@ pub(crate) type SameReply = fn(&[&[u8]], &[u8], &[u8]) -> Option<bool>;
 /// A group of related commands, with the rules for generating and comparing them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Family {
-    /// Command templates, chosen at random. Tokens that `word` or `argument` recognizes are
-    /// replaced by random arguments; all others are literal.
+    /// Command templates, of which each request uses a random one. Placeholder tokens such as `K`
+    /// are replaced by random arguments, and all other tokens are sent literally.
     pub(crate) templates: &'static [&'static str],
-    /// Placeholders that expand to one of several token sequences.
+    /// Placeholders that expand to several tokens. Each has a list of alternatives, of which one is
+    /// chosen at random.
     pub(crate) phrases: &'static [(&'static str, &'static [&'static str])],
     /// Whether to occasionally remove or insert an argument.
     pub(crate) mangled: bool,
-    /// Expands this family's placeholders, taking precedence over the shared ones.
-    pub(crate) word: fn(&mut Pcg64Mcg, &str) -> Option<Vec<u8>>,
-    /// Compares replies whose bytes differ, taking precedence over the default rules.
+    /// Returns a random argument for a placeholder that is specific to these templates. `None`
+    /// falls back to the shared placeholders in `arguments.rs`.
+    pub(crate) token: fn(&mut Pcg64Mcg, &str) -> Option<Vec<u8>>,
+    /// Decides whether two replies whose bytes differ are equivalent. `None` falls back to the
+    /// default rules in `replies.rs`.
     pub(crate) same: SameReply,
     /// Additional options for the Redis server, by redis.conf name.
     pub(crate) options: &'static [(&'static str, &'static str)],
-    /// Applies the equivalent of `options` to the keyspace.
+    /// Configures Shoal's keyspace to match the Redis server's `options`.
     pub(crate) configure: fn(&mut shoal_keyspace::Options),
 }
 
 impl Family {
-    /// Creates a family that uses only the shared placeholders and comparison rules.
+    /// Creates a command family from templates, with the default placeholders and the default rules
+    /// for comparing replies.
     pub(crate) const fn new(templates: &'static [&'static str]) -> Self {
         Self {
             templates,
             phrases: &[],
             mangled: false,
-            word: |_, _| None,
+            token: |_, _| None,
             same: |_, _, _| None,
             options: &[],
             configure: |_| {},
@@ -53,28 +58,28 @@ impl Family {
 }
 
 pub(crate) fn random_command(rng: &mut Pcg64Mcg, family: Family) -> Vec<Vec<u8>> {
-    let mut words: Vec<&str> = Vec::new();
-    for word in pick(rng, family.templates).split(' ') {
-        match family.phrases.iter().find(|(name, _)| *name == word) {
-            Some((_, phrases)) => words.extend(pick(rng, phrases).split(' ')),
-            None => words.push(word),
+    let mut tokens: Vec<&str> = Vec::new();
+    for token in pick(rng, family.templates).split(' ') {
+        match family.phrases.iter().find(|(name, _)| *name == token) {
+            Some((_, phrases)) => tokens.extend(pick(rng, phrases).split(' ')),
+            None => tokens.push(token),
         }
     }
-    if family.mangled && words.len() > 2 && rng.next_u32().is_multiple_of(16) {
-        let at = 2 + rng.next_u32() as usize % (words.len() - 1);
-        if rng.next_u32().is_multiple_of(2) && at < words.len() {
-            words.remove(at);
+    if family.mangled && tokens.len() > 2 && rng.next_u32().is_multiple_of(16) {
+        let at = 2 + rng.next_u32() as usize % (tokens.len() - 1);
+        if rng.next_u32().is_multiple_of(2) && at < tokens.len() {
+            tokens.remove(at);
         } else {
-            words.insert(at, words[rng.next_u32() as usize % words.len()]);
+            tokens.insert(at, tokens[rng.next_u32() as usize % tokens.len()]);
         }
     }
-    let fill = |word| (family.word)(rng, word).unwrap_or_else(|| argument(rng, word));
-    words.into_iter().map(fill).collect()
+    let fill = |token| (family.token)(rng, token).unwrap_or_else(|| argument(rng, token));
+    tokens.into_iter().map(fill).collect()
 }
 
 pub(crate) fn show(args: &[&[u8]]) -> String {
-    let word = |arg: &&[u8]| arg[..arg.len().min(60)].escape_ascii().to_string();
-    args.iter().map(word).collect::<Vec<_>>().join(" ")
+    let token = |arg: &&[u8]| arg[..arg.len().min(60)].escape_ascii().to_string();
+    args.iter().map(token).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the number of commands to send.

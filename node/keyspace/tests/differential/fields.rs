@@ -3,7 +3,8 @@
 use crate::family::Family;
 use crate::replies::{canonical, near, random_choices};
 
-/// Boundary expiry times, none of which is reached while a test runs.
+/// Edge-case expiry times: zero, negative and huge values. None of them elapses while a test runs,
+/// so the results do not depend on timing.
 pub(crate) const ODD_TIMES: &[&str] = &[
     "0",
     "-1",

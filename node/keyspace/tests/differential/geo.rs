@@ -9,8 +9,8 @@ use crate::compare::{Family, compare};
 use crate::replies::frame;
 use crate::zsets;
 
-/// Placeholders: `o` longitude, `a` latitude, `m` member, `d` distance, `u` unit, `n` count, `s`
-/// score.
+/// Templates of random commands. Placeholders: `o` longitude, `a` latitude, `m` member, `d`
+/// distance, `u` unit, `n` count, `s` score.
 const TEMPLATES: &[&str] = &[
     "GEOADD K o a m",
     "GEOADD K o a m",
@@ -130,7 +130,7 @@ const SCORES: &[&str] = &[
     "-inf",
 ];
 
-fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
+fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
     let number = rng.next_u32();
     // Cluster most coordinates near the origin, so that searches find members.
     let coordinate = |reach: f64| {
@@ -138,7 +138,7 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
         let near = [1.0, 0.1, 0.01, 1e-4][(number % 4) as usize];
         format!("{}", unit * reach * near).into_bytes()
     };
-    Some(match word {
+    Some(match token {
         "o" if number.is_multiple_of(3) => pick(rng, LONGITUDES).into(),
         "o" => coordinate(180.0),
         "a" if number.is_multiple_of(3) => pick(rng, LATITUDES).into(),
@@ -154,7 +154,7 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
 }
 
 pub(crate) const FAMILY: Family = Family {
-    word,
+    token,
     same,
     ..Family::new(TEMPLATES)
 };
@@ -165,7 +165,8 @@ fn geo_replies_match_redis() {
 }
 
 /// Compares search results without their order, because equidistant members may be returned in any
-/// order. With COUNT, any of those may be omitted, so only the lengths are compared.
+/// order. With COUNT, each server may keep different equidistant members, so only the lengths are
+/// compared.
 fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     if !args[0].starts_with(b"GEOSEARCH") && !args[0].starts_with(b"GEORADIUS") {
         return zsets::same(args, want, got);

@@ -8,7 +8,8 @@ use crate::arguments::pick;
 use crate::compare::{Family, compare};
 use crate::server::Redis;
 
-/// Placeholders: `E` element, `H` possibly corrupt HyperLogLog string, `N` single byte.
+/// Templates of random commands. Placeholders: `E` element, `H` possibly corrupt HyperLogLog
+/// string, `N` single byte.
 const TEMPLATES: &[&str] = &[
     "PFADD K E",
     "PFADD K E",
@@ -67,13 +68,14 @@ fn hyperloglog_replies_with_low_sparse_limit_match_redis() {
 }
 
 pub(crate) const FAMILY: Family = Family {
-    word: |rng, word| argument(rng, word),
+    token: |rng, token| argument(rng, token),
     ..Family::new(TEMPLATES)
 };
 
-/// Expands this family's placeholders.
-fn argument<R: Rng>(rng: &mut R, word: &str) -> Option<Vec<u8>> {
-    Some(match word {
+/// Returns a random argument for a placeholder in the HyperLogLog command templates, or `None` for
+/// other tokens.
+fn argument<R: Rng>(rng: &mut R, token: &str) -> Option<Vec<u8>> {
+    Some(match token {
         "K" => format!("k{}", rng.next_u32() % 5).into(),
         "E" => element(rng),
         "H" => text(rng),
@@ -93,9 +95,9 @@ fn element<R: Rng>(rng: &mut R) -> Vec<u8> {
 /// The header of a sparse HyperLogLog with a stale cached cardinality.
 const HEADER: &[u8] = b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80";
 
-/// Whether the server rejects runs past the last register. Versions affected by CVE-2025-32023
-/// accept some and write out of bounds.
-static REFUSES_EXCESS: LazyLock<bool> = LazyLock::new(|| {
+/// Whether the Redis server rejects a sparse HyperLogLog whose runs extend past the last register.
+/// Versions affected by CVE-2025-32023 accept some of them and write out of bounds.
+static REJECTS_EXCESS_RUNS: LazyLock<bool> = LazyLock::new(|| {
     let Some(mut redis) = Redis::start(&[]) else {
         return true;
     };
@@ -124,11 +126,12 @@ fn text<R: Rng>(rng: &mut R) -> Vec<u8> {
     }
     match rng.next_u32() % 10 {
         0 => text.truncate(rng.next_u32() as usize % 40),
-        1 if *REFUSES_EXCESS => text.push(rng.next_u32() as u8),
+        1 if *REJECTS_EXCESS_RUNS => text.push(rng.next_u32() as u8),
         2 => text[4] = 0,
         _ => {}
     }
-    // Redis writes past the end of a value that ends with a truncated XZERO opcode.
+    // Do not end with the first byte of a two-byte run (Redis' XZERO opcode), because Redis would
+    // write past the end of such a value.
     while text.last().is_some_and(|byte| byte >> 6 == 1) {
         text.pop();
     }

@@ -30,14 +30,14 @@ const TEMPLATES: &[&str] = &[
 #[test]
 fn lcs_replies_match_redis() {
     compare(Family {
-        word,
+        token,
         ..Family::new(TEMPLATES)
     });
 }
 
-/// Expands `T` to a string over a small alphabet.
-fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
-    (word == "T").then(|| {
+/// Expands the placeholder `T` to a random string over a small alphabet.
+fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
+    (token == "T").then(|| {
         let letters = 2 + rng.next_u32() % 4;
         let letter = |_| b'a' + (rng.next_u32() % letters) as u8;
         (0..40).map(letter).collect()

@@ -7,7 +7,8 @@ use rand_pcg::Pcg64Mcg;
 use crate::arguments::{pick, value};
 use crate::compare::{Family, compare};
 
-/// Placeholders: `L` list, `E` element, `i` index, `C` count, `R` rank.
+/// Templates of random commands. Placeholders: `L` list, `E` element, `i` index, `C` count, `R`
+/// rank.
 const TEMPLATES: &[&str] = &[
     "LPUSH L E",
     "RPUSH L E",
@@ -133,25 +134,26 @@ fn list_replies_with_node_size_limit_match_redis() {
 
 pub(crate) const fn family() -> Family {
     Family {
-        word,
+        token,
         same: timed_out,
         ..Family::new(TEMPLATES)
     }
 }
 
-/// Accepts different nulls from blocking moves: Redis times out and returns a null array, whereas
-/// the harness forbids blocking and gets a null bulk string.
+/// Accepts different null replies from `BLMOVE` and `BRPOPLPUSH`. Redis blocks, times out and
+/// returns a null array. The test harness does not let Shoal block, so it returns a null bulk
+/// string.
 fn timed_out(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     let moves = args[0] == b"BLMOVE" || args[0] == b"BRPOPLPUSH";
     moves.then(|| want == b"*-1\r\n" && got == b"$-1\r\n")
 }
 
-fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
+fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
     let mut number = |from: i64, to: i64| {
         let offset = rng.next_u64() % (to - from) as u64;
         (from + offset as i64).to_string().into_bytes()
     };
-    match word {
+    match token {
         "L" => Some([b"l", &number(0, 4)[..]].concat()),
         "i" => Some(number(-50, 50)),
         "C" => Some(number(0, 20)),

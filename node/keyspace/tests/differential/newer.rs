@@ -7,7 +7,7 @@ use crate::compare::{Family, compare_with, node};
 use crate::server::{REDIS_8, Redis, VALKEY_9, newer_program};
 use crate::{conditions, fields, streams};
 
-/// Commands supported by Redis 8.2, using the placeholders of the stream family.
+/// Templates of commands that Redis 8.2 supports. The placeholders are defined in `streams.rs`.
 const OF_REDIS: &[&str] = &[
     "XADD k a-* f V",
     "XADD k a-* f V",
@@ -92,7 +92,8 @@ fn group_entries_read_and_lag_match_redis_8() {
     compare_newer(REDIS_8, family);
 }
 
-/// The lag is not compared: Valkey counts trimmed entries in it until the group's next read.
+/// Compares only `entries-read`, not `lag`, because Valkey includes trimmed entries in the lag
+/// until the group's next read.
 #[test]
 fn group_entries_read_matches_valkey_9() {
     fn without_lag(reply: &[u8]) -> Vec<&[u8]> {

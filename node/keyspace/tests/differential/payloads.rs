@@ -45,11 +45,11 @@ pub(crate) fn commands(rng: &mut Pcg64Mcg, round: usize, key: &str) -> Vec<Vec<V
 /// Returns commands that create a stream with deleted entries, groups and pending entries.
 fn stream(rng: &mut Pcg64Mcg, key: &str, len: usize) -> Vec<Vec<Vec<u8>>> {
     let mut commands = Vec::new();
-    let mut command = |words: String| {
+    let mut command = |tokens: String| {
         commands.push(
-            words
+            tokens
                 .split(' ')
-                .map(|word| word.as_bytes().to_vec())
+                .map(|token| token.as_bytes().to_vec())
                 .collect(),
         );
     };
@@ -165,7 +165,7 @@ fn dump_payloads_round_trip_with_redis() {
     };
     let node = node(FAMILY);
     let mut sides = Sides { redis, node };
-    // Each round runs about 30 commands.
+    // The variable is a number of commands, and each round runs about 30 of them.
     let rounds = from_environment("SHOAL_DIFFERENTIAL").unwrap_or(COMMANDS) / 30;
     let seed = from_environment("SHOAL_SEED").unwrap_or(3);
     let mut rng = Pcg64Mcg::seed_from_u64(seed as u64);

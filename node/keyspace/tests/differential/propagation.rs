@@ -1,6 +1,7 @@
 //! Compares the propagation of random stream commands with the AOF that Redis writes.
 //!
-//! Other families are propagated verbatim, apart from a few exceptions that have their own tests.
+//! Commands of other data types are propagated verbatim, apart from a few exceptions that have
+//! their own tests.
 
 use bytes::BytesMut;
 use rand_core::SeedableRng;
@@ -53,7 +54,8 @@ fn stream_propagation_matches_redis_aof() {
     assert!(got.len() > commands() / 10, "only {}", got.len());
 }
 
-/// Returns a random command, avoiding those affected by Redis 7.0's consumer creation if `old`.
+/// Returns a random command. If `old` is set, the server is Redis 7.0, which creates consumers at a
+/// different point. Commands whose propagation depends on that are then skipped.
 fn comparable_command(rng: &mut Pcg64Mcg, family: Family, old: bool) -> Command {
     const OF_CONSUMERS: [&[u8]; 3] = [b"NOACK", b"CREATECONSUMER", b"DELCONSUMER"];
     let differs = |arg: &Vec<u8>| old && OF_CONSUMERS.contains(&arg.as_slice());
@@ -74,7 +76,8 @@ fn propagated(node: &Node, args: &[&[u8]]) -> Vec<Command> {
         Propagation::Verbatim => vec![args.iter().map(|arg| arg.to_vec()).collect()],
         Propagation::Instead(commands) => commands.clone(),
     };
-    // Redis 7.0 and 7.2 propagate the position of a group only for reads with NOACK.
+    // Redis 7.0 and 7.2 propagate `XGROUP SETID` only for `XREADGROUP` with `NOACK`. For other
+    // reads, leave Shoal's `XGROUP` commands out of the comparison.
     let claims = args[0] == b"XREADGROUP" && !args.contains(&&b"NOACK"[..]);
     let commands = commands
         .into_iter()
@@ -102,11 +105,12 @@ fn commands_of(file: &[u8]) -> Vec<Command> {
 /// Returns whether `command` is XGROUP CREATECONSUMER. These are not compared, because Redis omits
 /// some, which lets its replicas diverge, whereas Shoal propagates all.
 fn makes_consumer(command: &Command) -> bool {
-    let word = command.get(1);
-    word.is_some_and(|word| word.eq_ignore_ascii_case(b"CREATECONSUMER"))
+    let token = command.get(1);
+    token.is_some_and(|token| token.eq_ignore_ascii_case(b"CREATECONSUMER"))
 }
 
-/// Masks the time of the call, and the `entries-read` of a group, which Redis 7 miscounts.
+/// Blanks out the arguments that may differ between the servers: a `TIME` that is the current time,
+/// and the `ENTRIESREAD` of a group, which Redis 7 miscounts.
 fn normalized(mut command: Command) -> Command {
     if let [_, subcommand, .., option, count] = &mut command[..]
         && subcommand == b"SETID"

@@ -70,7 +70,8 @@ pub(crate) fn canonical(name: &str, reply: &[u8]) -> String {
     }
 }
 
-/// Returns whether two times, or two arrays of times, differ by at most 2000 each.
+/// Returns whether two replies with a time, or with an array of times, differ by at most 2000
+/// (seconds or milliseconds) in each value.
 pub(crate) fn near(a: &[u8], b: &[u8]) -> bool {
     let same = |a: &Frame, b: &Frame| match (a.as_integer(), b.as_integer()) {
         (Some(a), Some(b)) if a > 0 && b > 0 => a.abs_diff(b) <= 2000,

@@ -101,7 +101,7 @@ const TEMPLATES: &[&str] = &[
 ];
 
 pub(crate) const FAMILY: Family = Family {
-    word,
+    token,
     same,
     ..Family::new(TEMPLATES)
 };
@@ -111,8 +111,9 @@ fn set_replies_match_redis() {
     compare(FAMILY);
 }
 
-/// Expands `i` to an integer of any width, `t` to a string, and `m` to either.
-fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
+/// Expands the template placeholders: `i` to an integer of any width, `t` to a string, and `m` to
+/// either.
+fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
     const EDGES: &[i64] = &[
         i16::MIN as i64,
         i16::MAX as i64,
@@ -127,7 +128,7 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
         1 => rng.next_u64() as i64,
         _ => (n % 24) as i64 - 4,
     };
-    match (word, kind) {
+    match (token, kind) {
         ("i", _) | ("m", 0..4) => Some(number.to_string().into()),
         ("m", 4) => Some(vec![b'a' + (n % 3) as u8; 18 + n % 5]),
         ("m" | "t", _) => Some(format!("m{}", n % 20).into()),
@@ -146,8 +147,9 @@ fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     }
 }
 
-/// SPOP removes different members on each side, so each set is used once. A set holds only integers
-/// or only strings, so that its encoding does not depend on which members remain.
+/// SPOP removes different random members in Redis and in Shoal, so each round uses a new set. A set
+/// holds only integers or only strings, so that its encoding does not depend on which members
+/// remain.
 #[test]
 fn spop_count_and_remaining_encoding_match_redis() {
     let Some(mut redis) = Redis::start(&[]) else {
@@ -157,7 +159,7 @@ fn spop_count_and_remaining_encoding_match_redis() {
     for round in 0..600 {
         let key = format!("pop{round}");
         let members: BTreeSet<Vec<u8>> = (0..=round % 40)
-            .filter_map(|_| word(&mut rng, if round % 2 == 0 { "i" } else { "t" }))
+            .filter_map(|_| token(&mut rng, if round % 2 == 0 { "i" } else { "t" }))
             .collect();
         let count = (rng.next_u32() as usize % (members.len() + 2)).to_string();
         let sadd: Vec<&[u8]> = [&b"SADD"[..], key.as_bytes()]

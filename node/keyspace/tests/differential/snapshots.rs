@@ -57,8 +57,9 @@ fn command_snapshot_replayed_on_redis_yields_same_data() {
     let want = redis.call(&[b"DEBUG", b"DIGEST"]);
     let got = format!("+{}\r\n", hex(node.keyspace.digest()));
     assert_eq!(String::from_utf8_lossy(&want), got);
-    // The command format cannot represent pending entries that were deleted, so compare Redis with
-    // a keyspace that replayed the same commands.
+    // Commands cannot recreate a pending entry whose stream entry was deleted, so the replay loses
+    // those. Therefore compare Redis with a keyspace that replayed the same commands, not with the
+    // original.
     let mut replayed = node_for(FAMILY);
     replayed.replay(&commands, unix_millis());
     assert_eq!(replayed.keyspace.digest(), node.keyspace.digest());
@@ -67,14 +68,14 @@ fn command_snapshot_replayed_on_redis_yields_same_data() {
         let (db, key) = (replayed.db.to_string(), format!("key{round}"));
         redis.call(&[b"SELECT", db.as_bytes()]);
         for query in ["TYPE", "PEXPIRETIME", "XPENDING"] {
-            let words = format!("{query} {key}");
-            let mut words: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
+            let tokens = format!("{query} {key}");
+            let mut tokens: Vec<&[u8]> = tokens.split(' ').map(str::as_bytes).collect();
             if query == "XPENDING" {
-                words.push(b"g");
+                tokens.push(b"g");
             }
-            let (want, got) = (redis.call(&words), replayed.run(&words, unix_millis()));
+            let (want, got) = (redis.call(&tokens), replayed.run(&tokens, unix_millis()));
             let shown = |reply: &[u8]| reply.escape_ascii().to_string();
-            assert_eq!(shown(&want), shown(&got), "{words:?}");
+            assert_eq!(shown(&want), shown(&got), "{tokens:?}");
         }
     }
 }

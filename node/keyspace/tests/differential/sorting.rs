@@ -7,8 +7,8 @@ use crate::arguments::pick;
 use crate::compare::{Family, compare};
 use crate::replies::canonical;
 
-/// Placeholders: `L` list, `S` set, `Z` sorted set, `w_W` and `h_W` keys for BY and GET, `E`
-/// element, `c` LIMIT argument.
+/// Templates of random commands. Placeholders: `L` list, `S` set, `Z` sorted set, `w_W` and `h_W`
+/// keys for BY and GET, `E` element, `c` LIMIT argument.
 const TEMPLATES: &[&str] = &[
     "RPUSH L E E E",
     "RPUSH L n n n n",
@@ -98,7 +98,7 @@ const TEMPLATES: &[&str] = &[
 #[test]
 fn sort_replies_match_redis() {
     compare(Family {
-        word,
+        token,
         same: same_unsorted_set,
         ..Family::new(TEMPLATES)
     });
@@ -110,14 +110,14 @@ fn same_unsorted_set(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     unsorted.then(|| canonical("SMEMBERS", want) == canonical("SMEMBERS", got))
 }
 
-fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
+fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
     const ELEMENTS: &[&str] = &[
         "", "a", "b", "abc", "B", "1", "2", "10", "-3", "1.5", "1e3", "0x10", " 7", "7 ", "inf",
         "-inf", "nan", "+4", "007",
     ];
     let mut number =
         |from: i64, to: i64| (from + (rng.next_u64() % (to - from) as u64) as i64).to_string();
-    match word {
+    match token {
         "L" => Some(format!("l{}", number(0, 3)).into()),
         "S" => Some(format!("s{}", number(0, 2)).into()),
         "Z" => Some(format!("z{}", number(0, 2)).into()),

@@ -12,8 +12,8 @@ use crate::compare::{Family, compare};
 use crate::replies::frame;
 use crate::server::is_of_7_0;
 
-/// Placeholders: `k` key, `j` ID, `r` range bound, `g` group, `c` consumer, `n` small number, `t`
-/// min-idle-time, `f` field.
+/// Templates of random commands. Placeholders: `k` key, `j` ID, `r` range bound, `g` group, `c`
+/// consumer, `n` small number, `t` min-idle-time, `f` field.
 const TEMPLATES: &[&str] = &[
     "XADD k a-* f V",
     "XADD k a-* f V",
@@ -214,7 +214,7 @@ fn stream_replies_match_redis() {
 pub(crate) fn family() -> Family {
     let since: &[&str] = if is_of_7_0() { &[] } else { SINCE_7_2 };
     Family {
-        word,
+        token,
         same: if is_of_7_0() { same_as_7_0 } else { same },
         options: &[
             ("stream-node-max-entries", "5"),
@@ -228,7 +228,7 @@ pub(crate) fn family() -> Family {
     }
 }
 
-fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
+fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
     const ODD: &[&str] = &[
         "",
         "-",
@@ -256,7 +256,7 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
         _ => format!("{ms}-{seq}"),
     };
     Some(
-        match word {
+        match token {
             "k" if n.is_multiple_of(60) => "string".to_owned(),
             "k" => format!("s{}", n % 4),
             "j" => id(),
@@ -272,7 +272,9 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
             "g" => format!("g{}", n % 3),
             "c" => pick(rng, &["anna", "ben", "c", "", "c\u{0}d"]).to_owned(),
             "n" => (n % 12).to_string(),
-            // The large value exceeds any real idle time, but not one set by the IDLE templates.
+            // A min-idle-time of 10^9 ms is never reached by waiting, so results do not depend on
+            // timing. Only entries whose idle time a template has set with `IDLE` or `TIME` reach
+            // it.
             "t" => pick(rng, &["0", "0", "1000000000", "-5"]).to_owned(),
             _ => return None,
         }
@@ -317,7 +319,8 @@ fn same_as_7_0(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     })
 }
 
-/// Formats a frame with its nondeterministic values masked. `name` is its field or command name.
+/// Formats a reply for comparison, with placeholders for the values that may differ between
+/// servers. `name` is the name of the field that holds `frame`, or else the command name.
 fn show(frame: &Frame, name: &str, old: bool) -> String {
     const TIME: i64 = 1_000_000_000_000;
     let pair = |(name, value): (&Frame, &Frame)| {
@@ -326,11 +329,13 @@ fn show(frame: &Frame, name: &str, old: bool) -> String {
     };
     match (name, frame.as_integer(), frame.as_items()) {
         ("radix-tree-nodes", ..) => "_".to_owned(),
-        // Redis 7 miscounts these. `newer.rs` compares them with Redis 8 and Valkey 9.
+        // Redis 7 miscounts these fields, so ignore them here. `newer.rs` compares them with Redis
+        // 8 and Valkey 9.
         ("entries-read" | "lag", ..) => "_".to_owned(),
         ("consumers", ..) if old => "_".to_owned(),
         (_, Some(time), _) if time > TIME => "time".to_owned(),
-        // Keep only the magnitude, which decides whether XCLAIM's min-idle-time is met.
+        // Exact idle times depend on timing. Compare only multiples of 10^9 ms, which is the large
+        // min-idle-time that the templates use.
         ("idle" | "inactive", Some(time), _) if time >= 0 => (time / 1_000_000_000).to_string(),
         ("XPENDING", _, Some([id, consumer, idle, count])) if idle.as_integer().is_some() => {
             format!("{id:?} {consumer:?} {} {count:?}", show(idle, "idle", old))

@@ -11,8 +11,8 @@ use crate::compare::{Family, compare};
 use crate::replies::frame;
 use crate::server::is_of_7_0;
 
-/// Placeholders: `s` score, `m` member, `r` score bound, `x` lexicographic bound, `w` weight, `n`
-/// count, `L` key whose members all have the same score.
+/// Templates of random commands. Placeholders: `s` score, `m` member, `r` score bound, `x`
+/// lexicographic bound, `w` weight, `n` count, `L` key whose members all have the same score.
 const TEMPLATES: &[&str] = &[
     "ZADD K s m",
     "ZADD K s m",
@@ -217,9 +217,9 @@ const TEXT_LIMITS: &[&str] = &[
 
 const WEIGHTS: &[&str] = &["1", "2", "-1", "0", "0.5", "inf", "-inf", "1e3", "x"];
 
-fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
+fn token(rng: &mut Pcg64Mcg, token: &str) -> Option<Vec<u8>> {
     let number = rng.next_u32();
-    Some(match word {
+    Some(match token {
         "s" if number.is_multiple_of(3) => (number / 3 % 20).to_string().into(),
         "s" => pick(rng, SCORES).into(),
         "m" => match number % 24 {
@@ -239,7 +239,7 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
 }
 
 pub(crate) const FAMILY: Family = Family {
-    word,
+    token,
     same,
     ..Family::new(TEMPLATES)
 };
@@ -272,11 +272,12 @@ fn same_length(want: &[u8], got: &[u8]) -> bool {
     len(got).is_some() && len(want) == len(got)
 }
 
-/// Members with the bit patterns of their scores, and the raw listpack.
+/// The contents of a sorted set: each member with the bits of its `f64` score, and the raw listpack
+/// if it is to be compared too.
 type Content = (Vec<(Vec<u8>, u64)>, Vec<u8>);
 
 /// Decodes the DUMP payload of a sorted set, or returns `None` for another type. The raw listpack
-/// is included only for Redis 7.0, which formats the stored scores identically.
+/// is included only if the server is Redis 7.0, which stores scores with the same text as Shoal.
 fn value(payload: &Frame) -> Option<Content> {
     let list = match dump::read(payload.as_bytes()?, &Limits::default()).unwrap() {
         Value::ZsetListpack(list) => list,

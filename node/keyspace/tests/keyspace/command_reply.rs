@@ -17,12 +17,12 @@ fn captured() -> Vec<Value> {
 
 /// Returns Shoal's encoded reply to a COMMAND request.
 #[expect(deprecated, reason = "covers `reply::command` too")]
-fn command_reply(words: &[&str], version: Version) -> Vec<u8> {
+fn command_reply(tokens: &[&str], version: Version) -> Vec<u8> {
     use shoal_keyspace::command::CommandCommand;
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let which = match words
+    let tokens: Vec<&[u8]> = tokens.iter().map(|token| token.as_bytes()).collect();
+    let which = match tokens
         .get(1)
-        .map(|word| word.to_ascii_lowercase())
+        .map(|token| token.to_ascii_lowercase())
         .unwrap_or_default()
         .as_slice()
     {
@@ -39,15 +39,15 @@ fn command_reply(words: &[&str], version: Version) -> Vec<u8> {
     let mut out = Vec::new();
     reply::command(
         which,
-        Args::from_slices(&words),
+        Args::from_slices(&tokens),
         &mut ReplyWriter::new(&mut out, version),
     );
     out
 }
 
-fn text(words: &str) -> String {
-    let words: Vec<&str> = words.split(' ').collect();
-    String::from_utf8(command_reply(&words, Version::Resp2))
+fn text(tokens: &str) -> String {
+    let tokens: Vec<&str> = tokens.split(' ').collect();
+    String::from_utf8(command_reply(&tokens, Version::Resp2))
         .unwrap()
         .replace("\r\n", " ")
         .trim_end()
@@ -80,12 +80,12 @@ impl Encoder {
             .extend(format!(":{}\r\n", value.as_i64().unwrap()).bytes());
     }
 
-    fn words(&mut self, value: &Value) {
-        let words = value.as_array().unwrap();
-        self.head('~', words.len());
-        for word in words {
+    fn tokens(&mut self, value: &Value) {
+        let tokens = value.as_array().unwrap();
+        self.head('~', tokens.len());
+        for token in tokens {
             self.out
-                .extend(format!("+{}\r\n", word.as_str().unwrap()).bytes());
+                .extend(format!("+{}\r\n", token.as_str().unwrap()).bytes());
         }
     }
 
@@ -93,11 +93,11 @@ impl Encoder {
         self.head('*', 10);
         self.bulk(command["name"].as_str().unwrap());
         self.integer(&command["arity"]);
-        self.words(&command["flags"]);
+        self.tokens(&command["flags"]);
         for range in ["first_key", "last_key", "step"] {
             self.integer(&command[range]);
         }
-        self.words(&command["acl_categories"]);
+        self.tokens(&command["acl_categories"]);
         let tips = command["tips"].as_array().unwrap();
         self.head('~', tips.len());
         tips.iter().for_each(|tip| self.bulk(tip.as_str().unwrap()));
@@ -118,7 +118,7 @@ impl Encoder {
             self.bulk(notes.as_str().unwrap());
         }
         self.bulk("flags");
-        self.words(&rule["flags"]);
+        self.tokens(&rule["flags"]);
         for search in ["begin_search", "find_keys"] {
             let kind = rule[search]["type"].as_str().unwrap();
             let fields: &[&str] = match kind {
@@ -153,7 +153,8 @@ fn command_info_matches_redis_for_every_command() {
         let Some(spec) = find_by_full_name(name.as_bytes()) else {
             continue;
         };
-        // These have subcommands that Redis 7.2 lacks, so compare the captured ones individually.
+        // Shoal has subcommands of these commands that Redis 7.2 lacks, so the whole replies
+        // differ. Compare each subcommand that Redis 7.2 has instead.
         match name {
             "client" | "cluster" | "script" => command["subcommands"]
                 .as_array()
@@ -177,7 +178,8 @@ fn assert_info_matches(command: &Value) {
     let name = command["name"].as_str().unwrap();
     let mut command = command.clone();
     let flags = command["flags"].as_array_mut().unwrap();
-    // Flags that Valkey 9.1 has changed since the capture.
+    // Shoal follows Valkey 9.1 for these flags, so adjust the reply that was captured from Redis
+    // 7.2.
     match name {
         "client|reply" => flags.push("no_multi".into()),
         "waitaof" => flags.retain(|flag| flag != "noscript"),
@@ -392,8 +394,8 @@ fn every_command_has_summary_and_version() {
 }
 
 /// Returns the error reply for a request that fails command lookup or the arity check.
-fn error_reply(words: &[&[u8]]) -> String {
-    let error = resolve(Args::from_slices(words)).expect_err("it can be executed");
+fn error_reply(tokens: &[&[u8]]) -> String {
+    let error = resolve(Args::from_slices(tokens)).expect_err("it can be executed");
     let mut out = Vec::new();
     error.write(&mut ReplyWriter::new(&mut out, Version::Resp2));
     out.escape_ascii().to_string()
@@ -402,8 +404,14 @@ fn error_reply(words: &[&[u8]]) -> String {
 #[test]
 fn unknown_command_and_arity_errors_match_redis() {
     let unknown = |rest: &str| format!("-ERR unknown command {rest}\\r\\n");
-    let of =
-        |words: &[&str]| error_reply(&words.iter().map(|word| word.as_bytes()).collect::<Vec<_>>());
+    let of = |tokens: &[&str]| {
+        error_reply(
+            &tokens
+                .iter()
+                .map(|token| token.as_bytes())
+                .collect::<Vec<_>>(),
+        )
+    };
     assert_eq!(
         of(&["foo", "bar", "baz"]),
         unknown("\\'foo\\', with args beginning with: \\'bar\\' \\'baz\\' ")
@@ -430,7 +438,7 @@ fn unknown_command_and_arity_errors_match_redis() {
         error_reply(&[b"get\r\nx", b"a"]),
         unknown("\\'get  x\\', with args beginning with: \\'a\\' ")
     );
-    for (words, name) in [
+    for (tokens, name) in [
         (&["get"][..], "get"),
         (&["GET", "a", "b"], "get"),
         (&["config"], "config"),
@@ -442,7 +450,7 @@ fn unknown_command_and_arity_errors_match_redis() {
         (&["command", "count", "x"], "command|count"),
     ] {
         let expected = format!("-ERR wrong number of arguments for \\'{name}\\' command\\r\\n");
-        assert_eq!(of(words), expected);
+        assert_eq!(of(tokens), expected);
     }
     let expected = "-ERR unknown subcommand \\'NOSUCH\\'. Try CLUSTER HELP.\\r\\n";
     assert_eq!(of(&["cluster", "NOSUCH"]), expected);

@@ -124,9 +124,10 @@ fn eviction_without_policy_or_candidates_evicts_nothing() {
     );
 }
 
-/// Each call does bounded work, so finding the only key with a TTL may take several.
+/// Each call of `evict` does bounded work, so finding the only key with a TTL may take several
+/// calls.
 #[test]
-fn volatile_eviction_finds_only_key_with_ttl() {
+fn volatile_lru_finds_single_key_with_ttl_among_many_persistent_keys() {
     for cluster in [true, false] {
         let mut node = node(EvictionPolicy::VolatileLru, cluster, 7);
         for n in 0..200_000 {
@@ -141,7 +142,9 @@ fn volatile_eviction_finds_only_key_with_ttl() {
     }
 }
 
-/// Evicts a quarter of the keys, and returns the fraction of those that came from the first half.
+/// Creates keys with `prepare`, which must make the first half the better eviction candidates. Then
+/// evicts a quarter of the keys, and returns the fraction of evicted keys that came from the first
+/// half.
 fn precision(policy: EvictionPolicy, cluster: bool, prepare: impl Fn(&mut Node, usize)) -> f64 {
     const KEYS: usize = 10_000;
     let mut node = node(policy, cluster, 42);
@@ -188,13 +191,13 @@ fn lru_lfu_and_ttl_policies_evict_best_candidates_first() {
 
 /// A key must be equally likely to be evicted from a large slot as from a nearly empty one.
 #[test]
-fn random_eviction_is_uniform_across_slot_sizes() {
+fn random_eviction_picks_keys_of_large_and_small_slots_equally_often() {
     let mut node = node(EvictionPolicy::AllKeysRandom, true, 3);
     for n in 0..5000 {
         node.run(&[b"SET", format!("{{one}}:{n}").as_bytes(), b"v"], NOW);
         node.run(&[b"SET", format!("lonely:{n}").as_bytes(), b"v"], NOW);
     }
-    let lonely = (0..4000)
+    let scattered = (0..4000)
         .filter(
             |_| match node.keyspace.evict(UnixMillis(NOW), &mut node.effects) {
                 Eviction::Evicted { key, .. } => key.starts_with(b"lonely"),
@@ -202,6 +205,7 @@ fn random_eviction_is_uniform_across_slot_sizes() {
             },
         )
         .count();
-    // Allow five standard deviations around 2000.
-    assert!((1842..2158).contains(&lonely), "{lonely} of 4000");
+    // Half of the 4000 evicted keys should come from the nearly empty slots. Allow five standard
+    // deviations.
+    assert!((1842..2158).contains(&scattered), "{scattered} of 4000");
 }

@@ -37,9 +37,9 @@ fn replicate(replica: &mut Node, effects: &Effects, command: &[&[u8]], now: i64)
             Propagation::Verbatim => write_command(&mut stream, command),
             Propagation::Nothing => {}
             Propagation::Instead(commands) => {
-                for words in commands {
-                    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-                    write_command(&mut stream, &words);
+                for tokens in commands {
+                    let tokens: Vec<&[u8]> = tokens.iter().map(Vec::as_slice).collect();
+                    write_command(&mut stream, &tokens);
                 }
             }
         }
@@ -55,11 +55,11 @@ fn differs(command: &[&str], recorded_reply: &str) -> bool {
     let trailing_options = matches!(command[0], "HEXPIRE" | "HGETEX" | "HSETEX")
         && command
             .iter()
-            .position(|word| *word == "FIELDS")
+            .position(|token| *token == "FIELDS")
             .is_some_and(|at| {
                 command[at..]
                     .iter()
-                    .any(|word| matches!(*word, "NX" | "EX"))
+                    .any(|token| matches!(*token, "NX" | "EX"))
             });
     encoding || trailing_options
 }
@@ -74,9 +74,12 @@ fn field_ttl_replies_and_events_match_valkey() {
             (node, copy) = (self::node(), replica());
             continue;
         };
-        let command: Vec<&str> = command.iter().map(|word| word.as_str().unwrap()).collect();
-        let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
-        let reply = String::from_utf8(node.run(&words, NOW)).unwrap();
+        let command: Vec<&str> = command
+            .iter()
+            .map(|token| token.as_str().unwrap())
+            .collect();
+        let tokens: Vec<&[u8]> = command.iter().map(|token| token.as_bytes()).collect();
+        let reply = String::from_utf8(node.run(&tokens, NOW)).unwrap();
         let recorded_reply = step["reply"].as_str().unwrap();
         if differs(&command, recorded_reply) {
             assert_ne!(reply, recorded_reply, "{command:?}");
@@ -90,7 +93,7 @@ fn field_ttl_replies_and_events_match_valkey() {
             assert_eq!(events.collect::<Vec<_>>(), recorded, "{command:?}");
         }
         let effects = node.effects.clone();
-        replicate(&mut copy, &effects, &words, NOW);
+        replicate(&mut copy, &effects, &tokens, NOW);
         assert_eq!(
             copy.keyspace.digest(),
             node.keyspace.digest(),
@@ -114,9 +117,9 @@ fn alive(model: &Model, now: i64) -> Vec<(u8, i64, Option<i64>)> {
 /// Returns the fields and values from HGETALL, sorted by field.
 fn fields_of(node: &mut Node, now: i64) -> Vec<(u8, i64)> {
     let reply = node.send("HGETALL h", now);
-    let mut words = reply.split("\r\n").skip(2).step_by(2);
+    let mut tokens = reply.split("\r\n").skip(2).step_by(2);
     let mut fields = Vec::new();
-    while let (Some(name), Some(value)) = (words.next(), words.next()) {
+    while let (Some(name), Some(value)) = (tokens.next(), tokens.next()) {
         fields.push((name.parse().unwrap(), value.parse().unwrap()));
     }
     fields.sort_unstable();
@@ -181,8 +184,8 @@ fn random_field_ttl_commands_match_model() {
             let context = format!("seed {seed}, step {step}: {command}: {reply}");
             assert_ne!(reply.as_bytes()[0], b'-', "{context}");
             let effects = node.effects.clone();
-            let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            replicate(&mut copy, &effects, &words, now);
+            let tokens: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+            replicate(&mut copy, &effects, &tokens, now);
             if draw(8) == 0 {
                 node.effects.clear();
                 node.keyspace
@@ -230,11 +233,11 @@ fn active_expiry_deletes_expired_fields_and_emptied_keys() {
     let (mut expired, mut rounds) = (0, 0);
     while node.keyspace.timed_hashes(0) > 0 {
         node.effects.clear();
-        let piece = node
+        let report = node
             .keyspace
             .expire_fields(UnixMillis(NOW + 11), 100, &mut node.effects);
-        assert!(piece.checked < 100 + 2 * 300, "a piece is short");
-        expired += piece.expired;
+        assert!(report.checked < 100 + 2 * 300, "a piece is short");
+        expired += report.expired;
         rounds += 1;
         assert!(rounds < 5000, "it comes to an end");
     }

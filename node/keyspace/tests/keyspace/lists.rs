@@ -1,4 +1,5 @@
-//! List, SORT and LCS cases that differ between Redis versions or suit no differential test.
+//! Tests of list commands, SORT and LCS that cannot be compared with a live Redis server, for
+//! example because Redis versions disagree.
 
 use crate::common::Node;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -16,18 +17,18 @@ fn check(node: &mut Node, expectations: &[(&str, &str)]) {
 }
 
 #[test]
-fn list_commands_handle_extreme_ranks_and_indices() {
+fn list_commands_with_extreme_ranks_and_indexes_do_not_overflow() {
     check(
         &mut standalone(),
         &[
             ("RPUSH l a b a", ":3\r\n"),
-            // Redis 7.0 accepts this rank.
+            // Shoal rejects a rank of `i64::MIN`, which Redis 7.0 accepts.
             (
                 "LPOS l a RANK -9223372036854775808",
                 "-ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807\r\n",
             ),
             ("LPOS l a RANK -9223372036854775807", "$-1\r\n"),
-            // Redis 7.2 truncates the index to 32 bits.
+            // Redis 7.2 truncates these indexes to 32 bits, which makes them valid. Shoal does not.
             ("LSET l 4294967296 c", "-ERR index out of range\r\n"),
             ("LSET l -4294967297 c", "-ERR index out of range\r\n"),
             ("LINDEX l -9223372036854775808", "$-1\r\n"),
@@ -54,7 +55,7 @@ fn blocking_pop_when_blocking_is_forbidden_returns_null() {
             ("BRPOPLPUSH a b 0", "$-1\r\n"),
             ("BLPOP a 1e300", "-ERR timeout is out of range\r\n"),
             ("SET s 1", "+OK\r\n"),
-            // The first key that exists determines the result.
+            // `BLPOP` uses the first key that exists. Here that is the string `s`.
             (
                 "BLPOP a s 0",
                 "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n",
@@ -93,7 +94,7 @@ fn sort_in_cluster_rejects_cross_slot_patterns() {
 }
 
 #[test]
-fn lcs_with_table_above_proto_max_bulk_len_is_rejected() {
+fn lcs_that_needs_more_memory_than_proto_max_bulk_len_is_rejected() {
     let mut config = KeyspaceConfig::standalone(1);
     config.options.string_len_max = 4 * 101 * 101;
     let mut node = Node::new(Keyspace::new(config, 1));

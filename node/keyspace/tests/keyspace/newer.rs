@@ -1,5 +1,6 @@
-//! Commands added after Redis 7.2. Replies must match Redis 8.6.3, or Valkey 9.1.2 for commands
-//! that only Valkey has, and a replica must stay identical without receiving any of the commands.
+//! Tests of commands added after Redis 7.2. Replies must match Redis 8.6.3, or Valkey 9.1.2 for
+//! commands that only Valkey has. The commands must be propagated as older commands that Redis 7.2
+//! supports, and must leave a replica with identical data.
 
 use shoal_keyspace::{Keyspace, KeyspaceConfig, Propagation};
 use shoal_resp::Version;
@@ -46,19 +47,19 @@ impl Pair {
         if effects.dirty > 0 {
             match &effects.propagation {
                 Propagation::Verbatim => {
-                    let words = command.split(' ').map(|word| word.as_bytes().to_vec());
-                    stream.push(words.collect());
+                    let tokens = command.split(' ').map(|token| token.as_bytes().to_vec());
+                    stream.push(tokens.collect());
                 }
                 Propagation::Nothing => {}
                 Propagation::Instead(commands) => stream.extend(commands.iter().cloned()),
             }
         }
-        for words in stream {
-            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            let is_newer = |word: &&[u8]| NEWER.iter().any(|newer| word == &newer.as_bytes());
-            assert!(!words.iter().any(is_newer), "{command}: {words:?}");
-            let reply = self.replica.run(&words, NOW);
-            assert_ne!(reply.first(), Some(&b'-'), "{command}: {words:?}");
+        for tokens in stream {
+            let tokens: Vec<&[u8]> = tokens.iter().map(Vec::as_slice).collect();
+            let is_newer = |token: &&[u8]| NEWER.iter().any(|newer| token == &newer.as_bytes());
+            assert!(!tokens.iter().any(is_newer), "{command}: {tokens:?}");
+            let reply = self.replica.run(&tokens, NOW);
+            assert_ne!(reply.first(), Some(&b'-'), "{command}: {tokens:?}");
         }
         let digests = [&self.nodes[0], &self.replica].map(|node| node.keyspace.digest());
         assert_eq!(digests[0], digests[1], "{command}");
@@ -67,7 +68,7 @@ impl Pair {
 }
 
 #[test]
-fn newer_command_replies_match_recordings() {
+fn commands_added_after_redis_7_2_match_recorded_replies() {
     let cases: Vec<Vec<String>> =
         serde_json::from_str(include_str!("../data/newer-commands.json")).unwrap();
     let mut pair = Pair::new();
@@ -164,7 +165,7 @@ fn stream_trim_honors_acked_and_delref() {
         ("XGROUP SETID s g 4-1", "+OK"),
         ("XCLAIM s g c 0 1-1 FORCE JUSTID", "*1 $3 1-1"),
         ("XCLAIM s g c 0 4-1 FORCE JUSTID", "*1 $3 4-1"),
-        // ACKED keeps the pending entry and deletes the one after it.
+        // With ACKED, trimming skips 1-1, which is still pending, and deletes 2-1 instead.
         ("XTRIM s MAXLEN 3 ACKED", ":1"),
         ("XLEN s", ":3"),
         ("XTRIM s MINID 4 ACKED", ":1"),
@@ -183,7 +184,7 @@ fn stream_trim_honors_acked_and_delref() {
 }
 
 #[test]
-fn newer_command_argument_errors_match_redis() {
+fn argument_errors_of_commands_added_after_7_2_match_redis() {
     let count = "-ERR Number of IDs must be a positive integer";
     let numbers = "-ERR The `numids` parameter must match the number of arguments";
     replies(&[

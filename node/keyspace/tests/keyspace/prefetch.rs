@@ -8,7 +8,7 @@ use shoal_resp::Args;
 const NOW: i64 = 1_000_000;
 
 #[test]
-fn prefetch_of_any_value_type_leaves_memory_unchanged() {
+fn prefetch_of_any_value_type_leaves_memory_usage_unchanged() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 3));
     let additions = [
         "SADD set {n}",
@@ -27,14 +27,14 @@ fn prefetch_of_any_value_type_leaves_memory_unchanged() {
         }
         let before = node.keyspace.memory_used();
         let commands = additions.map(|command| command.replace("{n}", "5"));
-        let ahead = commands.iter().cycle().take(150).map(|command| {
-            let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            let spec = lookup(words[0]).unwrap();
-            let key = node.keyspace.know(words[1]);
+        let hints = commands.iter().cycle().take(150).map(|command| {
+            let tokens: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+            let spec = lookup(tokens[0]).unwrap();
+            let key = node.keyspace.know(tokens[1]);
             node.keyspace
-                .foresee(0, key, spec, Args::from_slices(&words))
+                .foresee(0, key, spec, Args::from_slices(&tokens))
         });
-        node.keyspace.prefetch(&ahead.collect::<Vec<_>>());
+        node.keyspace.prefetch(&hints.collect::<Vec<_>>());
         assert_eq!(node.keyspace.memory_used(), before);
     }
 }

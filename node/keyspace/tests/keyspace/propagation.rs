@@ -23,7 +23,7 @@ fn propagated(node: &mut Node, command: &str) -> Vec<String> {
                 sent.extend(
                     commands
                         .iter()
-                        .map(|words| String::from_utf8_lossy(&words.join(&b' ')).into_owned()),
+                        .map(|tokens| String::from_utf8_lossy(&tokens.join(&b' ')).into_owned()),
                 );
             }
         }
@@ -149,7 +149,7 @@ fn payload(node: &mut Node) -> Vec<u8> {
 
 #[test]
 fn lazyfree_options_propagate_unlink_instead_of_del() {
-    for (lazily, word) in [(false, "DEL"), (true, "UNLINK")] {
+    for (lazily, token) in [(false, "DEL"), (true, "UNLINK")] {
         let mut config = KeyspaceConfig::standalone(16);
         config.options.lazy_expire = lazily;
         config.options.lazy_server_del = lazily;
@@ -162,7 +162,7 @@ fn lazyfree_options_propagate_unlink_instead_of_del() {
             node.send(setup, NOW);
             assert_eq!(
                 propagated(&mut node, command),
-                [format!("{word} a")],
+                [format!("{token} a")],
                 "{command}"
             );
         }
@@ -172,14 +172,16 @@ fn lazyfree_options_propagate_unlink_instead_of_del() {
             &[b"RESTORE", b"a", b"1", &payload, b"REPLACE", b"ABSTTL"],
             NOW,
         );
-        let expected = Propagation::Instead(vec![vec![word.into(), b"a".to_vec()]]);
+        let expected = Propagation::Instead(vec![vec![token.into(), b"a".to_vec()]]);
         assert_eq!(node.effects.propagation, expected);
     }
 }
 
-/// The consumer is created even without a delivery, so no XCLAIM would create it on replicas.
+/// Replicas normally learn of a consumer from the `XCLAIM` that is propagated for each delivered
+/// entry. A command that creates a consumer but delivers nothing must propagate
+/// `XGROUP CREATECONSUMER`.
 #[test]
-fn consumer_created_without_delivery_is_propagated() {
+fn stream_consumer_created_without_reading_entries_is_propagated() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1));
     let create = "XGROUP CREATE s g $ MKSTREAM";
     for (command, expected) in [
@@ -200,7 +202,8 @@ fn consumer_created_without_delivery_is_propagated() {
     }
 }
 
-/// A failed BITFIELD write can still extend the string, which replicas must reproduce.
+/// A `BITFIELD` write that fails with `OVERFLOW FAIL` can still extend the string. It must then be
+/// propagated, so that replicas extend the string too.
 #[test]
 fn bit_and_hll_commands_propagate_only_if_bytes_change() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1));
@@ -225,7 +228,7 @@ fn bit_and_hll_commands_propagate_only_if_bytes_change() {
 }
 
 #[test]
-fn disabled_effects_record_no_propagation() {
+fn write_with_propagation_disabled_is_counted_but_not_recorded() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.effects.enabled = false;
     node.send("SET a 1 PXAT 1", NOW);
@@ -297,7 +300,8 @@ fn expire_cycle_respects_budget_and_deletes_all_expired_keys() {
     assert_eq!(effects.expired.len(), 2500);
 }
 
-/// `redis-cli --cluster import` stores the source's cursor in a signed 32-bit integer.
+/// Cursors must fit in an `i32`, because `redis-cli --cluster import` stores the source server's
+/// `SCAN` cursor in one.
 #[test]
 fn standalone_scan_cursors_fit_in_i32() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));

@@ -26,8 +26,8 @@ fn texts(reply: &[u8]) -> Vec<Vec<u8>> {
 }
 
 fn call(node: &mut Node, command: &str) -> Vec<Vec<u8>> {
-    let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-    texts(&node.run(&words, NOW))
+    let tokens: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+    texts(&node.run(&tokens, NOW))
 }
 
 /// Asserts with a chi-squared test that the command returns all `choices` uniformly. A uniform

@@ -60,7 +60,8 @@ fn snapshot_with_field_ttls_raises_rdb_version() {
     source
         .begin_snapshot(writer, SnapshotOptions::new(NOW))
         .unwrap();
-    // The header is emitted before the snapshot reaches the hash.
+    // The file header is output before the snapshot reaches the hash, so the version must already
+    // be raised when the snapshot begins.
     let mut file = source.take_snapshot_bytes();
     assert_eq!(file, b"REDIS0012");
     while source.advance_snapshot(NOW, 1) {}
@@ -75,13 +76,13 @@ fn snapshot_with_field_ttls_raises_rdb_version() {
 }
 
 #[test]
-fn large_values_loaded_in_parts_round_trip() {
+fn large_values_loaded_in_chunks_round_trip() {
     let mut node = Node::new(keyspace());
     for chunk in 0..50 {
         let long = "x".repeat(if chunk % 10 == 0 { 70_000 } else { 20 });
         let mut all = |command: &str, f: &dyn Fn(usize) -> String| {
-            let words: Vec<_> = (0..200).map(|i| f(chunk * 200 + i)).collect();
-            let reply = node.send(&format!("{command} {}", words.join(" ")), NOW.0);
+            let tokens: Vec<_> = (0..200).map(|i| f(chunk * 200 + i)).collect();
+            let reply = node.send(&format!("{command} {}", tokens.join(" ")), NOW.0);
             assert!(!reply.starts_with('-'), "{reply}");
         };
         all("SADD set", &|i| format!("member-{i}"));
@@ -123,7 +124,7 @@ fn count_parts(file: &[u8]) -> usize {
 }
 
 #[test]
-fn set_with_duplicate_member_across_parts_is_rejected() {
+fn loading_large_set_with_duplicate_member_in_later_chunk_fails() {
     for version in [10, 11] {
         let mut writer = Writer::new(WriterConfig {
             version,
@@ -152,9 +153,11 @@ fn set_with_duplicate_member_across_parts_is_rejected() {
     }
 }
 
-/// MIGRATE resends a key if the reply was lost. A different value must still fail with BUSYKEY.
+/// MIGRATE resends a key if the reply was lost, so `RESTORE-ASKING` accepts a key that already has
+/// the same value. A plain `RESTORE`, or a key that has since been given a TTL, must still fail
+/// with BUSYKEY.
 #[test]
-fn restore_asking_of_identical_value_succeeds() {
+fn restore_asking_of_existing_key_with_identical_value_succeeds() {
     let mut node = Node::new(keyspace());
     let dump = |node: &mut Node| {
         let reply = node.run(&[b"DUMP", b"k"], NOW.0);

@@ -10,7 +10,7 @@ use shoal_keyspace::{Awaited, Interest, KeyName, Keyspace, KeyspaceConfig};
 const NOW: i64 = 1_800_000_000_000;
 const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// Placeholders: `K` key, `V` value, `N` small number.
+/// Templates of random commands. Placeholders: `K` key, `V` value, `N` small number.
 const TEMPLATES: &[&str] = &[
     "SET K V",
     "SET K N PX 5000",
@@ -98,21 +98,22 @@ fn command() -> impl Strategy<Value = String> {
     let fill = prop::collection::vec((0..KEYS.len(), 0..4u8), 8);
     (prop::sample::select(TEMPLATES), fill).prop_map(|(template, fill)| {
         let mut fill = fill.into_iter().cycle();
-        let words = template.split(' ').map(|word| match (word, fill.next()) {
+        let tokens = template.split(' ').map(|token| match (token, fill.next()) {
             ("K", Some((key, _))) => KEYS[key].to_owned(),
             ("V", Some((_, value))) => format!("v{value}"),
             ("N" | "#N" | "N-0" | "99999999999999-N", Some((_, value))) => {
-                word.replace('N', &value.to_string())
+                token.replace('N', &value.to_string())
             }
-            _ => word.to_owned(),
+            _ => token.to_owned(),
         });
-        words.collect::<Vec<_>>().join(" ")
+        tokens.collect::<Vec<_>>().join(" ")
     })
 }
 
 /// Returns the DUMP payload and expiry time of every test key, including expired keys.
 fn state(node: &mut Node) -> BTreeMap<KeyName, (Vec<u8>, Vec<u8>)> {
-    // Read as the primary's link does, so that expired keys are neither hidden nor deleted.
+    // Execute the reads as if they came from the primary, so that expired keys are neither hidden
+    // nor deleted.
     let (db, from_primary) = (node.db, node.from_primary);
     node.from_primary = true;
     let mut all = BTreeMap::new();
@@ -160,7 +161,8 @@ proptest! {
             }
             let changed = node.effects.dirty > 0;
             let mut touched = node.keyspace.take_touched(changed);
-            // Metadata changes, such as to consumer groups, are reported only for migration.
+            // Changes of consumer groups do not trigger WATCH, but they do alter the DUMP payload.
+            // They are reported separately, for slot migration.
             touched.extend(node.keyspace.take_tended(changed));
             let after = state(&mut node);
             for (name, was) in &before {
@@ -198,7 +200,7 @@ fn unwatched_or_unchanged_keys_are_not_signaled() {
 }
 
 #[test]
-fn blocked_keys_become_ready_in_creation_order() {
+fn keys_with_blocked_clients_become_ready_in_order_of_creation() {
     let mut node = standalone();
     for key in KEYS {
         node.keyspace.attend(0, key.as_bytes(), Interest::Blocked);
@@ -249,7 +251,7 @@ fn replacement_dataset_inherits_watched_and_blocked_keys() {
 }
 
 #[test]
-fn consumer_group_changes_signal_migration_but_not_watch() {
+fn consumer_group_change_is_reported_to_slot_migration_but_not_to_watch() {
     let mut node = standalone();
     node.keyspace.attend(0, b"s", Interest::Watched);
     node.send("XADD s 1-1 f v", NOW);
@@ -267,9 +269,10 @@ fn consumer_group_changes_signal_migration_but_not_watch() {
     assert_eq!(node.keyspace.take_tended(true).len(), 1);
 }
 
-/// Reporting tracked keys would make a flush linear in the number of keys that clients have read.
+/// A flush invalidates all keys of `CLIENT TRACKING` at once. Reporting them one by one would take
+/// time proportional to the number of keys that clients have read.
 #[test]
-fn flush_signals_watched_keys_but_not_tracked_keys() {
+fn flushall_reports_watched_keys_but_not_each_client_tracking_key() {
     let mut node = standalone();
     for n in 0..1000 {
         let key = format!("k{n}");

@@ -8,14 +8,15 @@ use crate::common::Node;
 
 const NOW: i64 = 1_000_000;
 const LATER: UnixMillis = UnixMillis(NOW + 1000);
-/// Entries without a TTL. Scanning them would take more than ten times [`BUDGET`].
+/// Number of keys or fields without a TTL. Scanning them would cost more than ten times [`BUDGET`].
 const PERSISTENT: usize = 30_000;
-/// Entries with a TTL.
+/// Number of keys or fields with a TTL.
 const VOLATILE: usize = 20;
 const BUDGET: usize = 10 * VOLATILE;
 
-/// Returns nodes full of persistent keys, each with the prefix of those keys: standalone, presized
-/// as for loading an RDB file, a cluster with one large slot, and one that uses most slots.
+/// Returns nodes that are full of keys without a TTL, each with the prefix of its key names. There
+/// are four layouts: standalone, standalone with a table presized as for loading an RDB file, a
+/// cluster with all keys in one slot, and a cluster with keys in most slots.
 fn populated_nodes() -> impl Iterator<Item = (Node, &'static str)> {
     let layouts = [
         (KeyspaceConfig::standalone(16), 0, ""),
@@ -41,7 +42,7 @@ fn expire_fields(node: &mut Node) -> usize {
 }
 
 #[test]
-fn few_volatile_keys_and_hashes_expire_within_small_budget() {
+fn active_expiry_finds_few_keys_with_ttl_without_scanning_other_keys() {
     for (mut node, prefix) in populated_nodes() {
         for n in 0..VOLATILE / 2 {
             node.send(&format!("SET {prefix}new{n} v PX 500"), NOW);
@@ -58,7 +59,7 @@ fn few_volatile_keys_and_hashes_expire_within_small_budget() {
 }
 
 #[test]
-fn few_volatile_fields_of_large_hash_expire_within_small_budget() {
+fn active_expiry_finds_few_ttl_fields_of_large_hash_without_full_scan() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for n in 0..PERSISTENT {
         node.send(&format!("HSET h {n} v"), NOW);
@@ -70,7 +71,7 @@ fn few_volatile_fields_of_large_hash_expire_within_small_budget() {
 }
 
 #[test]
-fn single_volatile_fields_of_listpacks_expire_within_small_budget() {
+fn active_expiry_removes_one_ttl_field_from_each_small_hash_in_one_call() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for hash in 0..VOLATILE {
         for field in 0..100 {

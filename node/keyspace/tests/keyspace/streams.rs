@@ -15,7 +15,7 @@ fn id(reply: &str) -> &str {
 }
 
 #[test]
-fn generated_ids_follow_clock_and_never_decrease() {
+fn xadd_generated_ids_follow_clock_and_never_decrease() {
     let mut node = node();
     for (now, command, expected) in [
         (NOW, "XADD s * f v", "1000000-0"),
@@ -78,7 +78,8 @@ fn group_lag_is_known_unless_unread_range_has_deletions() {
     ] {
         node.send(command, NOW);
     }
-    // The replies of Redis 8.8. `$-1` is null: the value is unknown.
+    // The expected `entries-read` and `lag` after each command are the replies of Redis 8.8. `$-1`
+    // is null, which means that the value is unknown.
     for (command, read, lag) in [
         ("XLEN s", "$-1", ":5"),
         ("XREADGROUP GROUP g c COUNT 1 STREAMS s >", ":1", ":4"),
@@ -86,11 +87,12 @@ fn group_lag_is_known_unless_unread_range_has_deletions() {
         ("XGROUP SETID s g 3-0", "$-1", "$-1"),
         ("XGROUP SETID s g 3-0 ENTRIESREAD 3", ":3", ":2"),
         ("XDEL s 4-0", ":3", "$-1"),
-        // The deleted entry counts as read once the group is past it.
+        // This read moves the group past the deleted entry 4-0, which then counts as read.
         ("XREADGROUP GROUP g c COUNT 1 STREAMS s >", ":5", ":0"),
         ("XADD s 6-0 x f", ":5", ":1"),
         ("XGROUP SETID s g 0", "$-1", "$-1"),
-        // After the trim, the deleted entry precedes the first one, so the lag is known again.
+        // The trim removes everything before 5-0, so the gap left by deleting 4-0 is gone and the
+        // lag can be computed again.
         ("XTRIM s MINID 5-0", "$-1", ":2"),
     ] {
         node.send(command, NOW);
@@ -99,7 +101,7 @@ fn group_lag_is_known_unless_unread_range_has_deletions() {
 }
 
 #[test]
-fn lag_after_removal_of_unread_entries_returns_to_zero() {
+fn group_lag_reaches_zero_even_if_unread_entries_were_deleted() {
     for (removal, lag) in [
         ("XTRIM s MAXLEN 2", ":2"),
         ("XTRIM s MINID 9", ":2"),
@@ -126,7 +128,7 @@ fn lag_after_removal_of_unread_entries_returns_to_zero() {
 }
 
 #[test]
-fn entries_read_beyond_signed_range_becomes_unknown() {
+fn group_entries_read_becomes_null_when_it_overflows_i64() {
     let mut node = node();
     node.send("XADD s 1 f v", NOW);
     node.send("XADD s 2 f v", NOW);

@@ -1,4 +1,5 @@
-//! Command-format snapshots, whose replay must reproduce the dataset.
+//! Tests of snapshots that are written as commands, as in an AOF without an RDB preamble. Replaying
+//! the commands must reproduce the dataset.
 
 use shoal_keyspace::{CommandWriter, Keyspace, KeyspaceConfig, SnapshotOptions, SnapshotWriter};
 
@@ -11,7 +12,7 @@ fn keyspace() -> Keyspace {
     keyspace
 }
 
-/// Returns a command-format snapshot of the keyspace.
+/// Returns a snapshot of the keyspace as RESP commands, the format of an AOF.
 fn commands_of(keyspace: &mut Keyspace) -> Vec<u8> {
     let writer = SnapshotWriter::Commands(CommandWriter::new());
     keyspace
@@ -26,7 +27,7 @@ fn hex(digest: [u8; 20]) -> String {
 }
 
 #[test]
-fn command_snapshot_of_captured_files_replays_to_same_data() {
+fn aof_rewrite_of_loaded_rdb_files_replays_to_same_data() {
     for (name, file) in files() {
         let mut original = keyspace();
         load(&mut original, &file);
@@ -41,7 +42,7 @@ fn command_snapshot_of_captured_files_replays_to_same_data() {
 }
 
 #[test]
-fn command_snapshot_splits_collections_at_64_elements() {
+fn aof_rewrite_writes_at_most_64_elements_per_command() {
     let mut node = Node::new(keyspace());
     for n in 0..130 {
         node.send(&format!("RPUSH list {n}"), NOW.0);
@@ -51,13 +52,15 @@ fn command_snapshot_splits_collections_at_64_elements() {
     node.send("PEXPIREAT list 9999999999999", NOW.0);
     let commands = split(&commands_of(&mut node.keyspace));
     let of = |name: &str| {
-        let all = commands.iter().filter(|words| words[0] == name.as_bytes());
+        let all = commands
+            .iter()
+            .filter(|tokens| tokens[0] == name.as_bytes());
         all.map(Vec::len).collect::<Vec<_>>()
     };
     assert_eq!(of("RPUSH"), [66, 66, 4]);
     assert_eq!(of("HMSET"), [130, 130, 6]);
     assert_eq!(of("ZADD"), [130, 130, 6]);
-    let after_list = commands.iter().skip_while(|words| words[0] != b"RPUSH");
+    let after_list = commands.iter().skip_while(|tokens| tokens[0] != b"RPUSH");
     let expiry: Vec<_> = after_list.skip(3).take(1).flatten().collect();
     assert_eq!(expiry, [&b"PEXPIREAT"[..], b"list", b"9999999999999"]);
 }

@@ -34,7 +34,7 @@ impl World {
             now: 1_700_000_000_000,
         };
         (0..300).for_each(|_| world.command());
-        (0..10).for_each(|_| world.enlarge());
+        (0..10).for_each(|_| world.add_large_value());
         world.fill(400);
         world
     }
@@ -49,8 +49,8 @@ impl World {
 
     fn command(&mut self) {
         self.node.db = self.below(self.databases()) as usize;
-        let words = command(&mut self.rng);
-        self.node.send(&words, self.now);
+        let tokens = command(&mut self.rng);
+        self.node.send(&tokens, self.now);
     }
 
     /// Adds many small keys, so that a table grows.
@@ -64,7 +64,7 @@ impl World {
     }
 
     /// Deletes the small keys of one hash tag, so that a table shrinks.
-    fn thin_out(&mut self) {
+    fn delete_small_keys(&mut self) {
         let tag = self.below(3);
         for n in 0..1400 {
             self.node
@@ -72,8 +72,8 @@ impl World {
         }
     }
 
-    /// Creates a value large enough to be written in several parts.
-    fn enlarge(&mut self) {
+    /// Creates a value so large that a snapshot writes it in several steps.
+    fn add_large_value(&mut self) {
         self.node.db = self.below(self.databases()) as usize;
         let key = format!("{{tag{}}}key{}", self.below(3), self.below(12));
         let pattern = [
@@ -85,15 +85,15 @@ impl World {
         ][self.below(5) as usize];
         self.node.send(&format!("DEL {key}"), self.now);
         for n in 0..600 {
-            let fill_in = |word| match word {
+            let fill_in = |token| match token {
                 "K" => key.clone(),
                 "F" => format!("field{n}"),
                 "V" => format!("{n}{}", "value".repeat(1 + n % 30)),
                 "N" => n.to_string(),
-                word => word.to_owned(),
+                token => token.to_owned(),
             };
-            let words: Vec<_> = pattern.split(' ').map(fill_in).collect();
-            self.node.send(&words.join(" "), self.now);
+            let tokens: Vec<_> = pattern.split(' ').map(fill_in).collect();
+            self.node.send(&tokens.join(" "), self.now);
         }
         let (members, now) = ("XGROUP CREATE K g 0 MKSTREAM", self.now);
         self.node.send(&members.replace('K', &key), now);
@@ -105,7 +105,7 @@ impl World {
     fn event(&mut self) {
         match self.below(400) {
             0..3 => self.fill(600),
-            3..6 => self.thin_out(),
+            3..6 => self.delete_small_keys(),
             6 => drop(self.node.send("FLUSHALL", self.now)),
             7..9 => drop(self.node.send("FLUSHDB", self.now)),
             9..14 => self.swap(),
@@ -113,7 +113,7 @@ impl World {
             18 => self.node.keyspace.reload(UnixMillis(self.now)).unwrap(),
             19 => self.replace_dataset(),
             20..30 => self.expire(),
-            34..38 => self.enlarge(),
+            34..38 => self.add_large_value(),
             30..34 => while self.node.keyspace.free_some(10) {},
             _ => self.command(),
         }

@@ -3,8 +3,8 @@
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
-/// Placeholders: `K` key, `F` one of a few fields, `N` small number, `V` value of varying length,
-/// `L` many values, `T` TTL of up to 1000 milliseconds.
+/// Templates of random commands. Placeholders: `K` key, `F` one of a few fields, `N` small number,
+/// `V` value of varying length, `L` many values, `T` TTL of up to 1000 milliseconds.
 const COMMANDS: &[&str] = &[
     "SET K V",
     "SET K V PX T",
@@ -78,13 +78,16 @@ const COMMANDS: &[&str] = &[
 
 pub(crate) fn command(rng: &mut Pcg64Mcg) -> String {
     let pattern = COMMANDS[rng.next_u32() as usize % COMMANDS.len()];
-    let words: Vec<_> = pattern.split(' ').map(|word| fill_in(word, rng)).collect();
-    words.join(" ")
+    let tokens: Vec<_> = pattern
+        .split(' ')
+        .map(|token| fill_in(token, rng))
+        .collect();
+    tokens.join(" ")
 }
 
-fn fill_in(word: &str, rng: &mut Pcg64Mcg) -> String {
+fn fill_in(token: &str, rng: &mut Pcg64Mcg) -> String {
     let mut below = |n: u32| rng.next_u32() % n;
-    match word {
+    match token {
         "K" => format!("{{tag{}}}key{}", below(3), below(12)),
         "F" => format!("field{}", below(20)),
         "N" => below(50).to_string(),
@@ -99,6 +102,6 @@ fn fill_in(word: &str, rng: &mut Pcg64Mcg) -> String {
             let values: Vec<_> = (0..count).map(|n| format!("e{}", n * below(5))).collect();
             values.join(" ")
         }
-        word => word.to_owned(),
+        token => token.to_owned(),
     }
 }

@@ -17,7 +17,8 @@ pub fn docs(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     known().for_each(|spec| write_entry(spec, reply));
 }
 
-/// Recurses at most once, because subcommands have no subcommands.
+/// Writes the name and the documentation of one command, including its subcommands. Recurses at
+/// most once, because subcommands have no subcommands.
 fn write_entry(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.bulk(spec.name.as_bytes());
     let texts = [
@@ -32,7 +33,7 @@ fn write_entry(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
         !spec.arguments.is_empty(),
         !spec.subcommands.is_empty(),
     ];
-    let fields = optional.iter().filter(|there| **there).count();
+    let fields = optional.iter().filter(|present| **present).count();
     reply.map(texts.len() + fields + if spec.deprecated.is_some() { 2 } else { 0 });
     texts
         .iter()
@@ -81,7 +82,8 @@ fn write_doc_flags(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// The recursion depth is bounded by the nesting of arguments in the command table.
+/// Writes the `arguments` field of a command or of a nested argument. The recursion depth is
+/// bounded by the nesting of arguments in the static command table.
 fn write_arguments(arguments: &[ArgSpec], reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"arguments");
     reply.array(arguments.len());
@@ -102,7 +104,7 @@ fn write_argument(argument: &ArgSpec, reply: &mut ReplyWriter<'_>) {
         !argument.flags.is_empty(),
         !argument.arguments.is_empty(),
     ];
-    reply.map(2 + optional.iter().filter(|there| **there).count());
+    reply.map(2 + optional.iter().filter(|present| **present).count());
     write_text("name", argument.name, reply);
     write_text("type", argument.kind.as_str(), reply);
     if displayed {
@@ -112,9 +114,9 @@ fn write_argument(argument: &ArgSpec, reply: &mut ReplyWriter<'_>) {
             reply,
         );
     }
-    if let Some(rule) = argument.key_spec {
+    if let Some(index) = argument.key_spec {
         reply.bulk(b"key_spec_index");
-        reply.integer(i64::from(rule));
+        reply.integer(i64::from(index));
     }
     let texts = [
         ("token", argument.token),

@@ -26,7 +26,8 @@ pub fn info(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// Recurses at most once, because subcommands have no subcommands.
+/// Writes the `COMMAND INFO` entry of one command, including its subcommands. Recurses at most
+/// once, because subcommands have no subcommands.
 fn write_spec(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     let (first, last, step) = legacy_range(spec.key_specs);
     reply.array(10);
@@ -42,23 +43,23 @@ fn write_spec(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.set(spec.key_specs.len());
     spec.key_specs
         .iter()
-        .for_each(|rule| write_key_spec(rule, reply));
+        .for_each(|key_spec| write_key_spec(key_spec, reply));
     reply.set(spec.subcommands.len());
     spec.subcommands
         .iter()
         .for_each(|sub| write_spec(sub, reply));
 }
 
-fn write_key_spec(rule: &KeySpec, reply: &mut ReplyWriter<'_>) {
-    reply.map(3 + usize::from(rule.notes.is_some()));
-    if let Some(notes) = rule.notes {
+fn write_key_spec(key_spec: &KeySpec, reply: &mut ReplyWriter<'_>) {
+    reply.map(3 + usize::from(key_spec.notes.is_some()));
+    if let Some(notes) = key_spec.notes {
         reply.bulk(b"notes");
         reply.bulk(notes.as_bytes());
     }
     reply.bulk(b"flags");
-    write_names(rule.flags.names(), reply);
+    write_names(key_spec.flags.names(), reply);
     reply.bulk(b"begin_search");
-    match rule.begin {
+    match key_spec.begin {
         BeginSearch::Unknown | BeginSearch::Option { .. } => {
             write_search("unknown", &[], reply);
         }
@@ -71,8 +72,8 @@ fn write_key_spec(rule: &KeySpec, reply: &mut ReplyWriter<'_>) {
         }
     }
     reply.bulk(b"find_keys");
-    let is_reportable = !matches!(rule.begin, BeginSearch::Option { .. });
-    match rule.find {
+    let is_reportable = !matches!(key_spec.begin, BeginSearch::Option { .. });
+    match key_spec.find {
         _ if !is_reportable => write_search("unknown", &[], reply),
         FindKeys::Unknown => write_search("unknown", &[], reply),
         FindKeys::Range { last, step, limit } => {
@@ -118,10 +119,11 @@ fn write_number(name: &str, number: i64, reply: &mut ReplyWriter<'_>) {
     reply.integer(number);
 }
 
-/// Returns the legacy first key, last key and step, which predate key specs. Covers only the specs
-/// that are simple ranges, and merges adjacent ranges.
-fn legacy_range(rules: &[KeySpec]) -> (i64, i64, i64) {
-    let plain = |rule: &KeySpec| match (rule.begin, rule.find) {
+/// Derives the "first key", "last key" and "step" fields of `COMMAND INFO` from a command's key
+/// specs. These fields predate key specs and can describe only one range of arguments, so adjacent
+/// ranges are merged and all other specs are ignored.
+fn legacy_range(key_specs: &[KeySpec]) -> (i64, i64, i64) {
+    let plain = |key_spec: &KeySpec| match (key_spec.begin, key_spec.find) {
         (BeginSearch::Index(at), FindKeys::Range { last, step, .. }) => {
             let first = i64::from(at);
             let last = if last >= 0 {
@@ -133,11 +135,11 @@ fn legacy_range(rules: &[KeySpec]) -> (i64, i64, i64) {
         }
         _ => None,
     };
-    if let [only] = rules {
+    if let [only] = key_specs {
         return plain(only).unwrap_or_default();
     }
     let mut covered: Option<(i64, i64)> = None;
-    for (first, last, step) in rules.iter().filter_map(plain) {
+    for (first, last, step) in key_specs.iter().filter_map(plain) {
         covered = match covered {
             None if step == 1 => Some((first, last)),
             Some((start, end)) if step == 1 && end == first - 1 => Some((start, last)),

@@ -33,28 +33,29 @@ fn keys_of<'a>(
     request: Args<'a>,
     reply: &mut ReplyWriter<'_>,
 ) -> Option<(&'static CommandSpec, Keys<'a>)> {
-    let refuse = |text: &str, reply: &mut ReplyWriter<'_>| {
+    let reject = |text: &str, reply: &mut ReplyWriter<'_>| {
         reply.error(text);
         None
     };
     let Some(spec) = find(request) else {
-        return refuse("ERR Invalid command specified", reply);
+        return reject("ERR Invalid command specified", reply);
     };
-    // `NOT_KEY` arguments are treated as keys only for routing.
-    let is_key = |rule: &KeySpec| !rule.flags.contains(KeyFlags::NOT_KEY);
+    // An argument flagged `NOT_KEY`, such as a shard channel, determines the command's slot but is
+    // not a key.
+    let is_key = |key_spec: &KeySpec| !key_spec.flags.contains(KeyFlags::NOT_KEY);
     if !spec.key_specs.iter().any(is_key) {
-        return refuse("ERR The command has no key arguments", reply);
+        return reject("ERR The command has no key arguments", reply);
     }
     if !spec.takes(request.len()) {
-        return refuse(
+        return reject(
             "ERR Invalid number of arguments specified for command",
             reply,
         );
     }
     let keys = spec.keys(request);
-    let may_be_without = spec.flags.contains(CommandFlags::NO_MANDATORY_KEYS);
-    if keys.clone().next().is_none() && !may_be_without {
-        return refuse("ERR Invalid arguments specified for command", reply);
+    let keys_are_optional = spec.flags.contains(CommandFlags::NO_MANDATORY_KEYS);
+    if keys.clone().next().is_none() && !keys_are_optional {
+        return reject("ERR Invalid arguments specified for command", reply);
     }
     Some((spec, keys))
 }

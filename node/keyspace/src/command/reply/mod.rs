@@ -1,4 +1,4 @@
-//! The replies of COMMAND and its subcommands, read from the table.
+//! The replies of `COMMAND` and its subcommands, generated from the command table.
 
 mod docs;
 mod info;

@@ -6,14 +6,15 @@ use shoal_resp::{ReplyWriter, push_shortest_double};
 /// Maximum number of elements per command.
 const ITEMS_MAX: usize = 64;
 
-/// The progress of writing a collection's elements, in arguments.
+/// The progress of writing one collection as a series of commands. All counts are in arguments, of
+/// which an element takes one or two.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchState {
-    /// Maximum number of element arguments per command.
-    most: usize,
-    /// Number of arguments that remain in the current command.
-    open: usize,
-    /// Number of arguments in all later commands.
+    /// Maximum number of arguments per command, not counting the command name and the key.
+    args_max: usize,
+    /// Number of arguments that the current command has announced but that are not yet written.
+    args_pending: usize,
+    /// Number of arguments that remain for the commands after the current one.
     left: usize,
 }
 
@@ -29,8 +30,8 @@ impl BatchState {
     /// Creates the state for `items` elements of `args_per_item` arguments each.
     pub(super) const fn new(items: usize, args_per_item: usize) -> Self {
         Self {
-            most: ITEMS_MAX * args_per_item,
-            open: 0,
+            args_max: ITEMS_MAX * args_per_item,
+            args_pending: 0,
             left: items.saturating_mul(args_per_item),
         }
     }
@@ -58,10 +59,10 @@ impl<'w> Batcher<'w> {
 
     /// Writes the next argument, starting a new command if necessary.
     pub(super) fn element(&mut self, element: Element<'_>) {
-        if self.state.open == 0 {
+        if self.state.args_pending == 0 {
             self.begin_command();
         }
-        self.state.open = self.state.open.saturating_sub(1);
+        self.state.args_pending = self.state.args_pending.saturating_sub(1);
         match element {
             Element::Str(text) => self.out.bulk(text),
             Element::Int(value) => self.out.bulk_integer(value),
@@ -77,9 +78,9 @@ impl<'w> Batcher<'w> {
 
     fn begin_command(&mut self) {
         let state = &mut self.state;
-        state.open = state.left.min(state.most);
-        state.left -= state.open;
-        self.out.array(2 + state.open);
+        state.args_pending = state.left.min(state.args_max);
+        state.left -= state.args_pending;
+        self.out.array(2 + state.args_pending);
         self.out.bulk(self.name);
         self.out.bulk(self.key);
     }

@@ -112,7 +112,7 @@ impl CommandWriter {
     fn field(&mut self, key: &[u8], name: &[u8], field: Field<'_>) {
         let mut digits = itoa::Buffer::new();
         let value = field.value.text(&mut digits);
-        // Not `HSETEX`, which Redis 7.4 lacks.
+        // Write `HMSET` and `HPEXPIREAT` instead of one `HSETEX`, which Redis 7.4 could not replay.
         self.command(&[b"HMSET", key, name, value]);
         if let Some(time) = field.expire_at {
             let mut digits = itoa::Buffer::new();

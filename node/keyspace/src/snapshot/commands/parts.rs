@@ -36,7 +36,7 @@ impl CommandWriter {
         &mut self,
         entry: &Entry,
         whole: LargeValue<'_>,
-        row: &mut OpenCollection,
+        collection: &mut OpenCollection,
         part: Part<'_>,
     ) {
         if let (LargeValue::Stream(stream), Part::StreamNode(id, _)) = (whole, part) {
@@ -47,7 +47,7 @@ impl CommandWriter {
         {
             return self.field(entry.key(), name, field);
         }
-        let mut out = Batcher::new(self.args(), row.name, entry.key(), row.state);
+        let mut out = Batcher::new(self.args(), collection.name, entry.key(), collection.state);
         match part {
             Part::Field(name, field) => {
                 out.element(Element::Str(name));
@@ -65,10 +65,11 @@ impl CommandWriter {
             }
             Part::StreamNode(..) => {}
         }
-        row.state = out.state();
+        collection.state = out.state();
     }
 
-    /// Writes the commands that follow the last part: stream metadata and the expiry time.
+    /// Writes the commands that follow the elements of a large value: those for a stream's metadata
+    /// and consumer groups, and for the key's expiry time.
     pub(crate) fn end(&mut self, entry: &Entry, whole: LargeValue<'_>) {
         if let LargeValue::Stream(stream) = whole {
             stream::write_rest(stream, entry.key(), self);

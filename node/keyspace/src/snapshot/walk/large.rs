@@ -1,10 +1,12 @@
 //! Incremental writing of large values during a snapshot.
 //!
-//! The traversal queues each large value that it finds, and writes it in parts before it continues.
-//! Modifying a queued value forces the rest of it to be written in one slow step. To avoid that,
-//! the caller can [check](Snapshot::must_write_first) beforehand, and delay the command while the
-//! value is written [next](Snapshot::prioritize). Other keys that are saved in the meantime go to a
-//! [side buffer](super::Output) until the value is complete.
+//! The snapshot's traversal queues each large value that it finds, and writes it in parts before it
+//! continues. Modifying a queued value forces the rest of it to be written in one slow step. To
+//! avoid that, the caller can [check](Snapshot::must_write_first) the key beforehand, ask for the
+//! value to be written [next](Snapshot::prioritize), and delay the command until then.
+//!
+//! Other keys that must be saved while a value is partly written go to a [side
+//! buffer](super::Output) until the value is complete.
 
 use super::Snapshot;
 use crate::database::Database;
@@ -15,23 +17,26 @@ use crate::table::Table;
 
 /// A key with a large value that is queued to be written in parts.
 #[derive(Debug)]
-pub(super) struct Large {
+pub(super) struct QueuedValue {
     pub(super) db: usize,
-    /// The table index, or `None` for the first of the detached tables.
+    /// The index of the key's hash table. `None` means that the table was removed from its database
+    /// and is now the first one in `Snapshot::detached`.
     pub(super) table: Option<usize>,
     pub(super) hash: u64,
     pub(super) key: Box<[u8]>,
 }
 
-/// Size in bytes above which a write should wait for the snapshot. Smaller values take about 1 ms.
+/// Size in bytes above which a command that modifies a value should wait until the snapshot has
+/// written it. Smaller values are serialized on the spot, which takes at most about 1 ms.
 const HUGE: usize = 512 * 1024;
 
 impl Snapshot {
-    /// Returns `true` if the entry is not yet written, and is so large that a change should wait.
+    /// Returns `true` if the snapshot has yet to write the entry, and its value is so large that a
+    /// command that modifies it should be delayed.
     pub(crate) fn must_write_first(&self, location: &Location, entry: &Entry) -> bool {
         let huge = LargeValue::large(entry).is_some() && entry.memory() > HUGE;
         huge && (self.position_of_large(location, entry).is_some()
-            || entry.mark() != self.mark && self.is_ahead(location) && self.output.wants(entry))
+            || entry.mark() != self.mark && self.is_ahead(location) && self.output.includes(entry))
     }
 
     /// Queues the entry to be written next, if [`Self::must_write_first`] is true.
@@ -42,11 +47,12 @@ impl Snapshot {
             return;
         }
         entry.set_mark(self.mark);
-        // Insert after a value that is already partly written.
+        // Insert at the front of the queue, unless the first value is partly written and must be
+        // finished first.
         let next = usize::from(self.output.is_open()).min(self.large.len());
         self.large.insert(
             next,
-            Large {
+            QueuedValue {
                 db: self.original(location.db),
                 table: Some(location.table),
                 hash: location.hash,
@@ -83,7 +89,7 @@ impl Snapshot {
     }
 
     /// Writes the rest of a queued large value, because it is about to be modified.
-    pub(super) fn finish_touched(&mut self, location: &Location, entry: &Entry) {
+    pub(super) fn finish_before_change(&mut self, location: &Location, entry: &Entry) {
         if let Some(touched) = self.position_of_large(location, entry) {
             self.finish(touched, entry);
         }
@@ -114,7 +120,7 @@ impl Snapshot {
 
     /// Calls [`Self::finish`] for all queued values in a table.
     pub(super) fn finish_all_in(&mut self, db: usize, index: usize, table: &Table) {
-        let here = |large: &Large| large.db == db && large.table == Some(index);
+        let here = |large: &QueuedValue| large.db == db && large.table == Some(index);
         while let Some(first) = self.large.iter().position(here) {
             let large = self.large.get(first);
             match large.and_then(|large| table.get(large.hash, &large.key)) {

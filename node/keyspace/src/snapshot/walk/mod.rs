@@ -1,11 +1,14 @@
 //! The traversal that writes a snapshot, and the saving of entries that are about to change.
 //!
 //! The traversal visits databases and tables by index, and entries by hash, so one comparison shows
-//! whether it has passed a key. Changes of passed keys need no action. For all other keys:
+//! whether it has passed a key. Changes of keys that it has passed need no action. For all other
+//! keys:
 //!
-//! - An entry is written and marked before it is changed or removed. The traversal then skips it.
-//! - A new entry is marked.
-//! - A table that is removed as a whole is retained until the traversal has written it.
+//! - An entry is written before it is changed or removed, and is [marked](super::marks) so that the
+//!   traversal skips it.
+//! - A new entry is marked too, because it does not belong in the snapshot.
+//! - A table that is removed as a whole, as by `FLUSHDB`, is *detached*: the snapshot keeps it
+//!   until the traversal has written it.
 
 mod large;
 
@@ -22,9 +25,10 @@ use crate::keyspace::Location;
 use crate::lazy_free::Graveyard;
 use crate::stored::LargeValue;
 use crate::table::{self, END, Table};
-use large::Large;
+use large::QueuedValue;
 
-/// Fixed cost of a traversal step, in bytes of the budget, because a step may write nothing.
+/// Number of bytes that each traversal step deducts from the budget, in addition to the bytes that
+/// it writes. This bounds the number of steps that write nothing.
 const STEP_COST: usize = 32;
 
 /// The position of the traversal. `db` is the database's index when the snapshot began.
@@ -35,7 +39,8 @@ struct Cursor {
     position: u64,
 }
 
-/// A table that was removed before the traversal had finished it.
+/// A hash table that was removed from its database, as by `FLUSHDB`, before the snapshot had
+/// finished writing it.
 #[derive(Debug)]
 struct Detached {
     db: usize,
@@ -47,19 +52,22 @@ struct Detached {
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     output: Output,
-    /// The mark of the entries that this snapshot skips.
+    /// The number with which entries are marked if this snapshot must skip them, because they are
+    /// already written or were created after it began.
     mark: u8,
-    /// The hasher of the snapshot's tables, which stays valid if the dataset is replaced.
+    /// The hasher of the tables that the snapshot writes. The snapshot has its own copy, because a
+    /// full resync may replace the keyspace with one that has a different seed.
     hasher: KeyHasher,
     cursor: Cursor,
     detached: VecDeque<Detached>,
-    /// Memory usage of the detached tables, in bytes.
+    /// Memory usage in bytes of the removed tables that the snapshot has yet to write.
     detached_bytes: usize,
     /// Large values that are queued to be written in parts. The first may be partly written.
-    large: VecDeque<Large>,
+    large: VecDeque<QueuedValue>,
     /// Number of large values that were written in parts.
     large_done: u64,
-    /// The current index of each database, by its index when the snapshot began (see `SWAPDB`).
+    /// Maps the index that each database had when the snapshot began to its current index. The two
+    /// differ after `SWAPDB`.
     current_dbs: Vec<usize>,
     complete: bool,
 }
@@ -96,7 +104,8 @@ impl Snapshot {
         &mut self.output
     }
 
-    /// See [`Keyspace::snapshot_memory`](crate::Keyspace::snapshot_memory).
+    /// Returns the extra memory that the snapshot holds, in bytes: its buffered output, and the
+    /// removed tables that it has yet to write.
     pub(super) fn memory(&self) -> usize {
         self.output.memory() + self.detached_bytes
     }
@@ -128,7 +137,8 @@ impl Snapshot {
         at >= self.cursor && !self.complete
     }
 
-    /// Marks a new entry to be skipped, if the traversal has not passed its position.
+    /// Marks a newly created entry so that the snapshot skips it. No mark is needed if the
+    /// traversal has already passed the entry's position.
     pub(crate) fn mark_new(&self, location: &Location, entry: &Entry) {
         let ahead = self.is_ahead(location);
         entry.set_mark(if ahead { self.mark } else { marks::NONE });
@@ -137,7 +147,7 @@ impl Snapshot {
     /// Writes an entry that is about to be changed or removed, unless it is already written.
     pub(crate) fn save_early(&mut self, location: &Location, entry: &Entry) {
         if !self.large.is_empty() {
-            self.finish_touched(location, entry);
+            self.finish_before_change(location, entry);
         }
         if entry.mark() != self.mark && self.is_ahead(location) {
             self.output.write(self.original(location.db), entry);
@@ -145,7 +155,8 @@ impl Snapshot {
         }
     }
 
-    /// Retains a removed table until it is written. Returns the table if it is not needed.
+    /// Takes a hash table that was removed from its database, and keeps it until the snapshot has
+    /// written it. Returns the table to the caller if the snapshot does not need it.
     pub(crate) fn keep(&mut self, db: usize, index: usize, table: Table) -> Option<Table> {
         let db = self.original(db);
         self.finish_all_in(db, index, &table);
@@ -178,12 +189,13 @@ impl Snapshot {
         }
     }
 
-    /// Stops traversing the live databases, which were replaced. Only the retained tables remain.
+    /// Stops traversing the live databases, because a new dataset has replaced them. The snapshot
+    /// then writes only the removed tables that it has kept.
     pub(crate) const fn leave_databases(&mut self) {
         self.cursor.db = usize::MAX;
     }
 
-    /// Moves the retained tables to the lazy-free queue.
+    /// Moves the removed tables that the snapshot has not yet written to the lazy-free queue.
     pub(super) fn release_tables(&mut self, graveyard: &mut Graveyard) {
         self.detached_bytes = 0;
         for kept in self.detached.drain(..) {
@@ -216,7 +228,8 @@ impl Snapshot {
         true
     }
 
-    /// Performs one traversal step on the detached tables. Returns `false` if there are none.
+    /// Writes a few entries of the tables that were removed during the snapshot. Returns `false` if
+    /// there are no such tables.
     fn step_detached(&mut self, graveyard: &mut Graveyard) -> bool {
         let Some(mut kept) = self.detached.pop_front() else {
             return false;
@@ -226,7 +239,7 @@ impl Snapshot {
             graveyard.lazy_free_table(kept.table);
             return true;
         }
-        kept.position = self.take_from(kept.db, None, &kept.table, kept.position);
+        kept.position = self.write_entries(kept.db, None, &kept.table, kept.position);
         self.detached.push_front(kept);
         true
     }
@@ -252,7 +265,7 @@ impl Snapshot {
             self.cursor.position = 0;
         }
         self.cursor.position = database.table(occupied).map_or(END, |entries| {
-            self.take_from(db, Some(occupied), entries, self.cursor.position)
+            self.write_entries(db, Some(occupied), entries, self.cursor.position)
         });
         if self.cursor.position == END {
             self.cursor.table = occupied + 1;
@@ -261,8 +274,15 @@ impl Snapshot {
         true
     }
 
-    /// Writes or queues a few entries of a table from `position` on. Returns the next position.
-    fn take_from(&mut self, db: usize, index: Option<usize>, table: &Table, position: u64) -> u64 {
+    /// Writes the next few entries of a table to the snapshot, starting at the scan position
+    /// `position`, and returns the next position. Large values are queued to be written in parts.
+    fn write_entries(
+        &mut self,
+        db: usize,
+        index: Option<usize>,
+        table: &Table,
+        position: u64,
+    ) -> u64 {
         let (output, large, hasher) = (&mut self.output, &mut self.large, &self.hasher);
         table.scan_once(position, hasher, &mut |entry| {
             let mark = entry.mark();
@@ -272,8 +292,8 @@ impl Snapshot {
             if mark == self.mark {
                 return;
             }
-            if LargeValue::large(entry).is_some() && output.wants(entry) {
-                large.push_back(Large {
+            if LargeValue::large(entry).is_some() && output.includes(entry) {
+                large.push_back(QueuedValue {
                     db,
                     table: index,
                     hash: hasher.hash(entry.key()),
