@@ -3,11 +3,11 @@
 //!
 //! Run with `cargo bench -p shoal-keyspace --bench growth`; without `--bench` it is only a short
 //! smoke test. `SHOAL_KEYS` overrides the number of keys.
-#![allow(clippy::print_stdout, reason = "a report")]
+#![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "what is measured here is time"
+    reason = "this benchmark measures elapsed time"
 )]
 
 use std::hint::{black_box, spin_loop};
@@ -37,7 +37,7 @@ fn main() {
     }
     println!("{keys} keys into one slot");
     inserts.report("insert");
-    baseline.report("nothing");
+    baseline.report("idle");
     println!(
         "bytes per key: {:.1}",
         keyspace.memory_used() as f64 / keys as f64
@@ -47,7 +47,7 @@ fn main() {
     println!("dropping {dropped} keys: {:?}", start.elapsed());
     let start = Instant::now();
     drop(keyspace.graveyard_mut().take());
-    println!("freeing them elsewhere: {:?}", start.elapsed());
+    println!("freeing their memory: {:?}", start.elapsed());
 }
 
 fn slot() -> Slot {

@@ -56,7 +56,7 @@ fn keyspace(c: &mut Criterion) {
         let count = million();
         let mut server = filled(config.clone(), count as u64);
         eprintln!(
-            "{name}: {} bytes per key by our own count",
+            "{name}: {} bytes per key according to memory_used",
             server.keyspace.memory_used() / count
         );
         let keys = scattered_keys(million());

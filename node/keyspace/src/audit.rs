@@ -31,7 +31,7 @@ impl Keyspace {
             let counted = self.count(database)?;
             if recorded != counted {
                 return Err(format!(
-                    "database {number}: booked {recorded:?}, counted {counted:?}"
+                    "database {number}: the running totals are {recorded:?}, but a recount gives {counted:?}"
                 ));
             }
         }
@@ -50,18 +50,24 @@ impl Keyspace {
                 totals.memory += entry.memory();
                 if entry.mark() != 0 && !self.databases.may_have_marks() {
                     let key = entry.key().escape_ascii();
-                    return Err(format!("{key} is marked, and there is no snapshot"));
+                    return Err(format!(
+                        "key {key} has a snapshot mark, but no snapshot is in progress"
+                    ));
                 }
                 let found = table.find(self.hasher.hash(entry.key()), entry.key());
                 let misplaced = self.cluster && Slot::of_key(entry.key()).index() != index;
                 if found.is_none() || misplaced {
                     let key = entry.key().escape_ascii();
-                    return Err(format!("no lookup finds {key} in table {index}"));
+                    return Err(format!(
+                        "key {key} is in table {index}, but a lookup does not find it"
+                    ));
                 }
             }
             let counted = (totals.keys - before.0, totals.expiring - before.1);
             if counted != (table.len(), table.expiring()) {
-                return Err(format!("table {index}: counted {counted:?} keys"));
+                return Err(format!(
+                    "table {index}: key counts differ from the recount {counted:?}"
+                ));
             }
         }
         Ok(totals)

@@ -133,11 +133,15 @@ mod tests {
         let hasher = KeyHasher::new(7);
         let mut database = Database::new(1000);
         fill(&mut database, 1000, 50_000, &hasher);
-        assert_eq!(compact(&mut database), 0, "half a megabyte is not worth it");
+        assert_eq!(compact(&mut database), 0, "tables below the minimum size");
         fill(&mut database, 1000, 200_000, &hasher);
         assert!(compact(&mut database) > 0);
         fill(&mut database, 1000, 201_000, &hasher);
-        assert_eq!(compact(&mut database), 0, "hardly anything has changed");
+        assert_eq!(
+            compact(&mut database),
+            0,
+            "too little growth since the last pass"
+        );
         fill(&mut database, 1000, 300_000, &hasher);
         assert!(compact(&mut database) > 0);
     }

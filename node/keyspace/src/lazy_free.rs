@@ -423,7 +423,7 @@ mod tests {
         keys.insert(hasher.hash(b"list"), entry, &hasher);
         let mut graveyard = Graveyard::default();
         graveyard.lazy_free_table(keys);
-        assert!(graveyard.free_some(11), "the list is left");
+        assert!(graveyard.free_some(11), "the list is not freed yet");
         assert_eq!(graveyard.pending_objects(), 1);
         while graveyard.free_some(10) {}
         assert_eq!(graveyard.pending_bytes(), 0);

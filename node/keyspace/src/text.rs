@@ -106,12 +106,14 @@ mod tests {
         let mut shared_input = SharedInput::default();
         assert!(shared_input.keep(&input).is_none());
         shared_input.set(Some(input.clone()));
-        let kept = shared_input.keep(&input[10..990]).expect("enough");
+        let kept = shared_input
+            .keep(&input[10..990])
+            .expect("fills most of the buffer");
         assert_eq!((kept.len(), kept.as_ptr()), (980, input[10..].as_ptr()));
         assert!(shared_input.keep(&input[..500]).is_none());
         assert!(
             shared_input.keep(&[b'x'; 1000]).is_none(),
-            "bytes of another place"
+            "equal bytes outside of the input buffer"
         );
     }
 

@@ -1,5 +1,5 @@
 //! A harness that executes commands on a keyspace, shared by the benchmarks.
-#![allow(dead_code, reason = "every bench uses its own part")]
+#![allow(dead_code, reason = "each benchmark uses only some of these helpers")]
 
 use shoal_keyspace::command::{Handler, lookup};
 use shoal_keyspace::{Blocking, Ctx, Effects, Keyspace, KeyspaceConfig};

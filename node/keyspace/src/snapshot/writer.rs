@@ -88,7 +88,7 @@ impl SnapshotWriter {
         match (self, aside) {
             (Self::Rdb(writer), Self::Rdb(aside)) => writer.append(aside),
             (Self::Commands(writer), Self::Commands(aside)) => writer.append(aside),
-            _ => debug_assert!(false, "one form in another"),
+            _ => debug_assert!(false, "cannot append output of a different snapshot format"),
         }
     }
 }

@@ -183,7 +183,7 @@ impl<'w> PartWriter<'w> {
             (Self::Stream(stream), Part::StreamNode(id, node)) => stream.node(id, node),
             (Self::Elements(_), Part::StreamNode(..))
             | (Self::TimedFields(_) | Self::Stream(_), _) => {
-                debug_assert!(false, "a part of another value");
+                debug_assert!(false, "the part does not match the type of the value");
             }
         }
     }

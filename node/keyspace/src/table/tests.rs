@@ -146,7 +146,7 @@ fn table_matches_model_through_growth_and_shrinking() {
             }
             check(&table, &hasher, &model);
         }
-        assert!(table.bytes() < 64, "an empty table keeps nothing");
+        assert!(table.bytes() < 64, "an empty table must release its memory");
     }
 }
 
@@ -309,7 +309,10 @@ fn presized_table_holds_all_entries_even_if_size_hint_is_wrong() {
         let mut table = Table::default();
         table.expect(expected);
         let empty = table.bytes();
-        assert!(empty < 1 << 20, "{empty} bytes for a promise of {expected}");
+        assert!(
+            empty < 1 << 20,
+            "{empty} bytes for a size hint of {expected}"
+        );
         let mut model = BTreeSet::new();
         for n in 0..inserted as u64 {
             insert(&mut table, &hasher, n);

@@ -23,7 +23,7 @@ pub(crate) fn files() -> Vec<(String, Vec<u8>)> {
             }
         }
     }
-    assert_eq!(files.len(), 83, "captures got lost");
+    assert_eq!(files.len(), 83, "unexpected number of captured RDB files");
     files
 }
 

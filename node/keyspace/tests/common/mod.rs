@@ -1,5 +1,5 @@
 //! A harness that executes commands on a keyspace as a server does, shared by the tests.
-#![allow(dead_code, reason = "every test uses its own part")]
+#![allow(dead_code, reason = "each test binary uses only some of these helpers")]
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 pub(crate) mod files;

@@ -64,7 +64,7 @@ pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, ver
             .filter(|it| format!("{it} ").contains(&key));
         let recent: Vec<&String> = related.take(24).collect();
         panic!(
-            "{shown}\n redis: {}\n shoal: {}\nseed {seed}, after, from the last on, {recent:#?}, and {other_errors:#?}",
+            "{shown}\n redis: {}\n shoal: {}\nseed {seed}, earlier commands (newest first): {recent:#?}, differing errors: {other_errors:#?}",
             want.escape_ascii(),
             got.escape_ascii()
         );

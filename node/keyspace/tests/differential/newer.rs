@@ -116,7 +116,7 @@ fn string_replies_match_redis_8_6() {
     // Redis 8.6 is not packaged for every platform.
     match std::env::var("SHOAL_REDIS_8_6") {
         Ok(program) => compare_with_program(&program, conditions::OF_REDIS),
-        Err(_) => eprintln!("skipped: SHOAL_REDIS_8_6 names no server"),
+        Err(_) => eprintln!("skipped: SHOAL_REDIS_8_6 is not set"),
     }
 }
 

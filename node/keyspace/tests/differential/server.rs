@@ -32,8 +32,11 @@ pub(crate) fn newer_program(script: &str) -> Option<String> {
     let output = Command::new("python3").args(["-c", script]).output();
     let Some(found) = output.ok().filter(|output| output.status.success()) else {
         let required = std::env::var("SHOAL_REQUIRE_REAL").as_deref() == Ok("1");
-        assert!(!required, "the server of `{script}` is required but absent");
-        eprintln!("skipped: no server by `{script}`");
+        assert!(
+            !required,
+            "SHOAL_REQUIRE_REAL is set, but `{script}` found no server"
+        );
+        eprintln!("skipped: `{script}` found no server");
         return None;
     };
     Some(

@@ -169,7 +169,7 @@ fn command_info_matches_redis_for_every_command() {
     assert_eq!(
         compared,
         known.count(),
-        "a command that Redis 7.2 does not have"
+        "a command dated 7.2 or earlier is missing from the capture"
     );
 }
 
@@ -395,7 +395,7 @@ fn every_command_has_summary_and_version() {
 
 /// Returns the error reply for a request that fails command lookup or the arity check.
 fn error_reply(tokens: &[&[u8]]) -> String {
-    let error = resolve(Args::from_slices(tokens)).expect_err("it can be executed");
+    let error = resolve(Args::from_slices(tokens)).expect_err("the request must be rejected");
     let mut out = Vec::new();
     error.write(&mut ReplyWriter::new(&mut out, Version::Resp2));
     out.escape_ascii().to_string()

@@ -236,10 +236,13 @@ fn active_expiry_deletes_expired_fields_and_emptied_keys() {
         let report = node
             .keyspace
             .expire_fields(UnixMillis(NOW + 11), 100, &mut node.effects);
-        assert!(report.checked < 100 + 2 * 300, "a piece is short");
+        assert!(
+            report.checked < 100 + 2 * 300,
+            "one call must do bounded work"
+        );
         expired += report.expired;
         rounds += 1;
-        assert!(rounds < 5000, "it comes to an end");
+        assert!(rounds < 5000, "active expiry does not finish");
     }
     assert_eq!(expired, 300 * 301 / 2);
     assert_eq!(node.keyspace.stats().expired_fields, expired as u64);

@@ -130,7 +130,10 @@ impl World {
             Op::Incr(k) => {
                 let reply = self.run(&[b"INCR", &key(k)]);
                 if let Some(digits) = reply.strip_prefix(b":") {
-                    let text = digits.strip_suffix(b"\r\n").expect("whole").to_vec();
+                    let text = digits
+                        .strip_suffix(b"\r\n")
+                        .expect("ends with CRLF")
+                        .to_vec();
                     let entry = self
                         .model
                         .entry(key(k))
@@ -290,7 +293,7 @@ fn run_ops(config: KeyspaceConfig, ops: Vec<Op>) {
     assert_eq!(
         world.node.keyspace.memory_used(),
         empty,
-        "the books of memory balance"
+        "memory usage must return to that of an empty keyspace"
     );
 }
 

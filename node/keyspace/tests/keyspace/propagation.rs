@@ -251,7 +251,7 @@ fn replica_hides_expired_keys_until_primary_deletes_them() {
     assert_eq!(
         node.send("GET a", 1000),
         "$1\r\n1\r\n",
-        "the millisecond itself still counts"
+        "a key still exists in the millisecond of its expiry time"
     );
     for command in ["GET a", "TTL a", "EXISTS a", "RANDOMKEY", "KEYS *"] {
         node.send(command, 2000);
@@ -266,12 +266,12 @@ fn replica_hides_expired_keys_until_primary_deletes_them() {
             .expired,
         0
     );
-    assert_eq!(node.keyspace.db_size(0), 1, "DBSIZE counts it");
+    assert_eq!(node.keyspace.db_size(0), 1, "DBSIZE counts the expired key");
     node.from_primary = true;
     assert_eq!(
         node.send("GET a", 2000),
         "$1\r\n1\r\n",
-        "the primary's own commands see it"
+        "commands from the primary see the expired key"
     );
     assert_eq!(node.send("DEL a", 2000), ":1\r\n");
 }

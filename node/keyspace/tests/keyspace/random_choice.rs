@@ -40,7 +40,7 @@ fn assert_uniform(node: &mut Node, command: &str, calls: usize, choices: usize) 
         }
     }
     let expected = counts.values().sum::<usize>() as f64 / choices as f64;
-    assert!(expected > 50.0, "too few to judge");
+    assert!(expected > 50.0, "too few samples for a chi-squared test");
     let missing = (choices - counts.len()) as f64 * expected;
     let squares = counts
         .values()

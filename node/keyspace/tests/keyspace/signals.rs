@@ -167,7 +167,7 @@ proptest! {
             let after = state(&mut node);
             for (name, was) in &before {
                 if after.get(name) != Some(was) {
-                    prop_assert!(touched.contains(name), "{command} changed {name:?} in silence");
+                    prop_assert!(touched.contains(name), "{command} changed {name:?} without a signal");
                 }
             }
             before = after;
@@ -261,7 +261,7 @@ fn consumer_group_change_is_reported_to_slot_migration_but_not_to_watch() {
     assert!(node.keyspace.take_touched(true).is_empty());
     assert!(
         node.keyspace.take_tended(true).is_empty(),
-        "nobody copies it"
+        "no migration is in progress"
     );
     node.keyspace.attend_moving(true);
     node.send("XACK s g 1-1", NOW);

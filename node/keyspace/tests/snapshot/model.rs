@@ -236,7 +236,10 @@ fn assert_snapshots_are_point_in_time(config: &KeyspaceConfig, seeds: core::ops:
             world.node.keyspace.audit().unwrap();
         }
     }
-    assert!(completed > 20, "only {completed} of them were not given up");
+    assert!(
+        completed > 20,
+        "only {completed} snapshots completed without being aborted"
+    );
 }
 
 #[test]

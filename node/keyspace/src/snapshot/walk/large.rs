@@ -79,7 +79,7 @@ impl Snapshot {
         let entry = table.and_then(|table| table.get(large.hash, &large.key));
         debug_assert!(
             entry.is_some(),
-            "no command removes a value that is being written"
+            "a value was removed while it was queued for the snapshot"
         );
         if !entry.is_some_and(|entry| self.output.write_part(large.db, entry)) {
             self.large.pop_front();
