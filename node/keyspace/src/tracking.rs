@@ -253,8 +253,8 @@ pub struct CopyCounts {
 }
 
 impl Keyspace {
-    /// Records that the client `reader` has cached `key`. [`Self::take_touched`] then reports
-    /// changes of the key.
+    /// Records that the client with the ID `reader` has cached `key`. [`Self::take_touched`] then
+    /// reports changes of the key.
     ///
     /// ```
     /// use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -263,8 +263,8 @@ impl Keyspace {
     /// keyspace.remember_copy(0, b"session:1", 42);
     /// assert_eq!(keyspace.copy_counts().keys, 1);
     /// // When the key changes, each client that has cached it is returned once.
-    /// let readers = keyspace.forget_copies(0, b"session:1");
-    /// assert!(readers.iter().eq([42]));
+    /// let clients = keyspace.forget_copies(0, b"session:1");
+    /// assert!(clients.iter().eq([42]));
     /// assert!(keyspace.forget_copies(0, b"session:1").is_empty());
     /// ```
     pub fn remember_copy(&mut self, db: usize, key: &[u8], reader: u64) {

@@ -20,7 +20,7 @@ const LARGE: usize = 32 * 1024;
 /// Number of sorted set members that are serialized per step.
 const MEMBERS: usize = 16;
 
-/// A collection that can be written in parts.
+/// A collection that can be serialized incrementally, a few elements or nodes at a time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LargeValue<'a> {
     Hash(&'a Table),
@@ -54,7 +54,7 @@ pub(crate) enum PartCursor {
 }
 
 impl<'a> LargeValue<'a> {
-    /// Returns the value of `entry` if it is large enough to be written in parts.
+    /// Returns the value of `entry` if it is large enough to be serialized incrementally.
     pub(crate) fn large(entry: &'a Entry) -> Option<Self> {
         let View::Boxed(value) = entry.view() else {
             return None;

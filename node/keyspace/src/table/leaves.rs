@@ -34,7 +34,7 @@ pub(super) struct Leaves {
     len: usize,
     /// Total size of the cell arrays in bytes.
     cell_bytes: usize,
-    /// The largest capacity that any segment has had, in cells.
+    /// The largest number of cells (buckets) that any segment has had.
     cells_max: usize,
     /// If the table was presized, the number of entries that each segment is expected to reach at
     /// least. Segments grow faster up to this size. Zero if the table was not presized.

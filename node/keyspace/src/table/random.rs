@@ -48,7 +48,8 @@ impl Table {
         Some(cell)
     }
 
-    /// Returns the position of a random cell, which may be empty or nonexistent.
+    /// Picks a random segment and a random cell (bucket) index. The cell may be empty, or lie
+    /// beyond the end of a segment that is smaller than the largest one.
     fn draw<R: Rng>(&self, rng: &mut R) -> Position {
         let (leaves, cells) = match &self.leaves {
             None => (1, self.single.capacity()),

@@ -118,7 +118,7 @@ impl Snapshot {
         }
     }
 
-    /// Calls [`Self::finish`] for all queued values in a table.
+    /// Writes the rest of all queued large values that belong to a table, which is being removed.
     pub(super) fn finish_all_in(&mut self, db: usize, index: usize, table: &Table) {
         let here = |large: &QueuedValue| large.db == db && large.table == Some(index);
         while let Some(first) = self.large.iter().position(here) {
