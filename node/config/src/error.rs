@@ -11,8 +11,8 @@ use std::borrow::Cow;
 pub const REDIS_VERSION: &str = "7.4.7";
 
 /// The error message for an attempt to run this node as a Sentinel.
-pub const NO_SENTINEL: &str = "Shoal has no Sentinel. Run the redis-sentinel of Redis or the valkey-sentinel of Valkey: they watch \
-     Shoal's servers as they do redis-servers. Or run a cluster (cluster-enabled yes), which replaces failed primaries by itself.";
+pub const NO_SENTINEL: &str = "Shoal has no Sentinel mode. Run the redis-sentinel of Redis or the valkey-sentinel of Valkey, which can \
+     monitor Shoal servers, or use cluster mode (cluster-enabled yes), which has automatic failover.";
 
 /// A configuration error that prevents startup. `Display` matches the output of Redis.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]

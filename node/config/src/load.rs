@@ -136,8 +136,8 @@ impl Loader<'_> {
             };
             if !line.starts_with(b"#") && core::str::from_utf8(&line).is_err() {
                 self.warnings.push(format!(
-                    "Line {line_number} of the configuration file {} is not UTF-8: its bytes are taken as they are. If clients \
-                     have to type them, save the file as UTF-8",
+                    "Line {line_number} of the configuration file {} is not valid UTF-8, and is used as raw bytes. If clients \
+                     must send this value, such as a password, save the file as UTF-8",
                     lossy(&file.path)
                 ));
             }
@@ -168,7 +168,7 @@ impl Loader<'_> {
             ParsedLine::of(line).ok_or("Unbalanced quotes in configuration line")?;
         if comment.is_some() {
             self.warnings.push(format!(
-                "The comment at the end of the line '{}' was ignored; Redis itself does not accept it",
+                "Ignored the trailing comment in the configuration line '{}'. Redis would reject this line",
                 redacted(&tokens, line)
             ));
         }
@@ -238,7 +238,7 @@ impl Loader<'_> {
             (b"user", [user, ..]) => self.user(user, tokens)?,
             (b"loadmodule", [path, ..]) => {
                 return Err(format!(
-                    "Shoal has no modules: remove this line, and do without {}. Can't load module: server aborting",
+                    "Shoal does not support modules and cannot load {}; remove this line. Can't load module: server aborting",
                     lossy(path)
                 ));
             }
@@ -331,7 +331,7 @@ impl Loader<'_> {
         let needs_secret = self.config.cluster_auth() != ClusterAuth::Off;
         if cluster && needs_secret && self.config.read(options::CLUSTER_AUTH_SECRET).is_none() {
             return Err(FatalError::Whole {
-                reason: "cluster-auth needs a cluster-auth-secret".into(),
+                reason: "cluster-auth is enabled, but cluster-auth-secret is not set".into(),
             });
         }
         let databases = self.config.read(options::DATABASES);
@@ -352,7 +352,7 @@ impl Loader<'_> {
             .filter(|spec| !spec.is_implemented() && !self.config.has_default(spec.id));
         let warnings = unimplemented.map(|spec| {
             format!(
-                "The option '{}' is kept but has no effect in this version",
+                "The option '{}' is accepted but has no effect in this version",
                 spec.name
             )
         });
@@ -366,7 +366,7 @@ fn include_error(path: &[u8], open: &[OpenFile], includes: usize) -> Option<Stri
     if open.iter().any(|file| file.path == path) {
         let path = lossy(path);
         return Some(format!(
-            "include directives form a cycle: they lead back to {path}"
+            "include directives form a cycle: {path} includes itself, directly or indirectly"
         ));
     }
     if open.len() >= INCLUDE_DEPTH_MAX {

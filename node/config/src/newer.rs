@@ -64,14 +64,23 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("array-sparse-kmin", Ignore),
     (
         "availability-zone",
-        Warn(&[""], "clients are not told which nodes are near"),
+        Warn(&[""], "Shoal does not report availability zones to clients"),
     ),
-    ("cluster-announce-client-ipv4", Reject(&[""], ONE_ADDRESS)),
-    ("cluster-announce-client-ipv6", Reject(&[""], ONE_ADDRESS)),
-    ("cluster-announce-client-port", Reject(&["0"], ONE_ADDRESS)),
+    (
+        "cluster-announce-client-ipv4",
+        Reject(&[""], NO_CLIENT_ADDRESS),
+    ),
+    (
+        "cluster-announce-client-ipv6",
+        Reject(&[""], NO_CLIENT_ADDRESS),
+    ),
+    (
+        "cluster-announce-client-port",
+        Reject(&["0"], NO_CLIENT_ADDRESS),
+    ),
     (
         "cluster-announce-client-tls-port",
-        Reject(&["0"], ONE_ADDRESS),
+        Reject(&["0"], NO_CLIENT_ADDRESS),
     ),
     ("cluster-compatibility-sample-ratio", Ignore),
     ("cluster-config-save-behavior", Ignore),
@@ -88,31 +97,37 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("extended-redis-compatibility", Ignore),
     (
         "hash-seed",
-        Warn(&[""], "nodes do not SCAN their keys in the same order"),
+        Warn(&[""], "SCAN order still differs between nodes"),
     ),
     (
         "hide-user-data-from-log",
         Warn(
             &["no"],
-            "the log names keys that cannot be loaded, though no values",
+            "the server log names keys that fail to load, but never shows values",
         ),
     ),
     (
         "import-mode",
         Reject(
             &["no"],
-            "keys would expire and be evicted while they are imported",
+            "keys would still expire and be evicted during an import",
         ),
     ),
     ("key-memory-histograms", Ignore),
     ("lazyexpire-nested-arbitrary-keys", Ignore),
     (
         "log-format",
-        Warn(&["legacy"], "the log has the form of Redis 7.2"),
+        Warn(
+            &["legacy"],
+            "the server log always uses the format of Redis 7.2",
+        ),
     ),
     (
         "log-timestamp-format",
-        Warn(&["legacy"], "the log has the form of Redis 7.2"),
+        Warn(
+            &["legacy"],
+            "the server log always uses the format of Redis 7.2",
+        ),
     ),
     ("lookahead", Ignore),
     ("lua-enable-deprecated-api", Ignore),
@@ -127,7 +142,7 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("rdb-version-check", Ignore),
     ("rdma-bind", Ignore),
     ("rdma-completion-vector", Ignore),
-    ("rdma-port", Reject(&["0"], "there is no RDMA")),
+    ("rdma-port", Reject(&["0"], "Shoal does not support RDMA")),
     ("rdma-rx-size", Ignore),
     ("repl-mptcp", Ignore),
     ("repl-rdb-channel", Ignore),
@@ -145,24 +160,27 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("stream-idmp-maxsize", Ignore),
     (
         "tls-auth-clients-user",
-        Reject(&["off"], "certificates do not name users"),
+        Reject(&["off"], "Shoal does not map TLS certificates to ACL users"),
     ),
     (
         "tls-auto-reload-interval",
         Warn(
             &["0"],
-            "after certificates have changed, set tls-cert-file once more (CONFIG SET)",
+            "to reload certificates, set tls-cert-file again with CONFIG SET",
         ),
     ),
     (
         "unixsocketgroup",
-        Warn(&[""], "the socket belongs to the group of this process"),
+        Warn(
+            &[""],
+            "the Unix socket always belongs to the group of the server process",
+        ),
     ),
     ("vset-force-single-threaded-execution", Ignore),
 ];
 
-const ONE_ADDRESS: &str =
-    "clients are told the address that other nodes use: see cluster-announce-ip";
+const NO_CLIENT_ADDRESS: &str =
+    "clients receive the same address as other nodes; see cluster-announce-ip";
 
 /// Finds an option by the name that Redis 8 or Valkey 9 uses for it, ignoring case.
 pub(crate) fn renamed(name: &[u8]) -> Option<(&'static Definition, &'static str)> {
@@ -190,7 +208,10 @@ pub(crate) fn translate(spec: &Definition, args: &[Vec<u8>]) -> Option<(Vec<Vec<
         .collect();
     translated.dedup();
     let [written, used] = [args, &translated].map(|args| lossy(&args.join(&b' ')));
-    let text = format!("'{} {written}' means '{used}' here", spec.name);
+    let text = format!(
+        "'{} {written}' is not supported; using '{used}' instead",
+        spec.name
+    );
     Some((translated, text))
 }
 
@@ -229,12 +250,12 @@ pub(crate) fn check_unsupported(
             0..100 => lossy(&value).into(),
             _ => "...".into(),
         };
-        format!("'{} {value}' has no effect here: {reason}", lossy(name))
+        format!("'{} {value}' is not supported: {reason}", lossy(name))
     };
     Some(match handling {
         Ignore => Ok(None),
         Warn(harmless, _) | Reject(harmless, _) if is_off(harmless) => Ok(None),
-        Warn(_, reason) => Ok(Some(text(reason))),
+        Warn(_, reason) => Ok(Some(text(reason) + ". The option is ignored")),
         Reject(_, reason) => Err(text(reason)),
     })
 }

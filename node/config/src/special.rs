@@ -40,7 +40,7 @@ pub(crate) fn seeds(args: &[&[u8]]) -> Parsed {
     let invalid = args.iter().find(|arg| NamedPlace::parse(arg).is_none());
     match invalid {
         Some(arg) => Err(format!(
-            "'{}' is no host, host:port or host:port@bus-port",
+            "'{}' is not a valid seed; use host, host:port or host:port@bus-port",
             String::from_utf8_lossy(arg)
         )),
         None => Ok(Value::List(args.iter().map(|arg| arg.to_vec()).collect())),

@@ -151,7 +151,7 @@ fn unimplemented_options_are_stored_with_warning() {
     assert!(config.read(options::IO_THREADS_DO_READS));
     assert_eq!(
         warnings,
-        ["The option 'io-threads-do-reads' is kept but has no effect in this version"]
+        ["The option 'io-threads-do-reads' is accepted but has no effect in this version"]
     );
 }
 
@@ -384,7 +384,7 @@ fn valkey_9_default_config_lines_load_and_survive_rewrite() {
     let values: Vec<&[u8]> = slow.iter().map(|(_, value)| value.as_slice()).collect();
     assert_eq!(values, [b"20000".as_slice(), b"64"]);
     assert!(
-        matches!(&warnings[..], [one] if one.starts_with("'hide-user-data-from-log yes' has no effect")),
+        matches!(&warnings[..], [one] if one.starts_with("'hide-user-data-from-log yes' is not supported")),
         "{warnings:?}"
     );
     // CONFIG REWRITE keeps the Valkey lines, but writes the Redis 7.2 name of each renamed option.
@@ -445,7 +445,7 @@ fn redis_8_and_valkey_9_values_load_as_closest_supported_value_with_warning() {
         let (config, warnings) = load(new).unwrap();
         assert_eq!(config, load(old).unwrap().0, "{new}");
         let value = old.split_once(' ').unwrap().1;
-        let expected = format!("'{new}' means '{value}' here");
+        let expected = format!("'{new}' is not supported; using '{value}' instead");
         assert_eq!(warnings, [expected]);
     }
 }
@@ -461,14 +461,16 @@ fn unsupported_options_are_ignored_warned_or_rejected() {
         assert_eq!(load(quiet).unwrap().1, [""; 0], "{quiet}");
     }
     let (_, warnings) = load("availability-zone eu-1").unwrap();
-    let expected =
-        "'availability-zone eu-1' has no effect here: clients are not told which nodes are near";
+    let expected = "'availability-zone eu-1' is not supported: Shoal does not report availability zones to clients. The option is ignored";
     assert_eq!(warnings, [expected]);
     for (line, why) in [
         ("import-mode yes", "expire and be evicted"),
-        ("rdma-port 6380", "no RDMA"),
+        ("rdma-port 6380", "does not support RDMA"),
         ("cluster-announce-client-port 7000", "cluster-announce-ip"),
-        ("tls-auth-clients-user CN", "certificates do not name users"),
+        (
+            "tls-auth-clients-user CN",
+            "does not map TLS certificates to ACL users",
+        ),
         ("mptcp", "wrong number of arguments"),
     ] {
         let reason = load_error(line);
