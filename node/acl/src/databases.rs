@@ -36,10 +36,8 @@ impl Databases {
         args: Args<'_>,
         allowed: &BTreeSet<usize>,
     ) -> Option<usize> {
-        let database_arguments = self.database_arguments(spec, attributes, args);
-        let denied = database_arguments
-            .iter()
-            .find(|(_, db)| !allowed.contains(db));
+        let named = self.database_arguments(spec, attributes, args);
+        let denied = named.iter().find(|(_, db)| !allowed.contains(db));
         if let Some((index, _)) = denied {
             return Some(*index);
         }
@@ -77,14 +75,12 @@ impl Databases {
         } else {
             return Vec::new();
         };
-        let database_arguments = indices.into_iter().map(|index| {
+        let named = indices.into_iter().map(|index| {
             let text = core::str::from_utf8(args.get(index)?).ok()?;
             let db = text.parse().ok().filter(|db| *db < self.count)?;
             Some((index, db))
         });
-        database_arguments
-            .collect::<Option<_>>()
-            .unwrap_or_default()
+        named.collect::<Option<_>>().unwrap_or_default()
     }
 }
 

@@ -261,10 +261,10 @@ impl Selector {
         Ok(())
     }
 
-    fn allows_key(&self, key: &[u8], required_permissions: Permissions) -> bool {
-        self.keys.iter().any(|known| {
-            known.allowed.contains(required_permissions) && glob_matches(&known.pattern, key)
-        })
+    fn allows_key(&self, key: &[u8], required: Permissions) -> bool {
+        self.keys
+            .iter()
+            .any(|known| known.allowed.contains(required) && glob_matches(&known.pattern, key))
     }
 
     pub(crate) fn reads_all_keys(&self) -> bool {
@@ -427,8 +427,8 @@ fn permissions(rest: &[u8]) -> Result<(Permissions, &[u8]), RuleError> {
 /// Returns the permissions required to access a key with the given flags.
 fn required_permissions(flags: KeyFlags) -> Permissions {
     let changes = KeyFlags::INSERT | KeyFlags::DELETE | KeyFlags::UPDATE;
-    let mut required_permissions = Permissions::empty();
-    required_permissions.set(Permissions::READ, flags.contains(KeyFlags::ACCESS));
-    required_permissions.set(Permissions::WRITE, flags.intersects(changes));
-    required_permissions
+    let mut required = Permissions::empty();
+    required.set(Permissions::READ, flags.contains(KeyFlags::ACCESS));
+    required.set(Permissions::WRITE, flags.intersects(changes));
+    required
 }
