@@ -10,8 +10,12 @@ use crate::options::{self, Definition, Id};
 use crate::{Config, Flags, Kind, SetContext, SetError, Value};
 
 #[doc(hidden)]
-#[deprecated = "renamed to `NamedPlace`"]
-pub type Seed = crate::NamedPlace;
+#[deprecated = "renamed to `UnresolvedAddress`"]
+pub type Seed = crate::UnresolvedAddress;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `UnresolvedAddress`"]
+pub type NamedPlace = crate::UnresolvedAddress;
 
 #[doc(hidden)]
 #[deprecated = "renamed to `parse_cpu_list`"]

@@ -7,7 +7,7 @@
 
 use core::time::Duration;
 
-use shoal_slots::{ClusterAuth, EndpointType, NamedPlace};
+use shoal_slots::{ClusterAuth, EndpointType, UnresolvedAddress};
 
 use crate::error::lossy;
 use crate::special::event_letters;
@@ -140,8 +140,8 @@ structured! {
     PRIMARY: Option<(String, u16)> = ReplicaOf,
         Value::Primary(Some((host, port))) => Some((lossy(host), *port));
     SAVE_POINTS: Vec<(u64, u64)> = Save, Value::SavePoints(points) => points.clone();
-    SEEDS: Vec<NamedPlace> = Seeds,
-        Value::List(list) => list.iter().filter_map(|seed| NamedPlace::parse(seed)).collect();
+    SEEDS: Vec<UnresolvedAddress> = Seeds,
+        Value::List(list) => list.iter().filter_map(|s| UnresolvedAddress::parse(s)).collect();
 }
 
 /// Builds the format of an enumerated option from a list of

@@ -30,7 +30,9 @@ mod value;
 pub use append_only::{AppendFsync, AppendOnly};
 pub use args::CommandLine;
 #[expect(deprecated, reason = "existing programs use them")]
-pub use compat::{Change, OptionId, OptionSpec, Seed, TABLE, lookup, processors, split_words};
+pub use compat::{
+    Change, NamedPlace, OptionId, OptionSpec, Seed, TABLE, lookup, processors, split_words,
+};
 pub use config::{Config, Directives, is_sensitive};
 pub use error::{FatalError, NO_SENTINEL, REDIS_VERSION, SetError};
 pub use getters::{Allowed, DisklessLoad, LogLevel, ShutdownFlags, Supervised, TlsAuthClients};
@@ -40,6 +42,6 @@ pub use load::{Host, LINE_LEN_MAX};
 pub use number::memory;
 pub use process::{OomScores, Syslog, parse_cpu_list};
 pub use set::{SetContext, Update};
-pub use shoal_slots::{ClusterAuth, EndpointType, NamedPlace};
+pub use shoal_slots::{ClusterAuth, EndpointType, UnresolvedAddress};
 pub use text::{TextError, read_text};
 pub use value::{BufferLimit, Value};

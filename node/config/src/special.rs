@@ -1,6 +1,6 @@
 //! Options with their own syntax, such as `save`, `bind` and `client-output-buffer-limit`.
 
-use shoal_slots::NamedPlace;
+use shoal_slots::UnresolvedAddress;
 
 use crate::number::{lenient, memory};
 use crate::value::{BufferLimit, Value};
@@ -37,7 +37,9 @@ pub(crate) fn bind(args: &[&[u8]]) -> Parsed {
 /// Parses `cluster-seeds db1 db2:7000`. A single empty argument means no seeds.
 pub(crate) fn seeds(args: &[&[u8]]) -> Parsed {
     let args = if matches!(args, [b""]) { &[] } else { args };
-    let invalid = args.iter().find(|arg| NamedPlace::parse(arg).is_none());
+    let invalid = args
+        .iter()
+        .find(|arg| UnresolvedAddress::parse(arg).is_none());
     match invalid {
         Some(arg) => Err(format!(
             "'{}' is not a valid seed; use host, host:port or host:port@bus-port",

@@ -9,7 +9,7 @@
 
 use core::time::Duration;
 
-use shoal_slots::{ClusterAuth, EndpointType, NamedPlace};
+use shoal_slots::{ClusterAuth, EndpointType, UnresolvedAddress};
 
 use crate::format::*;
 use crate::options::{Definition, Id, Key};
@@ -269,7 +269,7 @@ options! {
     (CLUSTER_ROSTERS: bool, "cluster-rosters", "", BOOL, "yes", MUTABLE) => cluster_rosters,
     /// Host names at which to find cluster members whose addresses have changed, such as
     /// `db1 db2:7000`.
-    (CLUSTER_SEEDS: Vec<NamedPlace>, "cluster-seeds", "", SEEDS, "", MULTI) => cluster_seeds,
+    (CLUSTER_SEEDS: Vec<UnresolvedAddress>, "cluster-seeds", "", SEEDS, "", MULTI) => cluster_seeds,
     /// Whether CPU time and network traffic are recorded per slot for `CLUSTER SLOT-STATS`, as in
     /// Valkey. Adds a small cost to each command.
     (CLUSTER_SLOT_STATS_ENABLED: bool, "cluster-slot-stats-enabled", "", BOOL, "no", MUTABLE),
