@@ -18,6 +18,8 @@ mod newer;
 mod number;
 pub mod options;
 mod process;
+#[cfg(test)]
+mod reference;
 mod rewrite;
 mod rewrite_lines;
 mod set;

@@ -12,7 +12,7 @@ use crate::options::{Definition, Id};
 
 /// The names that Redis 8 or Valkey 9 use for options that Redis 7.2 has under another name. CONFIG
 /// GET and CONFIG SET accept these names, but glob patterns do not match them.
-const RENAMED: &[(&str, Id)] = &[
+pub(crate) const RENAMED: &[(&str, Id)] = &[
     ("aof-rewrite-cpulist", Id::AOF_REWRITE_CPULIST),
     ("bgsave-cpulist", Id::BGSAVE_CPULIST),
     ("bio-cpulist", Id::BIO_CPULIST),
@@ -43,7 +43,7 @@ const VALUES: &[(Id, &str, &str)] = &[
 
 /// The handling of an option that Shoal does not implement.
 #[derive(Clone, Copy)]
-enum Handling {
+pub(crate) enum Handling {
     /// The option is silently ignored, because it has no visible effect.
     Ignore,
     /// The option is ignored with a warning, unless its value is in the list of harmless values.
@@ -56,7 +56,8 @@ enum Handling {
 
 use Handling::{Ignore, Reject, Warn};
 
-const UNSUPPORTED: &[(&str, Handling)] = &[
+/// The options of Redis 8 and Valkey 9 that Shoal lacks, sorted by name.
+pub(crate) const UNSUPPORTED: &[(&str, Handling)] = &[
     ("active-defrag-cycle-us", Ignore),
     ("aof-load-corrupt-tail-max-size", Ignore),
     ("array-slice-size", Ignore),

@@ -49,6 +49,10 @@ macro_rules! options {
             Definition { id, name: $name, alias: $alias, kind, default: $default, flags, validate }
         },)*];
 
+        /// The lines of each option's doc comment, in the order of `DEFINITIONS`.
+        #[cfg(test)]
+        pub(crate) static DOC_COMMENTS: &[&[&str]] = &[$(&[$($doc),*],)*];
+
         impl Id {$(
             #[doc = concat!("The `", $name, "` option.")]
             $(#[cfg($cfg)])?

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use shoal_config::options;
 
-const PAGE: &str = include_str!("../../docs/configuration.md");
+const PAGE: &str = include_str!("../../docs/options.md");
 /// The option names of redis-server 7.2.
 const REDIS: &str = include_str!("data/redis-7.2-options.txt");
 
@@ -20,23 +20,24 @@ fn rows(heading: &str) -> impl Iterator<Item = Vec<&'static str>> {
 }
 
 #[test]
-fn options_that_do_nothing_are_listed() {
+fn manual_lists_exactly_the_options_that_have_no_effect() {
     let listed: BTreeSet<&str> = rows("Options that do nothing")
         .flat_map(|row| row[0].split(['`', ',', ' ']))
         .filter(|word| !word.is_empty())
         .collect();
-    let idle: BTreeSet<&str> = options::all()
+    let unimplemented: BTreeSet<&str> = options::all()
         .iter()
         .filter(|spec| !spec.is_implemented())
         .map(|spec| spec.name)
         .collect();
-    assert_eq!(listed, idle);
+    assert_eq!(listed, unimplemented);
 }
 
 #[test]
-fn options_that_redis_does_not_have_are_listed_with_their_defaults() {
+fn manual_lists_options_that_redis_lacks_with_their_defaults() {
     let listed: BTreeMap<&str, &str> = rows("Options that Redis does not have")
-        .map(|row| (row[0].trim_matches('`'), row[1].trim_matches('`')))
+        .map(|row| (row[0].trim_matches('`'), row[2].trim_matches('`')))
+        .map(|(name, default)| (name, if default == "Empty" { "" } else { default }))
         .collect();
     let redis: BTreeSet<&str> = REDIS.lines().collect();
     let own: BTreeMap<&str, &str> = options::all()
