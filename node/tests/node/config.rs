@@ -80,7 +80,7 @@ fn invalid_command_line_errors_match_redis() {
 #[test]
 fn loadmodule_fails_with_error_naming_the_module() {
     let message = startup_error(&shoal(), &["--loadmodule", "/usr/lib/redisbloom.so"]);
-    let reason = "Shoal has no modules: remove this line, and do without /usr/lib/redisbloom.so.";
+    let reason = "Shoal does not support modules and cannot load /usr/lib/redisbloom.so;";
     assert_contains!(message, reason);
 }
 

@@ -52,7 +52,7 @@ fn cluster_meet_and_cluster_seeds_accept_hostnames() {
         node.ok(&["CONFIG", "SET", "cluster-seeds", &seeds.join(" ")]);
         node.ok(&["CONFIG", "REWRITE"]);
         let refused = node.text(&["CONFIG", "SET", "cluster-seeds", "a:b"]);
-        assert_contains!(refused, "'a:b' is no host");
+        assert_contains!(refused, "'a:b' is not a valid seed");
     }
     restart_with_stale_addresses(&mut cluster);
     let view = cluster.wait_until_healthy();
