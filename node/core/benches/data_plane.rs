@@ -17,7 +17,7 @@ struct NoFiles;
 
 impl Host for NoFiles {
     fn read(&mut self, _path: &[u8]) -> Result<Vec<u8>, String> {
-        Err("no files here".into())
+        Err("the benchmark reads no files".into())
     }
 
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
@@ -30,7 +30,7 @@ fn plane(cluster: bool) -> (DataPlane, ClientId) {
     let text = if cluster { "cluster-enabled yes" } else { "" };
     config
         .load(None, text.as_bytes(), &mut NoFiles)
-        .expect("sound");
+        .expect("the configuration is valid");
     let now = Now {
         unix_micros: 1_767_225_600_000_000,
         ..Now::default()
@@ -45,7 +45,9 @@ fn plane(cluster: bool) -> (DataPlane, ClientId) {
         addr: "127.0.0.1:1".into(),
         ..PeerInfo::default()
     };
-    let client = plane.connect(now, peer).expect("accepted");
+    let client = plane
+        .connect(now, peer)
+        .expect("a local client is accepted");
     (plane, client)
 }
 

@@ -14,29 +14,32 @@ use crate::slot_migration::SlotMigration;
 
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 
-/// A parsed subcommand. Node IDs are kept as typed, because error replies quote them.
+/// A parsed `CLUSTER` subcommand. Node IDs are kept as the client typed them, because error replies
+/// quote them.
 ///
-/// This enum gets no new variants. A new subcommand is sent as its own variant of
+/// This enum never gains variants. A new subcommand is sent as its own variant of
 /// [`ToControl`](crate::ToControl), with a [`Ticket`] for the reply.
 #[derive(Clone, Debug)]
 pub enum ClusterRequest {
-    /// `ADDSLOTS`, `ADDSLOTSRANGE`
+    /// `CLUSTER ADDSLOTS` or `ADDSLOTSRANGE`, with the slots to assign to this node.
     AddSlots(Vec<Slot>),
-    /// `DELSLOTS`, `DELSLOTSRANGE`
+    /// `CLUSTER DELSLOTS` or `DELSLOTSRANGE`, with the slots to unassign.
     DelSlots(Vec<Slot>),
-    /// `FLUSHSLOTS`
+    /// `CLUSTER FLUSHSLOTS`.
     FlushSlots,
-    /// `SETSLOT`
+    /// `CLUSTER SETSLOT`.
     SetSlot {
-        /// The unparsed arguments after `CLUSTER SETSLOT`. A replica rejects the command before it
-        /// validates them, and the replication stream carries them in this form.
+        /// The arguments after `CLUSTER SETSLOT`. They stay unparsed for two reasons: a replica
+        /// must reject the command before it validates them, and a primary replicates them
+        /// unchanged.
         args: Vec<Bytes>,
         /// The number of keys that this node has in the slot.
         keys_here: u64,
-        /// Whether the change has been sent to the replicas, or does not need to be.
+        /// Whether the command has already been sent to this node's replicas, or does not need to
+        /// be. If `false`, the control plane may have it replicated before executing it.
         replicas_know: bool,
     },
-    /// `SLOTIMPORT BEGIN`: the source starts an atomic slot migration to this node.
+    /// `CLUSTER SLOTIMPORT BEGIN`: another node starts an atomic slot migration to this node.
     BeginImport {
         /// The name of the migration.
         name: String,
@@ -45,13 +48,14 @@ pub enum ClusterRequest {
         /// The slots to import.
         slots: Box<SlotSet>,
     },
-    /// `SLOTIMPORT ALIVE`: a keepalive from the source of the named migration.
+    /// `CLUSTER SLOTIMPORT ALIVE`: a keepalive from the source node of the named slot migration.
     KeepImport(String),
-    /// `SLOTIMPORT COMMIT`: the source has paused writes, and all keys have arrived.
+    /// `CLUSTER SLOTIMPORT COMMIT`: the source node of the named slot migration has paused writes
+    /// and sent all keys, so this node can take ownership of the slots.
     CommitImport(String),
-    /// `GETSLOTMIGRATIONS`, with the migrations that this node is or was the source of.
+    /// `CLUSTER GETSLOTMIGRATIONS`, with the migrations that this node is or was the source of.
     GetSlotMigrations(Vec<SlotMigration>),
-    /// `MEET`
+    /// `CLUSTER MEET`.
     Meet {
         /// An IP address, or a hostname to resolve.
         host: String,
@@ -60,51 +64,51 @@ pub enum ClusterRequest {
         /// The cluster bus port, if given.
         bus_port: Option<i64>,
     },
-    /// `FORGET`
+    /// `CLUSTER FORGET`, with the ID of the node to remove.
     Forget(String),
-    /// `REPLICATE`
+    /// `CLUSTER REPLICATE`, with the ID of the new primary.
     Replicate(String),
-    /// `RESET`
+    /// `CLUSTER RESET`.
     Reset {
         /// Whether to also generate a new node ID and reset all epochs to 0.
         hard: bool,
     },
-    /// `FAILOVER`
+    /// `CLUSTER FAILOVER [FORCE|TAKEOVER]`.
     Failover(ManualKind),
-    /// `SET-CONFIG-EPOCH`
+    /// `CLUSTER SET-CONFIG-EPOCH`, with the new epoch.
     SetConfigEpoch(i64),
-    /// `BUMPEPOCH`
+    /// `CLUSTER BUMPEPOCH`.
     BumpEpoch,
-    /// `SAVECONFIG`
+    /// `CLUSTER SAVECONFIG`.
     SaveConfig,
-    /// `COUNT-FAILURE-REPORTS`
+    /// `CLUSTER COUNT-FAILURE-REPORTS`, with the ID of the reported node.
     CountFailureReports(String),
-    /// `MYID`
+    /// `CLUSTER MYID`.
     MyId,
-    /// `MYSHARDID`
+    /// `CLUSTER MYSHARDID`.
     MyShardId,
-    /// `NODES`
+    /// `CLUSTER NODES`.
     Nodes,
-    /// `REPLICAS`, `SLAVES`
+    /// `CLUSTER REPLICAS` or `CLUSTER SLAVES`, with the ID of the primary.
     Replicas(String),
-    /// `INFO`
+    /// `CLUSTER INFO`.
     Info,
-    /// `SLOTS`
+    /// `CLUSTER SLOTS`.
     Slots,
-    /// `SHARDS`
+    /// `CLUSTER SHARDS`.
     Shards,
-    /// `LINKS`
+    /// `CLUSTER LINKS`.
     Links,
-    /// `EVENTS`
+    /// `CLUSTER EVENTS`, a Shoal extension that lists recent failure and failover events.
     Events {
         /// Only events with a greater ID are returned.
         since: u64,
     },
-    /// `HELP`
+    /// `CLUSTER HELP`.
     Help,
     /// `DEBUG DROP-CLUSTER-PACKET-FILTER`: drop incoming packets of this type.
     DropPackets(Option<u16>),
-    /// `DEBUG CLUSTERLINK KILL`
+    /// `DEBUG CLUSTERLINK KILL`: close cluster bus links to a peer.
     CutLinks {
         /// Selects the inbound link, the outbound link or both.
         direction: LinkDirection,
@@ -129,8 +133,8 @@ impl ClusterRequest {
         ];
         let word = args.get(1).unwrap_or_default();
         let named = directions.iter().find(|(name, _)| is_word(word, name));
-        let (_, direction) =
-            named.ok_or_else(|| refusal(format_args!("Unknown direction {}", text(args, 1))))?;
+        let (_, direction) = named
+            .ok_or_else(|| error_reply(format_args!("Unknown direction {}", text(args, 1))))?;
         Ok(Self::CutLinks {
             direction: *direction,
             node: text(args, 2),
@@ -169,8 +173,8 @@ impl ClusterCall {
     }
 }
 
-/// A request, or the error reply. The parsers get the arguments after the subcommand, whose arity
-/// was checked.
+/// The parsed subcommand, or the text of the error reply. The parsers in this file receive the
+/// arguments after the subcommand name, and rely on the caller to have checked the arity.
 pub(crate) type Parsed = Result<ClusterRequest, String>;
 
 /// Parses the arguments of `CLUSTER ADDSLOTS`.
@@ -207,12 +211,12 @@ pub(crate) fn slotimport(args: Args<'_>) -> Parsed {
     match args.len() {
         5.. if starts_with(args, "begin") => Ok(ClusterRequest::BeginImport {
             name: text(args, 1),
-            source: text(args, 2).parse().map_err(refusal)?,
+            source: text(args, 2).parse().map_err(error_reply)?,
             slots: Box::new(migrated_slots(args.slice(3..))?),
         }),
         2 if starts_with(args, "alive") => Ok(ClusterRequest::KeepImport(text(args, 1))),
         2 if starts_with(args, "commit") => Ok(ClusterRequest::CommitImport(text(args, 1))),
-        _ => Err(refusal("syntax error")),
+        _ => Err(error_reply("syntax error")),
     }
 }
 
@@ -238,7 +242,7 @@ pub(crate) fn reset(args: Args<'_>) -> Parsed {
         0 => Ok(ClusterRequest::Reset { hard: false }),
         1 if starts_with(args, "hard") => Ok(ClusterRequest::Reset { hard: true }),
         1 if starts_with(args, "soft") => Ok(ClusterRequest::Reset { hard: false }),
-        _ => Err(refusal("syntax error")),
+        _ => Err(error_reply("syntax error")),
     }
 }
 
@@ -248,7 +252,7 @@ pub(crate) fn failover(args: Args<'_>) -> Parsed {
         0 => ManualKind::Plain,
         1 if starts_with(args, "force") => ManualKind::Force,
         1 if starts_with(args, "takeover") => ManualKind::Takeover,
-        _ => return Err(refusal("syntax error")),
+        _ => return Err(error_reply("syntax error")),
     }))
 }
 
@@ -294,18 +298,20 @@ fn starts_with(args: Args<'_>, word: &str) -> bool {
     args.first().is_some_and(|arg| is_word(arg, word))
 }
 
-fn refusal(text: impl Display) -> String {
+fn error_reply(text: impl Display) -> String {
     format!("ERR {text}")
 }
 
-/// Returns the error for an argument count that the command table's arity cannot express.
+/// Returns the "wrong number of arguments" error. The parsers need it for limits that the arity in
+/// the command table cannot express, such as a maximum or an even count.
 fn wrong_arity(subcommand: &str) -> String {
-    refusal(format_args!(
+    error_reply(format_args!(
         "wrong number of arguments for 'cluster|{subcommand}' command"
     ))
 }
 
-/// Returns an argument as text. Invalid UTF-8 matches no name, so a lossy conversion is safe.
+/// Returns argument `index` as text. The lossy conversion is safe, because invalid UTF-8 cannot be
+/// a valid node ID, host or migration name anyway.
 fn text(args: Args<'_>, index: usize) -> String {
     String::from_utf8_lossy(args.get(index).unwrap_or_default()).into_owned()
 }
@@ -315,7 +321,7 @@ pub(crate) fn slot(number: Option<&[u8]>) -> Result<Slot, String> {
     let number = number.and_then(parse_i64);
     let number = number.and_then(|number| u16::try_from(number).ok());
     let slot = number.and_then(Slot::new);
-    slot.ok_or_else(|| refusal("Invalid or out of range slot"))
+    slot.ok_or_else(|| error_reply("Invalid or out of range slot"))
 }
 
 fn slots(args: Args<'_>) -> Result<Vec<Slot>, String> {
@@ -331,7 +337,7 @@ fn ranges(subcommand: &str, args: Args<'_>) -> Result<Vec<Slot>, String> {
     for index in (0..args.len()).step_by(2) {
         let (first, last) = (slot(args.get(index))?, slot(args.get(index + 1))?);
         if first > last {
-            return Err(refusal(format_args!(
+            return Err(error_reply(format_args!(
                 "start slot number {first} is greater than end slot number {last}"
             )));
         }

@@ -1,9 +1,9 @@
-//! The messages between the two planes, which share no other state.
+//! The messages between the data plane and the control plane, which share no other state.
 //!
-//! Both queues are FIFO, and admin commands rely on that. For `CLUSTER SETSLOT`, the control plane
-//! sends the new [`ToData::View`] before the [`ToData::AdminReply`], so the client receives `OK`
-//! only when the data plane routes by the new slot map. Messages own their data, so that they can
-//! cross threads.
+//! There is one FIFO queue in each direction, and `CLUSTER` commands rely on that order. For
+//! `CLUSTER SETSLOT`, the control plane sends the new [`ToData::View`] before the
+//! [`ToData::AdminReply`], so the client receives `OK` only when the data plane routes by the new
+//! slot map. Messages own their data, so that they can cross threads.
 
 use std::sync::Arc;
 
@@ -27,7 +27,8 @@ pub enum ToData {
     /// Become a primary after an election or reset: close the link to the primary and accept writes
     /// under a new replication ID. The old ID stays valid up to the current offset.
     BecomePrimary,
-    /// Replicate this node. Also sent when only its address has changed.
+    /// Become a replica of `primary`. Also sent when only the address of the current primary has
+    /// changed.
     BecomeReplicaOf {
         /// The new primary.
         primary: NodeId,
@@ -45,50 +46,54 @@ pub enum ToData {
     },
     /// The manual failover has ended. Run the paused commands in their arrival order.
     ResumeWrites,
-    /// Send [`ToControl::Replication`] as soon as this replica reaches the offset, without waiting
-    /// for a cron tick. A manual failover is waiting for it, with client writes paused.
+    /// Send [`ToControl::Replication`] as soon as this replica reaches the given replication
+    /// offset, without waiting for a cron tick. A manual failover depends on that report, and
+    /// writes on the primary stay paused until it completes.
     AwaitOffset(ReplOffset),
     /// Delete the keys of these slots, which belong to another shard, and replicate the deletion.
     DropSlots(Box<SlotSet>),
-    /// A `CLUSTER SLOTIMPORT` was refused, committed or undone. The view and the deletions that
-    /// result from it precede this message.
+    /// An atomic slot migration to this node (`CLUSTER SLOTIMPORT`) was rejected, committed or
+    /// undone. Any resulting [`ToData::View`] and [`ToData::DropSlots`] precede this message.
     ImportEnded {
         /// The name of the migration.
         name: String,
-        /// The reason, if the import had begun and was undone.
+        /// The reason for the failure, if the import had begun and was undone.
         failure: Option<String>,
     },
-    /// Report the non-empty slots with [`ToControl::Loaded`]. Sent after a promotion, because the
-    /// old primary may have held keys of slots that it did not own yet, or no longer owned.
+    /// Report which slots contain keys, with [`ToControl::Loaded`]. Sent after this node is
+    /// promoted, because its old primary may have held keys of slots that it did not own yet, or no
+    /// longer owned.
     NameSlots,
-    /// The migrating state of some slots may not be durable. Send [`ToControl::SaveMoves`] before
-    /// moving any of their keys.
+    /// The migrating state of some slots may not be synced to nodes.conf yet. Request that sync
+    /// with [`ToControl::SaveMoves`] before moving any of their keys.
     MovesUnsaved,
-    /// The migrating state is durable for all slots that had it at [`ToControl::SaveMoves`].
+    /// The response to [`ToControl::SaveMoves`]: nodes.conf is synced, and includes every slot that
+    /// was migrating at the time of that request.
     MovesSaved,
     /// Delete every key (`CLUSTER RESET` of a replica).
     FlushAll,
-    /// The reply to the [`ToControl::Cluster`] with the same ticket.
+    /// The reply to the `CLUSTER` subcommand that was sent in [`ToControl::Cluster`] with the same
+    /// ticket.
     AdminReply {
         /// The ticket of the request.
         ticket: Ticket,
         /// The reply, encoded in the protocol version of the request.
         reply: Vec<u8>,
     },
-    /// Like [`ToData::TellSlotChange`], but with the whole request.
+    /// Deprecated form of [`ToData::TellSlotChange`] that carries the whole request.
     #[deprecated = "the control plane says `TellSlotChange`"]
     #[expect(deprecated, reason = "it still works")]
     TellReplicas(Box<AdminRequest>),
-    /// Send this valid `CLUSTER SETSLOT` to the replicas before it takes effect, and resubmit it
-    /// once they have it.
+    /// Replicate this `CLUSTER SETSLOT`, which has been validated but not executed. Once the
+    /// replicas have received it, submit it to the control plane again.
     TellSlotChange {
         /// The ticket of the blocked client.
         ticket: Ticket,
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// Argument lists of `CLUSTER SETSLOT` commands to replicate, for replicas whose migrating and
-    /// importing state is missing or wrong.
+    /// Replicate these `CLUSTER SETSLOT` commands, each given as its list of arguments. They
+    /// restore the migrating and importing state of slots on replicas where it is missing or wrong.
     OpenSlots(Vec<Vec<Bytes>>),
     /// The memory used by cluster bus links, including their send buffers, in bytes.
     BusBuffers(u64),
@@ -98,10 +103,11 @@ pub enum ToData {
         channel: Bytes,
         /// The message.
         message: Bytes,
-        /// Whether it came from `SPUBLISH`.
+        /// Whether the message was published with `SPUBLISH`.
         shard: bool,
     },
-    /// The primary answered the PING requested by [`ToControl::ConfirmPrimary`] with this ticket.
+    /// The primary has answered the cluster bus PING that [`ToControl::ConfirmPrimary`] requested
+    /// with this ticket, so the replication link leads to the right node.
     PrimaryConfirmed(Ticket),
 }
 
@@ -114,7 +120,7 @@ pub enum ToControl {
     Replication(ReplicationStatus),
     /// A `CLUSTER` subcommand that needs cluster state. The client is blocked until the reply.
     Cluster(ClusterCall),
-    /// Like [`ToControl::Cluster`], but with unparsed arguments.
+    /// Deprecated form of [`ToControl::Cluster`] with unparsed arguments.
     #[deprecated = "the data plane says `Cluster`"]
     #[expect(deprecated, reason = "it still works")]
     Admin(AdminRequest),
@@ -123,12 +129,12 @@ pub enum ToControl {
         /// The final replication offset.
         offset: ReplOffset,
     },
-    /// The primary is shutting down and has chosen this replica as its successor. Its whole
-    /// replication stream has been applied.
+    /// Take over from the primary, which is shutting down and has chosen this replica as its
+    /// successor. This replica has applied the primary's whole replication stream.
     Inherit,
     /// `CONFIG SET` of a `cluster-*` option (or an address to announce), already validated.
     Option {
-        /// Canonical name, lower case.
+        /// The option's canonical name, in lowercase.
         name: &'static str,
         /// The value as `CONFIG GET` would show it.
         value: String,
@@ -139,43 +145,50 @@ pub enum ToControl {
         channel: Bytes,
         /// The message.
         message: Bytes,
-        /// Whether it is for the shard only.
+        /// Whether to send the message only to the nodes of this shard (`SPUBLISH`).
         shard: bool,
     },
     /// The dataset is loading at startup. Until [`ToControl::Loaded`], this node must not appear
-    /// alive to its peers, which may have the data.
+    /// alive to its peers, because one of them may have the data and be able to serve it.
     Starting,
-    /// Whether this node has lost the keys of its slots. While it has, it serves no clients and a
-    /// replica may take over.
+    /// Whether this primary has lost the keys of its slots, by restarting without its data. While
+    /// `true`, it serves no clients, and a replica may take over.
     DataLost(bool),
-    /// The non-empty slots, sent after loading at startup and after [`ToData::NameSlots`].
+    /// Reports which slots contain keys. Sent after loading at startup, and in response to
+    /// [`ToData::NameSlots`].
     Loaded {
         /// Slots with at least one key.
         slots: Box<SlotSet>,
     },
-    /// The primary has replicated a `CLUSTER SETSLOT` that it is about to execute.
+    /// This replica has received a `CLUSTER SETSLOT` from its primary, which is about to execute
+    /// it.
     SlotChange {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// Some replicas may have received a `CLUSTER SETSLOT` that will not take effect.
+    /// A `CLUSTER SETSLOT` was sent to the replicas but will not be executed. The control plane
+    /// responds by replicating the slot's actual state, to undo the command on any replica that
+    /// applied it.
     ToldInVain {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// Sync nodes.conf and reply with [`ToData::MovesSaved`]. Sent before a key of a migrating slot
-    /// is moved, or created on the target. A node that lost the migrating state in a power failure
-    /// would report such keys as missing.
+    /// Sync nodes.conf and reply with [`ToData::MovesSaved`].
+    ///
+    /// Sent before a key of a migrating slot is moved to the target, or created there. If a power
+    /// failure then lost the slot's migrating state, this node would report that key as missing
+    /// instead of redirecting the client.
     SaveMoves,
-    /// A `CLUSTER SLOTIMPORT` has lost keys or its connection, and must be undone. Ignored if the
-    /// import has already ended.
+    /// Undo an atomic slot migration to this node (`CLUSTER SLOTIMPORT`), because some of its keys
+    /// or its connection were lost. Ignored if the import has already ended.
     AbortImport {
         /// The name of the migration.
         name: String,
         /// The reason, as `CLUSTER GETSLOTMIGRATIONS` reports it.
         reason: String,
     },
-    /// A full resync has completed. The primary will send its migrating and importing slots next.
+    /// This replica has completed a full resync. The primary will send its migrating and importing
+    /// slots next.
     Copied,
     /// The data plane is responsive. Sent on each cron tick. If none arrives for a whole node
     /// timeout, the control plane stops responding on the cluster bus.
@@ -185,7 +198,7 @@ pub enum ToControl {
     ConfirmPrimary {
         /// Identifies the request in the reply.
         ticket: Ticket,
-        /// The node that the link has to lead to.
+        /// The node ID that the server at the other end of the replication link should have.
         primary: NodeId,
     },
 }
@@ -193,7 +206,8 @@ pub enum ToControl {
 /// The replication state that the control plane needs for bus packet headers and elections.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ReplicationStatus {
-    /// Bytes of the replication stream produced or applied. 0 before a replica's first sync.
+    /// The replication offset: the bytes of the replication stream produced or applied. 0 before a
+    /// replica's first sync.
     pub offset: ReplOffset,
     /// The data plane's current role.
     pub role: Role,
@@ -217,12 +231,13 @@ pub enum PrimaryLinkStatus {
         /// The time at which data was last received.
         last_io: Instant,
     },
-    /// Not connected, in the handshake, or loading.
+    /// The link is not connected or still in the handshake, or the primary's snapshot is being
+    /// loaded.
     Down {
         /// The time at which the link went down, or `None` if it has never been up in this role.
         since: Option<Instant>,
-        /// Whether the dataset may be a copy of the primary's. False before the first sync and
-        /// while a full resync replaces the data.
+        /// Whether this replica's dataset may be a copy of the primary's. `false` before the first
+        /// sync, and while a full resync replaces the data.
         has_data: bool,
     },
 }

@@ -1,4 +1,5 @@
-//! The entries of `CLUSTER GETSLOTMIGRATIONS`, which both planes produce.
+//! The entries of `CLUSTER GETSLOTMIGRATIONS`. The data plane produces those for exports, and the
+//! control plane those for imports.
 
 use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, SlotSet, UnixMillis};
@@ -32,7 +33,8 @@ pub struct SlotMigration {
 }
 
 impl SlotMigration {
-    /// Writes the row, as Valkey 9 does.
+    /// Writes this migration as one entry of the `CLUSTER GETSLOTMIGRATIONS` reply, in the format
+    /// of Valkey 9.
     pub(crate) fn write(&self, out: &mut ReplyWriter<'_>) {
         let operation: &[u8] = if self.exports { b"EXPORT" } else { b"IMPORT" };
         out.map(11);
@@ -51,7 +53,8 @@ impl SlotMigration {
         }
         text(out, b"state", self.state.as_bytes());
         text(out, b"message", self.message.as_bytes());
-        // Migrations do not fork, so there is no copy-on-write memory.
+        // Valkey reports the copy-on-write memory of a forked child here. Shoal does not fork, so
+        // the value is 0.
         out.bulk(b"cow_size");
         out.integer(0);
     }

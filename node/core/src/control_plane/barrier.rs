@@ -1,8 +1,10 @@
-//! Withholds outputs until the nodes.conf changes that precede them are durable.
+//! The save barrier: withholds the control plane's output until earlier changes to nodes.conf are
+//! durable. For example, a vote must not be sent before it is on disk.
 //!
-//! Packets and messages to the data plane leave in order. Each records the last fsync save
-//! requested before it, and is released when that save is confirmed. Redis gets the same guarantee
-//! by blocking its event loop during the save.
+//! A *save* is one rewrite of nodes.conf, identified by its [`Generation`]. Bus packets and
+//! messages to the data plane leave in order. Each is queued with the latest save that was
+//! requested with fsync, and is released when the driver confirms that save. Redis gets the same
+//! guarantee by blocking its event loop during the save.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -14,26 +16,28 @@ use shoal_slots::Instant;
 use super::event::Generation;
 use crate::messages::{Ticket, ToData};
 
-/// A pending `CLUSTER SAVECONFIG` and the save that it waits for.
+/// A client that waits in `CLUSTER SAVECONFIG`: the save it waits for, its ticket and its RESP
+/// version.
 type SaveClient = (Generation, Ticket, Version);
 
-/// Minimum interval between non-urgent saves. Without it, a mass failure or join would rewrite the
-/// whole file for each node.
-const PAUSE: Duration = Duration::from_millis(100);
-/// The interval grows by one [`PAUSE`] for each group of this many nodes.
-const NODES_PER_PAUSE: usize = 100;
+/// Minimum interval between non-urgent saves of nodes.conf. Without it, the whole file would be
+/// rewritten once per node when many nodes fail or join at once.
+const SAVE_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval between non-urgent saves grows by one [`SAVE_INTERVAL`] per this many nodes.
+const NODES_PER_INTERVAL: usize = 100;
 
-/// The save scheduler, and the queues of outputs that wait for a save.
+/// Schedules saves of nodes.conf, and queues the packets and messages that must wait for a save.
 #[derive(Debug, Default)]
 pub(super) struct Barrier {
-    /// The latest requested save.
+    /// The most recently requested save of nodes.conf.
     last: Generation,
-    /// The latest save requested with fsync, which new outputs must wait for.
+    /// The latest save of nodes.conf that was requested with fsync. Packets and messages queued
+    /// from now on wait until it completes.
     durable: Generation,
     saved: Generation,
-    /// The latest save passed to the driver.
+    /// The latest save of nodes.conf that was handed to the driver for writing.
     submitted: Generation,
-    /// The fsync flag of the save that is requested but not yet passed to the driver.
+    /// `Some(fsync)` if a save of nodes.conf has been requested but not yet handed to the driver.
     request: Option<bool>,
     /// Whether a client's reply depends on the pending save, which makes the save urgent.
     urgent: bool,
@@ -41,12 +45,14 @@ pub(super) struct Barrier {
     next: Instant,
     transmits: VecDeque<(Generation, Transmit)>,
     to_data: VecDeque<(Generation, ToData)>,
-    /// Clients whose `CLUSTER SAVECONFIG` is the only reason for a save.
+    /// Clients whose `CLUSTER SAVECONFIG` is the only reason for a save. If that save fails, they
+    /// get an error and the node keeps running.
     clients: Vec<SaveClient>,
 }
 
 impl Barrier {
-    /// Requests a save. Requests are merged until [`Self::take_request`] returns them.
+    /// Requests a save of nodes.conf. All requests until the next [`Self::take_request`] are merged
+    /// into one save.
     pub(super) fn request_save(&mut self, fsync: bool) -> Generation {
         if self.request.is_none() {
             self.last = Generation(self.last.0 + 1);
@@ -54,7 +60,9 @@ impl Barrier {
         if fsync {
             self.durable = self.last;
         }
-        // The cluster now needs this save too, so its failure is fatal.
+        // Even if `CLUSTER SAVECONFIG` requested this save first, it now also persists a change of
+        // the cluster state. A failure must therefore stop the node instead of going to those
+        // clients.
         let last = self.last;
         self.clients.retain(|(asked, ..)| *asked != last);
         self.request = Some(self.request == Some(true) || fsync);
@@ -74,8 +82,8 @@ impl Barrier {
         let due = self.urgent || self.next <= now;
         let fsync = self.request.take_if(|fsync| *fsync || due)?;
         self.submitted = self.last;
-        let pauses = u32::try_from(nodes.div_ceil(NODES_PER_PAUSE)).unwrap_or(u32::MAX);
-        self.next = now + PAUSE * pauses;
+        let intervals = u32::try_from(nodes.div_ceil(NODES_PER_INTERVAL)).unwrap_or(u32::MAX);
+        self.next = now + SAVE_INTERVAL * intervals;
         self.urgent = false;
         Some((self.last, fsync))
     }
@@ -93,8 +101,8 @@ impl Barrier {
         self.clients.retain(|(asked, ..)| *asked > saved);
     }
 
-    /// Requests a save for `CLUSTER SAVECONFIG`. A failure is reported to the client, unless the
-    /// cluster needs the same save.
+    /// Requests a save of nodes.conf for `CLUSTER SAVECONFIG`. A failure is reported to the client,
+    /// unless the same save also persists a change of the cluster state, which makes it fatal.
     pub(super) fn request_save_for_client(&mut self, ticket: Ticket, version: Version) {
         let waiting = self.request.is_some();
         let earlier = self.take_clients(self.last);
@@ -107,7 +115,8 @@ impl Barrier {
         }
     }
 
-    /// Removes and returns the clients that were the only reason for this save.
+    /// Removes and returns the clients whose `CLUSTER SAVECONFIG` was the only reason for the save
+    /// `generation`.
     pub(super) fn take_clients(&mut self, generation: Generation) -> Vec<SaveClient> {
         let asked = |client: &mut SaveClient| client.0 == generation;
         self.clients.extract_if(.., asked).collect()
@@ -132,13 +141,15 @@ impl Barrier {
     }
 
     pub(super) fn send_to_data(&mut self, message: ToData) {
-        // An acknowledged change must survive even if the process is killed immediately.
+        // A reply acknowledges a change, which must survive even if the process is killed right
+        // afterward. So start any pending save of nodes.conf without the usual delay.
         self.urgent |= self.request.is_some() && matches!(message, ToData::AdminReply { .. });
         self.to_data.push_back((self.durable, message));
     }
 
-    /// Replies `OK` to a command that changed nothing. This does not make a pending save urgent:
-    /// its changes came from gossip, which repeats them after a restart.
+    /// Queues `OK` for a command that changed nothing. Unlike other replies, this one does not make
+    /// a pending save of nodes.conf urgent. The unsaved changes came from gossip, so the node would
+    /// learn them again after a restart.
     pub(super) fn confirm(&mut self, ticket: Ticket) {
         let reply = b"+OK\r\n".to_vec();
         let message = ToData::AdminReply { ticket, reply };
@@ -175,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn output_waits_for_preceding_fsync_save() {
+    fn message_is_withheld_until_earlier_fsync_save_completes() {
         let mut barrier = Barrier::default();
         barrier.send_to_data(ToData::BecomePrimary);
         let lazy = barrier.request_save(false);
@@ -183,7 +194,7 @@ mod tests {
         assert_eq!(
             polled(&mut barrier),
             2,
-            "a save without fsync holds nothing up"
+            "a save without fsync must not delay messages"
         );
         assert_eq!(
             barrier.take_request(Instant::ORIGIN, 6),
@@ -194,7 +205,11 @@ mod tests {
         barrier.send_to_data(ToData::BecomePrimary);
         assert_eq!(polled(&mut barrier), 0);
         barrier.saved(lazy);
-        assert_eq!(polled(&mut barrier), 0, "the older save is not enough");
+        assert_eq!(
+            polled(&mut barrier),
+            0,
+            "completing an older save must not release the message"
+        );
         assert_eq!(
             barrier.take_request(Instant::ORIGIN, 6),
             Some((durable, true))
@@ -217,7 +232,7 @@ mod tests {
         assert_eq!(barrier.request_save(false), second);
         barrier.saved(first);
         assert_eq!(barrier.take_request(Instant::ORIGIN, 6), None);
-        let later = Instant::ORIGIN + PAUSE;
+        let later = Instant::ORIGIN + SAVE_INTERVAL;
         assert_eq!(barrier.next_request(), Some(later));
         assert_eq!(barrier.take_request(later, 6), Some((second, false)));
         assert_eq!(barrier.next_request(), None);
@@ -229,7 +244,7 @@ mod tests {
 
     #[test]
     fn save_interval_grows_with_node_count() {
-        for (nodes, pauses) in [(1, 1), (100, 1), (101, 2), (1000, 10)] {
+        for (nodes, intervals) in [(1, 1), (100, 1), (101, 2), (1000, 10)] {
             let mut barrier = Barrier::default();
             let first = barrier.request_save(false);
             assert!(barrier.take_request(Instant::ORIGIN, nodes).is_some());
@@ -237,16 +252,19 @@ mod tests {
             barrier.request_save(false);
             assert_eq!(
                 barrier.next_request(),
-                Some(Instant::ORIGIN + PAUSE * pauses)
+                Some(Instant::ORIGIN + SAVE_INTERVAL * intervals)
             );
             barrier.request_save(true);
             let durable = barrier.take_request(Instant::ORIGIN, nodes);
-            assert!(durable.is_some(), "a vote does not wait");
+            assert!(
+                durable.is_some(),
+                "a save with fsync must skip the rate limit"
+            );
         }
     }
 
     #[test]
-    fn save_before_client_reply_skips_interval() {
+    fn queued_client_reply_makes_pending_save_skip_rate_limit() {
         let mut barrier = Barrier::default();
         let first = barrier.request_save(false);
         assert_eq!(
@@ -266,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn saveconfig_owns_save_unless_cluster_also_needs_it() {
+    fn saveconfig_clients_get_save_errors_only_if_no_cluster_change_shares_the_save() {
         let mut barrier = Barrier::default();
         for ticket in [1, 2] {
             barrier.request_save_for_client(Ticket(ticket), Version::Resp2);
@@ -290,14 +308,14 @@ mod tests {
     }
 
     #[test]
-    fn pending_requests_merge_into_one_save() {
+    fn pending_save_requests_merge_into_one_save_with_fsync() {
         let mut barrier = Barrier::default();
         let first = barrier.request_save(true);
         assert_eq!(barrier.request_save(false), first);
         assert_eq!(
             barrier.take_request(Instant::ORIGIN, 6),
             Some((first, true)),
-            "the stronger wish counts"
+            "the merged save must keep the fsync flag"
         );
         assert!(barrier.request_save(false) > first);
     }

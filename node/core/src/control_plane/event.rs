@@ -6,7 +6,8 @@ use shoal_gossip::nodes_conf::NodesConfText;
 use super::names::Lookup;
 use crate::data_plane::LogLevel;
 
-/// The sequence number of a save. Saves run in order, so confirming one confirms all before it.
+/// The sequence number of a save of nodes.conf. Saves run in order, so confirming one also confirms
+/// all earlier ones.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Generation(pub u64);
 
@@ -24,7 +25,8 @@ pub enum ControlEvent {
         /// The bus port.
         port: u16,
     },
-    /// Close a bus link or cancel its connection attempt. No report is needed.
+    /// Close a cluster bus link or cancel its connection attempt. The driver need not report the
+    /// closure to the control plane.
     Close {
         /// The link to close.
         link: LinkId,
@@ -35,7 +37,7 @@ pub enum ControlEvent {
     /// its directory. Then call [`super::ControlPlane::saved`] or
     /// [`super::ControlPlane::save_failed`].
     Save {
-        /// The value to pass back with the result.
+        /// The ID of this save, which the driver passes to `saved` or `save_failed`.
         generation: Generation,
         /// The complete contents of the file.
         text: String,
@@ -55,17 +57,17 @@ pub enum ControlEvent {
 
 /// A handler with one method per [`ControlEvent`], so that a driver cannot miss a new event.
 pub trait ControlEventHandler {
-    /// [`ControlEvent::Connect`]
+    /// Opens a cluster bus link. See [`ControlEvent::Connect`].
     fn connect(&mut self, link: LinkId, ip: String, port: u16);
-    /// [`ControlEvent::Close`]
+    /// Closes a cluster bus link. See [`ControlEvent::Close`].
     fn close(&mut self, link: LinkId);
-    /// [`ControlEvent::LookUp`]
+    /// Resolves a hostname. See [`ControlEvent::LookUp`].
     fn look_up(&mut self, lookup: Lookup);
-    /// [`ControlEvent::Save`]
+    /// Replaces nodes.conf. See [`ControlEvent::Save`].
     fn save(&mut self, generation: Generation, text: String, fsync: bool);
-    /// [`ControlEvent::Log`]
+    /// Writes a line to the server log. See [`ControlEvent::Log`].
     fn log(&mut self, level: LogLevel, text: String);
-    /// [`ControlEvent::Fatal`]
+    /// Logs `reason` and stops the node. See [`ControlEvent::Fatal`].
     fn fatal(&mut self, reason: String);
 }
 
@@ -87,11 +89,12 @@ impl ControlEvent {
     }
 }
 
-/// A [`ControlEvent::Save`] whose text has not been concatenated.
+/// A request to save nodes.conf. Like [`ControlEvent::Save`], but the text is still in separate
+/// pieces, so the caller decides when to concatenate them.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Save {
-    /// The value to pass back with the result.
+    /// The ID of this save, which the driver passes to `saved` or `save_failed`.
     pub generation: Generation,
     /// The complete contents of the file.
     pub text: NodesConfText,

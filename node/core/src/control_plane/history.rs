@@ -33,20 +33,22 @@ enum Kind {
     /// The node was flagged PFAIL.
     Suspected(NodeId),
     /// The node's PFAIL flag was cleared.
-    Trusted(NodeId),
+    Unsuspected(NodeId),
     Notice(Notice),
 }
 
 impl EventHistory {
-    /// Records a notice if it is relevant to failures or failovers.
+    /// Adds a notice (a log event of the coordinator) to the history if it concerns a failure or a
+    /// failover.
     pub(super) fn record(&mut self, now: Now, notice: &Notice) {
-        let remembered = match notice {
+        let relevant = match notice {
             Notice::Membership(_) | Notice::OwnIdSeen { .. } | Notice::ElectionScheduled => false,
-            // `TookOver` follows and records the promotion.
+            // Skip the election win, because the `TookOver` notice follows and records the
+            // promotion.
             Notice::Elected { .. } => false,
             _ => true,
         };
-        if remembered {
+        if relevant {
             self.push(now, Kind::Notice(notice.clone()));
         }
     }
@@ -59,9 +61,10 @@ impl EventHistory {
             self.push(now, Kind::Suspected(*node));
         }
         for node in before.difference(&suspected) {
-            // A node that went from PFAIL to FAIL has its own event.
+            // Record only nodes that are reachable again. A node that went from PFAIL to FAIL is
+            // recorded through the `NodeFailed` notice instead.
             if gossip.node(node).is_some_and(|peer| peer.is_alive()) {
-                self.push(now, Kind::Trusted(*node));
+                self.push(now, Kind::Unsuspected(*node));
             }
         }
     }
@@ -79,7 +82,7 @@ impl EventHistory {
     }
 
     /// Writes the events after ID `since` as `[[id, milliseconds, name, [node, …], text], …]`.
-    pub(super) fn show(&self, since: u64, out: &mut ReplyWriter<'_>) {
+    pub(super) fn write_reply(&self, since: u64, out: &mut ReplyWriter<'_>) {
         let first = self.events.partition_point(|event| event.id <= since);
         out.array(self.events.len() - first);
         for event in self.events.iter().skip(first) {
@@ -93,7 +96,7 @@ impl Event {
         let text = |notice: &Notice| notice.to_string();
         let (name, node, text) = match &self.kind {
             Kind::Suspected(node) => ("suspected", Some(node), String::new()),
-            Kind::Trusted(node) => ("trusted", Some(node), String::new()),
+            Kind::Unsuspected(node) => ("trusted", Some(node), String::new()),
             Kind::Notice(notice) => match notice {
                 Notice::NodeFailed(node) => ("failed", Some(node), String::new()),
                 Notice::NodeRecovered(node) => ("recovered", Some(node), String::new()),
@@ -133,14 +136,14 @@ mod tests {
     /// Returns the number of events after ID `since`.
     fn count(history: &EventHistory, since: u64) -> usize {
         let mut reply = Vec::new();
-        history.show(since, &mut ReplyWriter::new(&mut reply, Version::Resp2));
+        history.write_reply(since, &mut ReplyWriter::new(&mut reply, Version::Resp2));
         let text = String::from_utf8(reply).unwrap();
         let count = text.strip_prefix('*').unwrap().split('\r').next().unwrap();
         count.parse().unwrap()
     }
 
     #[test]
-    fn events_are_filtered_by_id_and_capped() {
+    fn history_returns_events_after_given_id_and_keeps_at_most_200() {
         let mut history = EventHistory::default();
         let notice = Notice::StateChanged(ClusterState::Fail);
         history.record(at(5_000), &notice);

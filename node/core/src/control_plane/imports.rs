@@ -1,9 +1,10 @@
-//! The target side of an atomic slot migration.
+//! The target side of an atomic slot migration, called an *import*.
 //!
-//! The source sends `BEGIN`, then the keys, and then `COMMIT` once it has paused writes and every
-//! key is acknowledged. Before the commit, the import is undone if the data plane aborts it, the
-//! source times out, the slots change owner, or this node becomes a replica. The commit assigns all
-//! slots in one step, and reaches the disk before the source or another node learns of it.
+//! The source node sends `CLUSTER SLOTIMPORT BEGIN`, then the keys, and then `SLOTIMPORT COMMIT`
+//! once it has paused writes and every key is acknowledged. Meanwhile it sends `SLOTIMPORT ALIVE`
+//! as a keepalive. Before the commit, the import is undone if the data plane aborts it, the source
+//! times out, the slots change owner, or this node becomes a replica. The commit assigns all slots
+//! in one step, and reaches the disk before the source or another node learns of it.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,24 +17,26 @@ use crate::data_plane::LogLevel;
 use crate::messages::ToData;
 use crate::slot_migration::{ENDED_MAX, SlotMigration};
 
-/// Time without an `ALIVE` after which an import fails. A source sends one every second.
+/// A slot import fails if its source node sends no keepalive (`CLUSTER SLOTIMPORT ALIVE`) for this
+/// long. The source sends one every second.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A healthy source sends `COMMIT` within this time after its last `ALIVE`.
+/// The longest time that a healthy source node takes from its last keepalive (`SLOTIMPORT ALIVE`)
+/// to `SLOTIMPORT COMMIT`.
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(2);
 
-/// The reason why an import step is rejected.
+/// The reason why a `CLUSTER SLOTIMPORT` command is rejected.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-pub(super) enum ImportRefusal {
+pub(super) enum ImportError {
     /// The coordinator rejected the import.
     #[error("{0}")]
     Slots(#[from] shoal_coordinator::Refusal),
     /// Some of the slots are part of an import from another source.
     #[error("Slots are already being imported by a different migration")]
     Busy,
-    /// A slot is in the importing state of a key-by-key move.
+    /// A slot is already in the importing state (`CLUSTER SETSLOT IMPORTING`).
     #[error("Slots are being manually imported: slot {0} is open on the target")]
     Open(Slot),
-    /// The source may have stopped waiting for the commit and resumed writes.
+    /// The commit came so late that the source node may have timed out and resumed writes.
     #[error("The commit arrived too late")]
     Late,
     /// The import does not exist or has ended.
@@ -43,8 +46,8 @@ pub(super) enum ImportRefusal {
 
 #[derive(Debug)]
 struct Import {
-    row: SlotMigration,
-    heard: Instant,
+    status: SlotMigration,
+    last_alive: Instant,
 }
 
 /// The running imports and the history of finished ones.
@@ -55,32 +58,33 @@ pub(super) struct Imports {
 }
 
 impl Imports {
-    pub(super) fn rows(&self) -> impl Iterator<Item = &SlotMigration> {
-        let running = self.running.values().map(|import| &import.row);
+    pub(super) fn statuses(&self) -> impl Iterator<Item = &SlotMigration> {
+        let running = self.running.values().map(|import| &import.status);
         running.chain(&self.ended)
     }
 
     /// Returns `true` if a running import covers `slot`.
     pub(super) fn contains(&self, slot: Slot) -> bool {
         let mut running = self.running.values();
-        running.any(|import| import.row.slots.contains(slot))
+        running.any(|import| import.status.slots.contains(slot))
     }
 
     /// Returns the time at which the next import times out.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let heard = self.running.values().map(|import| import.heard).min();
-        heard.map(|heard| heard + IMPORT_TIMEOUT)
+        let last_alive = self.running.values().map(|import| import.last_alive).min();
+        last_alive.map(|last_alive| last_alive + IMPORT_TIMEOUT)
     }
 }
 
 impl ControlPlane {
-    /// Handles `BEGIN`, and reports a refusal to the data plane, which has registered the import.
+    /// Handles `CLUSTER SLOTIMPORT BEGIN`. The data plane has already registered the import, so it
+    /// is notified if the import is rejected.
     pub(super) fn begin_import(
         &mut self,
         name: String,
         source: NodeId,
         slots: SlotSet,
-    ) -> Result<(), ImportRefusal> {
+    ) -> Result<(), ImportError> {
         self.prepare_import(name.clone(), source, slots)
             .inspect_err(|_| {
                 let failure = None;
@@ -93,18 +97,18 @@ impl ControlPlane {
         name: String,
         source: NodeId,
         slots: SlotSet,
-    ) -> Result<(), ImportRefusal> {
+    ) -> Result<(), ImportError> {
         let is_requested = |(slot, _): &(Slot, NodeId)| slots.contains(*slot);
         if let Some((slot, _)) = self.gossip().importing().find(is_requested) {
-            return Err(ImportRefusal::Open(slot));
+            return Err(ImportError::Open(slot));
         }
         let earlier = self.imports.running.iter();
         let earlier: Vec<(String, bool)> = earlier
-            .filter(|(_, import)| import.row.slots.intersects(&slots))
-            .map(|(name, import)| (name.clone(), import.row.source == source))
+            .filter(|(_, import)| import.status.slots.intersects(&slots))
+            .map(|(name, import)| (name.clone(), import.status.source == source))
             .collect();
         if earlier.iter().any(|(_, same)| !same) {
-            return Err(ImportRefusal::Busy);
+            return Err(ImportError::Busy);
         }
         for (name, _) in earlier {
             self.undo_import(&name, "The source began again");
@@ -118,7 +122,7 @@ impl ControlPlane {
         self.barrier
             .send_to_data(ToData::DropSlots(Box::new(slots.clone())));
         let now = self.now.unix();
-        let row = SlotMigration {
+        let status = SlotMigration {
             name: name.clone(),
             exports: false,
             slots,
@@ -131,31 +135,35 @@ impl ControlPlane {
             message: String::new(),
         };
         self.notice(format!("Slot import {name} from {source} begins"));
-        let heard = self.now.instant;
-        self.imports.running.insert(name, Import { row, heard });
+        let last_alive = self.now.instant;
+        self.imports
+            .running
+            .insert(name, Import { status, last_alive });
         Ok(())
     }
 
-    /// Handles `ALIVE`, which resets the import's timeout.
-    pub(super) fn keep_import_alive(&mut self, name: &str) -> Result<(), ImportRefusal> {
+    /// Handles the keepalive `CLUSTER SLOTIMPORT ALIVE`, which resets the import's timeout.
+    pub(super) fn keep_import_alive(&mut self, name: &str) -> Result<(), ImportError> {
         let import = self.imports.running.get_mut(name);
-        let import = import.ok_or(ImportRefusal::Unknown)?;
-        import.heard = self.now.instant;
-        import.row.heard = self.now.unix();
+        let import = import.ok_or(ImportError::Unknown)?;
+        import.last_alive = self.now.instant;
+        import.status.heard = self.now.unix();
         Ok(())
     }
 
-    /// Handles `COMMIT`, which the source sends once it has paused writes and sent all keys.
-    pub(super) fn commit_import(&mut self, name: &str) -> Result<(), ImportRefusal> {
+    /// Handles `CLUSTER SLOTIMPORT COMMIT` by taking ownership of the slots. The source node sends
+    /// it once it has paused writes and sent all keys.
+    pub(super) fn commit_import(&mut self, name: &str) -> Result<(), ImportError> {
         let import = self.imports.running.get(name);
-        let import = import.ok_or(ImportRefusal::Unknown)?;
-        let (slots, source) = (import.row.slots.clone(), import.row.source);
-        // The source resumes writes two node timeouts after it sent `COMMIT`, which it did after
-        // the last `ALIVE` was answered. Taking the slots later would lose those writes.
+        let import = import.ok_or(ImportError::Unknown)?;
+        let (slots, source) = (import.status.slots.clone(), import.status.source);
+        // If `COMMIT` gets no reply, the source node resumes writes after two node timeouts. Taking
+        // the slots after that would lose those writes. The source sent `COMMIT` after its last
+        // `ALIVE` was answered, so measuring from that `ALIVE` is safe.
         let limit = COMMIT_DELAY_MAX.max(2 * self.config.cluster_node_timeout());
-        if self.now.instant.since(import.heard) >= limit {
-            self.undo_import(name, &ImportRefusal::Late.to_string());
-            return Err(ImportRefusal::Late);
+        if self.now.instant.since(import.last_alive) >= limit {
+            self.undo_import(name, &ImportError::Late.to_string());
+            return Err(ImportError::Late);
         }
         let order = Order::TakeImport {
             slots: &slots,
@@ -181,11 +189,11 @@ impl ControlPlane {
     /// Undoes imports whose source has timed out, or whose slots can no longer be imported.
     pub(super) fn tick_imports(&mut self) {
         let now = self.now.instant;
-        let verdict = |import: &Import| {
-            let row = &import.row;
-            if now.since(import.heard) >= IMPORT_TIMEOUT {
+        let failure_of = |import: &Import| {
+            let status = &import.status;
+            if now.since(import.last_alive) >= IMPORT_TIMEOUT {
                 Some("The source fell silent")
-            } else if !self.gossip().can_import(&row.slots, &row.source) {
+            } else if !self.gossip().can_import(&status.slots, &status.source) {
                 Some("The slots or this node changed their role")
             } else {
                 None
@@ -195,7 +203,7 @@ impl ControlPlane {
             .imports
             .running
             .iter()
-            .filter_map(|(name, import)| Some((name.clone(), verdict(import)?)))
+            .filter_map(|(name, import)| Some((name.clone(), failure_of(import)?)))
             .collect();
         for (name, why) in dead {
             self.undo_import(&name, why);
@@ -207,7 +215,7 @@ impl ControlPlane {
         let Some(import) = self.imports.running.get(name) else {
             return;
         };
-        let slots = import.row.slots.clone();
+        let slots = import.status.slots.clone();
         self.log(
             LogLevel::Warning,
             format!("Slot import {name} is given up: {why}"),
@@ -215,7 +223,8 @@ impl ControlPlane {
         // `EndImport` cannot fail.
         let _ = self.coordinator.execute(self.now, Order::EndImport(&slots));
         self.finish_call();
-        // Keep slots that this node acquired by other means. A replica follows its primary's data.
+        // Delete the imported keys, except in slots that this node has come to own in some other
+        // way. A replica deletes nothing, because its data comes from its primary.
         let foreign = slots.difference(&self.gossip().slots_of(&self.gossip().my_id()));
         if self.gossip().myself().is_primary() {
             self.send_to_data(ToData::DropSlots(Box::new(foreign)));
@@ -224,11 +233,11 @@ impl ControlPlane {
     }
 
     fn close_import(&mut self, name: &str, failure: Option<&str>) {
-        if let Some(Import { mut row, .. }) = self.imports.running.remove(name) {
-            row.state = failure.map_or("success", |_| "failed");
-            row.message = failure.unwrap_or_default().into();
-            row.updated = self.now.unix();
-            self.imports.ended.push_front(row);
+        if let Some(Import { mut status, .. }) = self.imports.running.remove(name) {
+            status.state = failure.map_or("success", |_| "failed");
+            status.message = failure.unwrap_or_default().into();
+            status.updated = self.now.unix();
+            self.imports.ended.push_front(status);
             self.imports.ended.truncate(ENDED_MAX);
             self.send_to_data(ToData::ImportEnded {
                 name: name.to_owned(),

@@ -1,8 +1,9 @@
 //! The control plane: membership, failure detection, elections, slot ownership and nodes.conf.
 //!
-//! The [`Coordinator`] makes the decisions. This module orders its outputs after the saves that
-//! they depend on, and executes `CLUSTER` commands. The plane runs on its own thread, so that a
-//! slow command cannot make a healthy node appear to have failed.
+//! The [`Coordinator`] makes the decisions. This module executes `CLUSTER` commands, and delays the
+//! coordinator's output until the changes to nodes.conf that it depends on are saved. The control
+//! plane runs on its own thread, so that a slow command cannot make a healthy node appear to have
+//! failed.
 //!
 //! After each call, the driver must drain all `poll_*` methods. It must perform each
 //! [`ControlEvent::Save`] in order and confirm it with [`ControlPlane::saved`]. Outputs that depend
@@ -74,7 +75,8 @@ pub struct ControlPlane {
 }
 
 impl ControlPlane {
-    /// Creates the plane from the contents of nodes.conf, or as a new node if there is no file.
+    /// Creates the control plane from the contents of nodes.conf, or as a new node if there is no
+    /// file.
     ///
     /// An empty file, as left by an interrupted first start, counts as missing. The same seed and
     /// inputs always produce the same outputs.
@@ -117,9 +119,11 @@ impl ControlPlane {
             None => plane.notice(format!("No cluster configuration found, I'm {id}")),
             Some(_) => plane.notice(format!("Node configuration loaded, I'm {id}")),
         }
-        plane.warn_of_short_secrets();
+        plane.warn_about_short_secrets();
         if plane.gossip().migrating().next().is_some() {
-            // The previous process may have exited before it synced the file.
+            // nodes.conf lists migrating slots, but the previous process may have exited before it
+            // synced the file. Have the data plane request a sync before it moves any of their
+            // keys.
             plane.barrier.send_to_data(ToData::MovesUnsaved);
         }
         plane.finish_call();
@@ -194,7 +198,7 @@ impl ControlPlane {
             }),
             ToControl::Starting => self.report(Input::Loading),
             ToControl::DataLost(lost) => self.report(Input::DataLost(lost)),
-            ToControl::Loaded { slots } => self.adopt_slots(&slots),
+            ToControl::Loaded { slots } => self.claim_loaded_slots(&slots),
             ToControl::SlotChange { args } => self.follow_set_slot(&args),
             ToControl::ToldInVain { args } => self.resend_slot_state(&args),
             ToControl::SaveMoves => {
@@ -221,8 +225,8 @@ impl ControlPlane {
     /// Handles the result of a [`ControlEvent::LookUp`]: the addresses, or an error message.
     pub fn looked_up(&mut self, now: Now, lookup: &Lookup, found: Result<&[IpAddr], &str>) {
         self.now = now;
-        match &lookup.meeting {
-            Some(meeting) => self.finish_meet(lookup.host(), meeting, found),
+        match &lookup.meet {
+            Some(meet) => self.finish_meet(lookup.host(), meet, found),
             None => {
                 let ips = found.unwrap_or_default();
                 let place = &lookup.place;
@@ -255,7 +259,7 @@ impl ControlPlane {
     /// only `CLUSTER SAVECONFIG` needed the save.
     pub fn save_failed(&mut self, now: Now, generation: Generation, reason: &str) {
         self.now = now;
-        if !self.answer_failed_save(generation, reason) {
+        if !self.reply_to_failed_save(generation, reason) {
             self.events.push_back(ControlEvent::Fatal(format!(
                 "Fatal: can't update cluster config file. {reason}"
             )));
@@ -275,13 +279,15 @@ impl ControlPlane {
         timeouts.into_iter().flatten().min()
     }
 
-    /// Returns the next packet to send, or `None` if there is none or it is waiting for a save.
+    /// Returns the next cluster bus packet to send. Returns `None` if there is none, or if it must
+    /// wait until nodes.conf is saved.
     #[must_use]
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.barrier.poll_transmit()
     }
 
-    /// Returns the next message for the data plane, unless that message is waiting for a save.
+    /// Returns the next message for the data plane. Returns `None` if there is none, or if it must
+    /// wait until nodes.conf is saved.
     #[must_use]
     pub fn poll_to_data(&mut self) -> Option<ToData> {
         self.barrier.poll_to_data()
@@ -300,8 +306,8 @@ impl ControlPlane {
         save.or_else(|| self.events.pop_front())
     }
 
-    /// Returns the save that [`Self::poll_event`] would otherwise return, without concatenating its
-    /// text.
+    /// Returns the next request to save nodes.conf. [`Self::poll_event`] would return the same
+    /// request as a [`ControlEvent::Save`], at the cost of concatenating the text into one string.
     #[must_use]
     pub fn poll_save(&mut self) -> Option<Save> {
         let nodes = self.gossip().nodes().len();
@@ -334,9 +340,10 @@ impl ControlPlane {
         }
     }
 
-    /// Reconciles slot ownership with the slots that have loaded keys. Logs any change, because an
-    /// operator may have restored the wrong file.
-    fn adopt_slots(&mut self, loaded: &SlotSet) {
+    /// Compares the slots that have keys (`loaded`) with the slots that this node owns. Unassigned
+    /// slots with keys are claimed, and slots of other nodes are marked as importing. Both cases
+    /// are logged, because an operator may have restored the wrong file.
+    fn claim_loaded_slots(&mut self, loaded: &SlotSet) {
         let me = self.gossip().my_id();
         let before = self.gossip().slots_of(&me);
         self.report(Input::Loaded(loaded));
@@ -371,7 +378,7 @@ impl ControlPlane {
         }
         self.apply_options();
         if name.starts_with("cluster-auth") {
-            self.warn_of_short_secrets();
+            self.warn_about_short_secrets();
         }
     }
 
@@ -382,12 +389,13 @@ impl ControlPlane {
         self.report(Input::Options(Box::new(membership), options));
     }
 
-    /// Warns about short secrets, which can be brute-forced from the MAC of one captured packet.
-    fn warn_of_short_secrets(&mut self) {
-        const ENOUGH: usize = 16;
+    /// Warns about a short `cluster-auth` secret, which could be brute-forced from the MAC of one
+    /// captured packet.
+    fn warn_about_short_secrets(&mut self) {
+        const SECRET_LEN_MIN: usize = 16;
         let secrets = &self.gossip().config().auth.secrets;
-        let asked = self.gossip().config().auth.mode != ClusterAuth::Off;
-        if asked && secrets.iter().any(|secret| secret.len() < ENOUGH) {
+        let enabled = self.gossip().config().auth.mode != ClusterAuth::Off;
+        if enabled && secrets.iter().any(|secret| secret.len() < SECRET_LEN_MIN) {
             let text = "WARNING: a secret of cluster-auth has less than 16 bytes. A machine that overhears one packet can find \
                         it by trying. `openssl rand -hex 32` makes a good one.";
             self.log(LogLevel::Warning, text.into());
@@ -408,9 +416,11 @@ impl ControlPlane {
         }
     }
 
-    /// Finishes a call: drains the coordinator and advances the probe of the primary.
+    /// Completes the handling of an input. Processes the coordinator's output, and advances any
+    /// check that this replica's primary is still at its known address ([`PrimaryProbe`]).
     fn finish_call(&mut self) {
-        // First, so that a change of the primary's address precedes the confirmation.
+        // Drain the coordinator first. If the primary's address has changed, the data plane must
+        // learn that before it receives `PrimaryConfirmed`.
         self.drain_coordinator();
         match self.primary_probe.advance(self.now, &mut self.coordinator) {
             Progress::Idle => {}
@@ -470,8 +480,8 @@ impl ControlPlane {
                 }),
                 Output::Notice(notice) => {
                     self.history.record(self.now, &notice);
-                    // Preallocate, because a mass failure logs hundreds of lines that would each
-                    // regrow.
+                    // Preallocate the log line. A mass failure logs hundreds of lines, and each
+                    // would otherwise be reallocated several times while it is formatted.
                     let mut text = String::with_capacity(USUAL_LINE_LEN);
                     let _ = write!(text, "{notice}");
                     self.log(level(&notice), text);
@@ -480,13 +490,15 @@ impl ControlPlane {
         }
     }
 
-    /// Sends a message to the data plane, preceded by any pending view.
+    /// Sends a message to the data plane. If the cluster has changed, sends the new cluster view
+    /// first.
     fn send_to_data(&mut self, message: ToData) {
         self.send_view();
         self.barrier.send_to_data(message);
     }
 
-    /// Sends a new view to the data plane if the cluster has changed since the last one.
+    /// Sends a new cluster view (a snapshot of the nodes and the slot map) to the data plane, if
+    /// the cluster has changed since the last one.
     fn send_view(&mut self) {
         let gossip = self.coordinator.gossip();
         if self.views.take(self.now.instant, gossip) {
@@ -509,7 +521,8 @@ impl ControlPlane {
 fn level(notice: &Notice) -> LogLevel {
     use shoal_gossip::Notice as Membership;
     match notice {
-        // Resharding moves one slot at a time, and every node would log each move.
+        // These events are too frequent for the default log level. For example, resharding moves
+        // one slot at a time, and every node would log each move.
         Notice::Membership(
             Membership::HandshakeTimedOut { .. }
             | Membership::Reported { .. }

@@ -10,12 +10,12 @@ use crate::messages::Ticket;
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Lookup {
     pub(super) place: NamedPlace,
-    pub(super) meeting: Option<Meeting>,
+    pub(super) meet: Option<PendingMeet>,
 }
 
 /// A `CLUSTER MEET` that is waiting for a lookup.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(super) struct Meeting {
+pub(super) struct PendingMeet {
     pub(super) ticket: Ticket,
     pub(super) version: Version,
     pub(super) port: i64,
@@ -23,12 +23,10 @@ pub(super) struct Meeting {
 }
 
 impl Lookup {
-    /// Creates a background lookup for an address at which the coordinator expects a member.
+    /// Creates a lookup that no client waits for. The coordinator requests it for a hostname at
+    /// which it expects to find a cluster node.
     pub(super) const fn background(place: NamedPlace) -> Self {
-        Self {
-            place,
-            meeting: None,
-        }
+        Self { place, meet: None }
     }
 
     /// Creates a lookup for the host of a `CLUSTER MEET`.
@@ -42,13 +40,13 @@ impl Lookup {
             host: host.into(),
             ..NamedPlace::default()
         };
-        let meeting = Some(Meeting {
+        let meet = Some(PendingMeet {
             ticket: call.ticket,
             version: call.version,
             port,
             bus_port,
         });
-        Self { place, meeting }
+        Self { place, meet }
     }
 
     /// Returns the hostname to resolve.
@@ -57,15 +55,17 @@ impl Lookup {
         &self.place.host
     }
 
-    /// Returns whether a client is waiting for the result. Other lookups are repeated later.
+    /// Returns whether a client is waiting for the result in `CLUSTER MEET`. If not, this is a
+    /// background lookup, which the control plane will request again later.
     #[must_use]
     pub const fn is_awaited(&self) -> bool {
-        self.meeting.is_some()
+        self.meet.is_some()
     }
 }
 
-/// Returns whether `text` can be a hostname. A numeric last label means a valid or mistyped IP.
-pub(super) fn is_name(text: &str) -> bool {
+/// Returns whether `text` can be a hostname. Text whose last dot-separated label is numeric is
+/// rejected, because it is an IP address or a mistyped one.
+pub(super) fn is_hostname(text: &str) -> bool {
     let known = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     let last = text.trim_end_matches('.').rsplit('.').next().unwrap_or("");
     let number = last.bytes().all(|byte| byte.is_ascii_digit());
@@ -77,9 +77,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn is_name_rejects_valid_and_mistyped_addresses() {
+    fn is_hostname_accepts_names_and_rejects_valid_or_mistyped_ip_addresses() {
         for name in ["db1", "db1.example.", "shoal_1", "a.b-c", "localhost"] {
-            assert!(is_name(name), "{name}");
+            assert!(is_hostname(name), "{name}");
         }
         for text in [
             "",
@@ -93,7 +93,7 @@ mod tests {
             "a:1",
             "ä",
         ] {
-            assert!(!is_name(text), "{text}");
+            assert!(!is_hostname(text), "{text}");
         }
     }
 }

@@ -46,7 +46,8 @@ pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
     gossip.allow_replica_migration = config.cluster_allow_replica_migration();
     gossip.replica_no_failover = config.cluster_replica_no_failover();
     gossip.link_sendbuf_limit = config.cluster_link_sendbuf_limit().unwrap_or(0);
-    // Defer syncing the migrating state until the data plane is about to move the first key.
+    // Do not fsync nodes.conf on each `CLUSTER SETSLOT MIGRATING`. The data plane requests the
+    // fsync just before it moves the first key, so many slots can share one.
     gossip.late_marks = true;
     gossip.route = RouteOptions {
         allow_reads_when_down: config.cluster_allow_reads_when_down(),
@@ -62,7 +63,7 @@ pub(super) fn coordinator(config: &Config) -> Options {
     let mut options = Options::new(timing(config));
     options.migration_barrier = config.cluster_migration_barrier() as usize;
     options.tls_replication = config.tls_replication();
-    // The data plane sends one heartbeat per cron tick.
+    // The data plane sends `ToControl::Heartbeat` once per cron tick, that is `hz` times a second.
     options.data_turn = Duration::from_secs(1) / config.hz().clamp(1, 500);
     options
 }

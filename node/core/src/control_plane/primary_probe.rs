@@ -1,16 +1,18 @@
-//! Confirms on the cluster bus that this replica's primary still runs at its known address.
+//! Checks over the cluster bus that this replica's replication link really leads to its primary,
+//! and not to another process that has taken over the primary's address.
 //!
-//! The data plane needs this when it cannot use `CLUSTER MYID` on the replication link. That link
-//! is open before the request arrives. If the primary answers a later PING, it held its address
-//! all along, so the link leads to it. An earlier PING proves nothing: its PONG may be the last
-//! packet of a process that has been replaced since.
+//! The data plane normally sends `CLUSTER MYID` on the link, and requests this check if it cannot.
+//! The link is already open when the request arrives. If the primary answers a PING sent after
+//! that, it has held its address all along, so the link leads to it. An earlier PING proves
+//! nothing: its PONG may be the last packet of a process that has been replaced since.
 
 use shoal_coordinator::Coordinator;
 use shoal_slots::{NodeId, Now};
 
 use crate::messages::Ticket;
 
-/// The latest [`ToControl::ConfirmPrimary`](crate::ToControl::ConfirmPrimary) request.
+/// The pending request, if any, to confirm that the primary is still at its known address
+/// ([`ToControl::ConfirmPrimary`](crate::ToControl::ConfirmPrimary)).
 #[derive(Debug, Default)]
 pub(super) struct PrimaryProbe(Option<Request>);
 
@@ -18,7 +20,7 @@ pub(super) struct PrimaryProbe(Option<Request>);
 struct Request {
     ticket: Ticket,
     primary: NodeId,
-    /// A PING was sent after the request arrived.
+    /// Whether the primary has been sent a PING since this request arrived.
     is_pinged: bool,
 }
 
@@ -26,9 +28,9 @@ struct Request {
 pub(super) enum Progress {
     /// Nothing happened.
     Idle,
-    /// The coordinator has a PING to send.
+    /// A PING to the primary was just queued in the coordinator.
     Pinged,
-    /// The primary has answered that PING.
+    /// The primary has answered a PING that was sent after the request with this ticket.
     Confirmed(Ticket),
 }
 
@@ -42,7 +44,7 @@ impl PrimaryProbe {
         });
     }
 
-    /// Sends the PING once no earlier one is outstanding, and checks for its PONG.
+    /// Pings the primary as soon as no earlier PING is outstanding, and then checks for its PONG.
     pub(super) fn advance(&mut self, now: Now, coordinator: &mut Coordinator) -> Progress {
         let Some(request) = &mut self.0 else {
             return Progress::Idle;
@@ -52,7 +54,8 @@ impl PrimaryProbe {
             self.0 = None;
             return Progress::Idle;
         };
-        // Only a PONG from the node itself, on the outbound link, clears `ping_sent`.
+        // A PING is still unanswered. Only a PONG with the primary's own node ID, received on the
+        // outbound link, clears `ping_sent`.
         if primary.ping_sent.is_some() {
             return Progress::Idle;
         }

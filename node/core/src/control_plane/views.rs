@@ -1,25 +1,29 @@
-//! Rate limiting of the cluster views sent to the data plane.
+//! Rate limiting of the cluster views (snapshots of the nodes and the slot map) that are sent to
+//! the data plane.
 //!
 //! A view describes every node, so building one per change is costly when hundreds of nodes fail or
-//! recover. In a large cluster, changes to other shards are therefore batched, which delays
-//! redirections as a slower packet would. Changes to the slots that this node serves never wait.
+//! recover. In a large cluster, changes to other shards are therefore batched. Redirections are
+//! then briefly out of date, as they would be if the bus packet had arrived later. Changes to the
+//! slots that this node serves are never delayed.
 
 use core::time::Duration;
 
 use shoal_gossip::Gossip;
 use shoal_slots::{ClusterState, Instant, NodeId, Role};
 
-/// The node count from which changes are batched.
+/// The minimum number of nodes at which updates of the data plane's cluster view are batched.
 const LARGE_CLUSTER: usize = 64;
-/// Maximum delay of a change to another shard.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Maximum delay while the cluster is down, when clients mostly get errors, not redirections.
-const PAUSE_WHILE_DOWN: Duration = Duration::from_millis(500);
+/// How long a change to another shard may be withheld from the data plane's cluster view.
+const DELAY_MAX: Duration = Duration::from_millis(100);
+/// Replaces [`DELAY_MAX`] while the cluster is down. Clients then mostly get errors instead of
+/// redirections, so an outdated cluster view matters less.
+const DELAY_MAX_WHILE_DOWN: Duration = Duration::from_millis(500);
 
-/// Decides when to send the next view.
+/// Decides when to send the next cluster view to the data plane.
 #[derive(Debug, Default)]
 pub(super) struct ViewPacer {
-    /// This node's state in the last view.
+    /// This node's own state in the last cluster view that was sent. A change to it is never
+    /// delayed.
     sent: Option<OwnState>,
     next: Instant,
     is_stale: bool,
@@ -35,7 +39,8 @@ struct OwnState {
 }
 
 impl OwnState {
-    /// Returns `None` if nothing may be delayed: in a small cluster, or while a slot is open.
+    /// Captures this node's state. Returns `None` if cluster views must not be delayed at all,
+    /// which is the case in a small cluster and while a slot is migrating or importing.
     fn of(gossip: &Gossip) -> Option<Self> {
         let me = gossip.myself();
         let primary = me.primary.unwrap_or(me.id);
@@ -60,12 +65,13 @@ impl ViewPacer {
         self.next <= now || self.sent.is_none() || self.sent != OwnState::of(gossip)
     }
 
-    /// Returns whether a view is pending, and marks it as sent.
+    /// Returns whether the cluster has changed since the last view was sent. If so, the caller must
+    /// send a new view, and the delay until the next one starts.
     pub(super) fn take(&mut self, now: Instant, gossip: &Gossip) -> bool {
         if self.is_stale {
             let pause = match gossip.state() {
-                ClusterState::Ok => PAUSE,
-                ClusterState::Fail => PAUSE_WHILE_DOWN,
+                ClusterState::Ok => DELAY_MAX,
+                ClusterState::Fail => DELAY_MAX_WHILE_DOWN,
             };
             (self.sent, self.next) = (OwnState::of(gossip), now + pause);
         }
@@ -104,7 +110,7 @@ mod tests {
             assert!(pacer.changed(now, &before) && pacer.take(now, &before));
             assert_eq!(pacer.deadline(), None);
             assert_eq!(pacer.changed(now, &cluster(nodes, slots)), !waits);
-            assert_eq!(pacer.deadline(), Some(now + PAUSE_WHILE_DOWN));
+            assert_eq!(pacer.deadline(), Some(now + DELAY_MAX_WHILE_DOWN));
         }
     }
 }

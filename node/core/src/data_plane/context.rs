@@ -1,16 +1,17 @@
 //! Contexts: structs that borrow a subset of the fields of [`DataPlane`].
 //!
-//! Code that coordinates several components is written against a context, so its declaration
-//! lists all the state that the code can read or change.
+//! Code that coordinates several components takes a context instead of the whole data plane. The
+//! context's declaration then lists all the state that the code can read or change.
 //!
-//! Passing a context to a function that is not inlined stores each of its fields. Methods that run
-//! for every command and usually return at once are therefore `#[inline(always)]`.
+//! Passing a context to a function that is not inlined writes each of its references to the stack.
+//! Methods that run for every command and usually return at once are therefore `#[inline(always)]`.
 
 use super::DataPlane;
 use super::clients::{Clients, acl::Access, pause::Pause, pubsub::PubSub};
 use super::stats::timing::Timing;
 
-/// Lets a command handler that needs a single component take it instead of a context.
+/// Implements `From<&mut DataPlane>` for references to single fields, so that a command handler
+/// that needs only one field can take it directly as its parameter.
 macro_rules! components {
     ($($field:ident: $component:ty),*) => {$(
         impl<'a> From<&'a mut DataPlane> for &'a mut $component {
@@ -23,7 +24,7 @@ macro_rules! components {
 
 components! { access: Access, clients: Clients, pause: Pause, pubsub: PubSub, timing: Timing }
 
-/// Declares a context.
+/// Declares a context: a struct that borrows some of the fields of [`DataPlane`].
 ///
 /// ```text
 /// context! {
@@ -69,7 +70,7 @@ macro_rules! context {
         }
 
         impl<'a> $name<'a> {
-            /// Borrows the context from `parent`.
+            /// Creates this context by borrowing its fields from `parent`.
             #[allow(dead_code, reason = "the dispatcher uses `From`")]
             #[inline(always)]
             $vis fn of<P>(parent: &'a $($mut)? P) -> Self where Self: From<&'a $($mut)? P> {

@@ -18,8 +18,9 @@ impl DataPlane {
             ToData::View(view) => {
                 let previous = core::mem::replace(&mut self.view, view);
                 if has_lost_primary(&self.view) && !has_lost_primary(&previous) {
-                    // A primary that was reset keeps its connections under a new node ID. The next
-                    // handshake checks the ID.
+                    // The primary may have been reset with `CLUSTER RESET`, which changes its node
+                    // ID but keeps its connections open. Reconnect, because the handshake checks
+                    // the ID.
                     self.close_primary_link();
                 }
                 if self.is_replica() && self.pause.end_if_demoted(&self.view) {
@@ -36,7 +37,8 @@ impl DataPlane {
                 }
             }
             ToData::BecomePrimary => self.become_primary(),
-            // The slots are reported when loading completes.
+            // The dataset is still loading at startup. The non-empty slots are reported anyway when
+            // loading completes.
             ToData::NameSlots if self.loading.is_starting() => {}
             ToData::NameSlots => {
                 let slots = Box::new(slots_with_keys(&self.keyspace));
@@ -58,15 +60,16 @@ impl DataPlane {
                     self.serve_link();
                 }
             }
-            // The request is from a replica other than the one that takes over for the shutdown.
-            // That replica will follow the winner or retry.
+            // This primary is shutting down and has already chosen a replica to take over. Ignore
+            // another replica's manual failover; that replica will follow the new primary or retry.
             ToData::PauseWrites { .. } if self.shutdown.is_handing_over() => {}
             ToData::PauseWrites { until } => {
                 self.pause.by_failover(until);
                 self.primary.begin_stream();
                 self.stream.note_growth();
                 self.primary.set_paused(true);
-                // Commands are atomic, so none is in progress and this is the final offset.
+                // No command is in progress while this message is handled, so the replication
+                // offset cannot advance any further.
                 let offset = offset(&self.primary, self.upstream.as_deref());
                 self.outbox.send_to_control(ToControl::PausedAt { offset });
             }

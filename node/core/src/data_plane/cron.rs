@@ -15,20 +15,21 @@ use super::{DataPlane, Notifier, PrimaryLink, Settings, Unblocker};
 use crate::messages::ToControl;
 
 /// Bytes per second that hash table compaction may move. This costs about 0.1% of a CPU core.
-const MOVED_PER_SECOND: usize = 2 << 20;
+const COMPACTION_BYTES_PER_SECOND: usize = 2 << 20;
 
-/// Generates `next_timer` and `fire_timers` from one list of `deadline => action` pairs, which
-/// keeps the two consistent. `now` is the current instant.
+/// Generates `next_timer` and `fire_timers` from one list of `deadline => action` pairs, so that no
+/// timer can be missing from either. `now` is the current instant.
 macro_rules! timers {
     (|$plane:ident, $now:ident| $($due:expr => $fire:expr,)*) => {
         impl DataPlane {
-            /// Returns the earliest deadline.
+            /// Returns the earliest deadline of all timers.
             pub(super) fn next_timer(&self) -> Option<Instant> {
                 let ($plane, $now) = (self, self.outbox.now.instant);
                 [$($due),*].into_iter().flatten().min()
             }
 
-            /// Runs all actions in order. An action does nothing before its deadline.
+            /// Runs the actions of all timers in order. Each action checks its own deadline, and
+            /// does nothing if it is not due.
             #[allow(clippy::no_effect, reason = "some timers only end a wait")]
             pub(super) fn fire_timers(&mut self) {
                 let $plane = self;
@@ -51,7 +52,8 @@ timers! { |plane, now|
         plane.migrations.handle_timeout(&plane.keyspace, plane.outbox.now);
         plane.advance_migrations();
     },
-    // Must precede the replication timers, which apply the primary's stream once the pause ends.
+    // This timer may end a write pause, so it must run before the replication timers. Those resume
+    // applying the primary's stream once the pause has ended.
     BacklogGauge::of(plane).due(now) => plane.check_snapshot_backlog(),
     (BacklogGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
         .then_some(now) => Scheduler::of(plane).end_aborted_snapshot(),
@@ -69,7 +71,8 @@ timers! { |plane, now|
     plane.large_payloads.due() => if plane.large_payloads.advance(&mut plane.keyspace, now) {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     },
-    // The dataset must not change under a suspended script.
+    // Active expiry and eviction wait while a script is suspended, because the dataset must not
+    // change in the middle of a script.
     plane.expiry.due().filter(|_| !plane.scripts.is_suspended()) => {
         if is_due(plane.expiry.due(), now) && !plane.scripts.is_suspended() {
             plane.expire_keys(ExpireCycle::Fast);
@@ -97,7 +100,8 @@ timers! { |plane, now|
         plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
-    // These two need no action, because the steps that complete every call handle them.
+    // The next two timers only have to wake the data plane. Flushing the AOF and resuming writes
+    // that waited for replicas happen at the end of every call (`pending_work.rs`).
     plane.aof.deadline() => {},
     (plane.pause.for_replicas() && plane.primary.may_release_writers(plane.outbox.now)).then_some(now) => {},
     Some(plane.next_cron) => if plane.next_cron <= now {
@@ -137,15 +141,17 @@ impl DataPlane {
         if !self.scripts.is_suspended() {
             self.expire_keys(ExpireCycle::Slow);
         }
-        self.keyspace.compact(MOVED_PER_SECOND / ticks_per_second);
+        self.keyspace
+            .compact(COMPACTION_BYTES_PER_SECOND / ticks_per_second);
         Notifier::of(self).limit_tracking_table();
         self.tracking.forget_gone_readers(&mut self.keyspace);
         LargePayloads::end_offers(&mut self.keyspace);
         let usage = MemoryUsers::of(self).usage();
         self.memory.note_peak(&usage);
         self.migrations.close_idle_links(&mut self.outbox);
-        let around = AofContext::new(&self.snapshots, self.is_replica());
-        self.aof.cron(self.is_loading(), around, &mut self.outbox);
+        let aof_context = AofContext::new(&self.snapshots, self.is_replica());
+        self.aof
+            .cron(self.is_loading(), aof_context, &mut self.outbox);
         self.snapshots.poll_held(&self.keyspace, &mut self.outbox);
         let timeout = self.settings.lost_data_timeout;
         let (primary, outbox) = (&mut self.primary, &mut self.outbox);

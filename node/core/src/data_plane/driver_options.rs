@@ -35,40 +35,42 @@ impl ShellOption {
 
 /// The part of the driver that must be reconfigured when an option changes.
 ///
-/// This enum never gains variants. A new option has the closest existing concern, and a driver can
-/// recognize it by [`ShellOption::name`]. Applying a concern again must therefore be harmless.
+/// This enum never gains variants. A new option is assigned the closest existing variant, and a
+/// driver can recognize the option by [`ShellOption::name`]. Reconfiguring a part whose own options
+/// have not changed must therefore be harmless.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Concern {
-    /// `bind`
+    /// The addresses to listen on (`bind`).
     Addresses,
-    /// `port`
+    /// The TCP port for clients (`port`).
     Port,
-    /// `tls-port`
+    /// The TLS port for clients (`tls-port`).
     TlsPort,
-    /// `metrics-port`
+    /// The port of the metrics listener (`metrics-port`).
     MetricsPort,
-    /// `tls-*` and `bind-source-addr`
+    /// The TLS settings (`tls-*`) and the source address of outgoing connections
+    /// (`bind-source-addr`).
     Tls,
-    /// `maxclients`
+    /// The limit on open file descriptors, which depends on `maxclients`.
     Descriptors,
-    /// `dir`
+    /// The working directory (`dir`).
     Directory,
-    /// `loglevel`
+    /// The verbosity of the server log (`loglevel`).
     LogLevel,
-    /// `crash-log-enabled`
+    /// Whether a crash writes a report to the server log (`crash-log-enabled`).
     CrashLog,
-    /// `jemalloc-bg-thread`
+    /// The allocator's background threads (`jemalloc-bg-thread`).
     Allocator,
-    /// `oom-score-adj`, `oom-score-adj-values`
+    /// The process's OOM killer score (`oom-score-adj`, `oom-score-adj-values`).
     OomScore,
-    /// `proc-title-template`
+    /// The process title (`proc-title-template`).
     ProcessTitle,
-    /// `io-threads`, `io-threads-always-active`, `io-uring`
+    /// The I/O threads (`io-threads`, `io-threads-always-active`, `io-uring`).
     IoThreads,
 }
 
 impl Concern {
-    /// Returns `None` if the option does not affect the driver.
+    /// Returns the part of the driver that the option `id` affects, or `None` if it affects none.
     fn of(id: Id) -> Option<Self> {
         Some(match id {
             Id::BIND => Self::Addresses,

@@ -30,14 +30,15 @@ pub struct PeerInfo {
     /// The peer's address in `CLIENT LIST` format: `127.0.0.1:50000`, `[::1]:50000` or
     /// `/path/to/socket:0`.
     pub addr: String,
-    /// The local address, in the same format.
+    /// The local address of the connection, in the same format as `addr`.
     pub local_addr: String,
     /// Whether the connection uses a Unix socket.
     pub unix: bool,
     /// Whether the connection uses TLS.
     pub tls: bool,
-    /// Whether the peer is outside this node's networks or connects through its gateway, as the
-    /// clients of a container's published ports do.
+    /// Whether the client connects from outside this node's networks, or through their gateway as
+    /// the clients of a container's published ports do. Such clients are given
+    /// `cluster-outside-host` in redirections.
     pub outside: bool,
 }
 
@@ -80,7 +81,8 @@ impl Rejected {
 /// An event on the connection requested by [`DataEvent::ConnectPrimary`].
 #[derive(Clone, Copy, Debug)]
 pub enum PrimaryLinkInput<'a> {
-    /// The addresses of both ends, formatted as in [`PeerInfo`]. Optional; precedes `Connected`.
+    /// The addresses of both ends of the connection, formatted as in [`PeerInfo`]. The driver may
+    /// omit this event, and otherwise sends it before `Connected`.
     Addresses {
         /// The primary's address.
         primary: &'a str,
@@ -150,7 +152,8 @@ pub enum AllocatorAnswer {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum DataEvent {
-    /// The client has output to write that its own input did not cause.
+    /// Write the client's `output`. Emitted for output that is not the direct reply to an input
+    /// call, such as a Pub/Sub message or the reply to a blocked command.
     Output(ClientId),
     /// Write the client's remaining `output`, close the connection, and call `handle_closed`.
     Close(ClientId),
@@ -175,7 +178,8 @@ pub enum DataEvent {
         /// Whether this node is now a replica.
         is_replica: bool,
     },
-    /// Connect to another server.
+    /// Connect to another server, for example to migrate keys. Report the connection's events with
+    /// `handle_link`.
     LinkConnect {
         /// The ID of the new connection.
         link: DataLinkId,
@@ -199,22 +203,23 @@ pub enum DataEvent {
     },
     /// `DEBUG SLEEP`: block this thread before writing any reply.
     Stall(Duration),
-    /// Start accepting clients: the dataset is loaded, or loading is slow and clients will receive
-    /// `LOADING`. Emitted once, after [`DataPlane::from_disk`](super::DataPlane::from_disk).
+    /// Start accepting clients. Either the dataset is loaded, or loading is slow and clients will
+    /// receive `LOADING`. Emitted once, after
+    /// [`DataPlane::from_disk`](super::DataPlane::from_disk).
     Serve,
     /// Exit the process. The wait for replicas and any final save have completed.
     Shutdown(ShutdownRequest),
     /// `CONFIG REWRITE`: pass the old file to `rewritten_config`, write the result, and call
     /// `config_rewritten`.
     RewriteConfig {
-        /// The ticket to pass back with the result.
+        /// The request ID to pass to `config_rewritten`.
         ticket: Ticket,
     },
     /// `CONFIG SET` changed options that the driver implements, such as `port`, `maxclients` or
     /// `tls-*`. Apply their values in [`DataPlane::config`](super::DataPlane::config), and call
     /// `options_applied`.
     OptionsChanged {
-        /// The ticket to pass back with the result.
+        /// The request ID to pass to `options_applied`.
         ticket: Ticket,
         /// The canonical names of the changed options.
         names: Vec<&'static str>,
@@ -233,7 +238,7 @@ pub enum DataEvent {
     Free(Graveyard),
     /// Pass a request to the allocator, and call `allocator_answered`.
     Allocator {
-        /// The ticket to pass back with the result.
+        /// The request ID to pass to `allocator_answered`.
         ticket: Ticket,
         /// The operation to perform.
         request: AllocatorRequest,
@@ -256,51 +261,51 @@ pub enum DataEvent {
 
 /// A handler with one method per [`DataEvent`], so that a driver cannot overlook a new event.
 pub trait DataEventHandler {
-    /// [`DataEvent::Output`]
+    /// Writes a client's pending output. See [`DataEvent::Output`].
     fn output(&mut self, client: ClientId);
-    /// [`DataEvent::Close`]
+    /// Closes a client connection. See [`DataEvent::Close`].
     fn close(&mut self, client: ClientId);
-    /// [`DataEvent::MergeWrites`]
+    /// Disables `TCP_NODELAY` for a replica's connection. See [`DataEvent::MergeWrites`].
     fn merge_writes(&mut self, client: ClientId);
-    /// [`DataEvent::ConnectPrimary`]
+    /// Connects to the primary. See [`DataEvent::ConnectPrimary`].
     fn connect_primary(&mut self, host: String, port: u16);
-    /// [`DataEvent::PrimaryLinkWrite`]
+    /// Writes bytes to the primary. See [`DataEvent::PrimaryLinkWrite`].
     fn write_primary_link(&mut self, bytes: Bytes);
-    /// [`DataEvent::PausePrimaryLink`]
+    /// Pauses or resumes reading from the primary. See [`DataEvent::PausePrimaryLink`].
     fn pause_primary_link(&mut self, paused: bool);
-    /// [`DataEvent::ClosePrimaryLink`]
+    /// Closes the link to the primary. See [`DataEvent::ClosePrimaryLink`].
     fn close_primary_link(&mut self);
-    /// [`DataEvent::RoleChanged`]
+    /// Handles a change between primary and replica. See [`DataEvent::RoleChanged`].
     fn role_changed(&mut self, is_replica: bool);
-    /// [`DataEvent::LinkConnect`]
+    /// Connects to another server. See [`DataEvent::LinkConnect`].
     fn connect_link(&mut self, link: DataLinkId, host: String, port: u16);
-    /// [`DataEvent::LinkWrite`]
+    /// Writes bytes to another server. See [`DataEvent::LinkWrite`].
     fn write_link(&mut self, link: DataLinkId, bytes: Bytes);
-    /// [`DataEvent::LinkClose`]
+    /// Closes the connection to another server. See [`DataEvent::LinkClose`].
     fn close_link(&mut self, link: DataLinkId);
-    /// [`DataEvent::Stall`]
+    /// Blocks the thread for `DEBUG SLEEP`. See [`DataEvent::Stall`].
     fn stall(&mut self, duration: Duration);
-    /// [`DataEvent::Serve`]
+    /// Starts accepting clients. See [`DataEvent::Serve`].
     fn serve(&mut self);
-    /// [`DataEvent::Shutdown`]
+    /// Exits the process. See [`DataEvent::Shutdown`].
     fn shutdown(&mut self, request: ShutdownRequest);
-    /// [`DataEvent::RewriteConfig`]
+    /// Rewrites the configuration file. See [`DataEvent::RewriteConfig`].
     fn rewrite_config(&mut self, ticket: Ticket);
-    /// [`DataEvent::OptionsChanged`]
+    /// Applies changed options. See [`DataEvent::OptionsChanged`].
     fn options_changed(&mut self, ticket: Ticket, options: Vec<ShellOption>);
-    /// [`DataEvent::Crash`]
+    /// Logs `reason` and aborts the process. See [`DataEvent::Crash`].
     fn crash(&mut self, reason: String);
-    /// [`DataEvent::StartAgain`]
+    /// Restarts the program after `pause`. See [`DataEvent::StartAgain`].
     fn start_again(&mut self, pause: Duration);
-    /// [`DataEvent::Free`]
-    fn free(&mut self, garbage: Graveyard);
-    /// [`DataEvent::Allocator`]
+    /// Frees deleted values, preferably on another thread. See [`DataEvent::Free`].
+    fn free(&mut self, values: Graveyard);
+    /// Passes a request to the memory allocator. See [`DataEvent::Allocator`].
     fn allocator(&mut self, ticket: Ticket, request: AllocatorRequest);
-    /// [`DataEvent::Disk`]
+    /// Performs a file operation. See [`DataEvent::Disk`].
     fn disk(&mut self, request: DiskRequest);
-    /// [`DataEvent::Fatal`]
+    /// Logs an unrecoverable error and exits. See [`DataEvent::Fatal`].
     fn fatal(&mut self, reason: String);
-    /// [`DataEvent::Log`]
+    /// Writes a line to the server log. See [`DataEvent::Log`].
     fn log(&mut self, level: LogLevel, text: String);
 }
 
@@ -329,7 +334,7 @@ impl DataEvent {
             }
             Self::Crash { reason } => handler.crash(reason),
             Self::StartAgain { pause } => handler.start_again(pause),
-            Self::Free(garbage) => handler.free(garbage),
+            Self::Free(values) => handler.free(values),
             Self::Allocator { ticket, request } => handler.allocator(ticket, request),
             Self::Disk(request) => handler.disk(request),
             Self::Fatal { reason } => handler.fatal(reason),

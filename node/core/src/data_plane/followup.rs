@@ -10,14 +10,16 @@ use super::persistence::snapshots::{Purpose, Scheduler};
 use super::replication::handover::Target;
 
 impl DataPlane {
-    /// Propagates the start or end of a pause, and retries the work that was waiting.
+    /// Handles the start or end of a client pause: updates the replication state, and retries the
+    /// migrations and commands that were waiting.
     pub(crate) fn pause_changed(&mut self) {
         self.primary.set_paused(self.pause.for_failover());
         self.advance_migrations();
         self.pause.release(&mut self.clients, &self.outbox);
     }
 
-    /// Handles all queued followups in order, and updates the slow path.
+    /// Handles, in order, the requests that components have queued for each other ([`Followup`]).
+    /// Then recomputes the conditions under which commands need the full checks.
     pub(crate) fn follow_up(&mut self) {
         while let Some(followup) = self.outbox.next_followup() {
             match followup {

@@ -2,8 +2,7 @@
 //!
 //! This file holds the state and the public interface. Each call with an input records the time,
 //! does a bounded amount of work, and then resumes unblocked clients and propagates new writes
-//! (`pending_work.rs`). A blocked client's input stays unparsed, so its
-//! replies keep their order.
+//! (`pending_work.rs`). A blocked client's input stays unparsed, so its replies keep their order.
 //!
 //! | Module | Contents |
 //! | --- | --- |
@@ -16,10 +15,14 @@
 //! | `stats` | counters, latency, the slow log, hot keys |
 //! | `control`, `cron` | messages from the control plane; timers |
 //!
-//! A component owns its state and borrows its collaborators. Code that coordinates several
-//! components borrows them as a context (`context.rs`). To reach a higher layer, it queues a
-//! followup in the outbox (`followup.rs`). Only code that executes commands or orders the other
-//! components is a method of [`DataPlane`].
+//! Each field of [`DataPlane`] is a *component* that owns its state and borrows the other
+//! components that it needs. Code that coordinates several components borrows them together as a
+//! context struct (`context.rs`). A component that needs work from code above it queues a request
+//! in the outbox (`followup.rs`). Only code that executes commands or sequences the components is a
+//! method of [`DataPlane`].
+//!
+//! The *data thread* is the thread that normally calls the data plane. In *inline execution*, an
+//! I/O thread runs simple commands itself instead of waking the data thread.
 
 #[macro_use]
 mod context;
@@ -104,7 +107,8 @@ const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because 
 enum Inline {
     Off,
     Running,
-    /// Inline execution has stopped, because deferred work must precede any further command.
+    /// The I/O thread must run no further commands, because it has deferred work that the data
+    /// thread has to do first.
     Stopped,
 }
 
@@ -151,14 +155,15 @@ enum Inline {
 /// driver with I/O threads keeps the order with [`may_reply_inline`](Self::may_reply_inline) and
 /// [`needs_catch_up`](Self::needs_catch_up).
 pub struct DataPlane {
-    // Fields used on the fast path.
+    // Fields that every command uses.
     keyspace: Keyspace,
     clients: Clients,
     view: Arc<ClusterView>,
-    /// The conditions that currently force commands onto the slow path.
+    /// The node-wide conditions, such as a pause or loading, that currently make commands need the
+    /// full checks.
     slow_path: SlowPath,
     inline: Inline,
-    /// Work that inline execution on an I/O thread has left to the data thread.
+    /// Work that an I/O thread has left for the data thread after executing commands itself.
     deferred: PendingWork,
     effects: Effects,
     stats: Stats,
@@ -172,9 +177,11 @@ pub struct DataPlane {
     access: acl::Access,
     settings: Settings,
     config: Config,
-    /// The shared parser for clients without pending input. Moved out while in use.
+    /// The request parser shared by all clients that have no partial request. It is taken out of
+    /// this field while in use.
     parser: RequestParser,
-    /// Scratch space for parsing a pipeline ahead. Moved out while in use.
+    /// Scratch space for parsing a pipeline before executing it. It is taken out of this field
+    /// while in use.
     batch: Batch,
     pause: Pause,
     slot_changes: slot_changes::SlotChanges,
@@ -193,7 +200,7 @@ pub struct DataPlane {
     large_payloads: large_payloads::LargePayloads,
     /// Writes to propagate to the replicas and the AOF.
     stream: stream::Stream,
-    /// Present while this node is a replica.
+    /// The replication link to the primary. Present only while this node is a replica.
     upstream: Option<Box<PrimaryLink>>,
     /// The last command applied from the primary or the AOF.
     last_applied: Option<&'static CommandSpec>,
@@ -209,7 +216,7 @@ pub struct DataPlane {
     run_id: ReplId,
     started: Now,
     next_cron: Instant,
-    /// Changes since the last snapshot.
+    /// The number of changes to the dataset since the last snapshot.
     dirty: u64,
     /// Set by `DEBUG PAUSE-CRON 1`.
     cron_paused: bool,
@@ -218,7 +225,8 @@ pub struct DataPlane {
     shutdown: shutdown::Shutdown,
     snapshots: snapshots::Snapshots,
     loading: loading::Loading,
-    /// Whether a write to a replica has freed buffer space, which may make a timer due earlier.
+    /// Whether sending data to a replica has freed buffer space, which may make a timer due
+    /// earlier.
     has_become_due: bool,
     memory: MemoryTracker,
     evictor: evict::Evictor,
@@ -249,7 +257,8 @@ impl DataPlane {
     pub fn from_disk(config: Config, seed: u64, now: Now) -> Self {
         let mut plane = Self::make(config, seed, now, true);
         if plane.settings.cluster_enabled {
-            // Loading depends on this node's role, which the control plane must report first.
+            // What to load depends on whether this node is a primary or a replica, so wait until
+            // the control plane has reported the role.
             plane.outbox.send_to_control(ToControl::Starting);
         } else {
             plane.aof.find(&mut plane.outbox);
@@ -264,7 +273,7 @@ impl DataPlane {
     fn make(config: Config, seed: u64, now: Now, from_disk: bool) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let settings = Settings::of(&config);
-        let log = aof::Aof::new(config.append_only(), config.dir());
+        let aof = aof::Aof::new(config.append_only(), config.dir());
         let access = acl::Access::new(&config, seed);
         let names = names::Names::of(&config);
         let primary = Primary::new(settings::primary_config(&config), rng.next_u64());
@@ -307,7 +316,7 @@ impl DataPlane {
             last_applied: None,
             handover: handover::Handover::None,
             outbox: Outbox::new(now),
-            aof: log,
+            aof,
             process: ProcessFacts::default(),
             io_threads: 1,
             pending_options: driver_options::PendingChanges::new(),
@@ -428,7 +437,8 @@ impl DataPlane {
         }
     }
 
-    /// Returns `true` if an I/O thread may call [`Self::handle_inputs_as_visitor`] now.
+    /// Returns `true` if an I/O thread may execute commands itself now, by calling
+    /// [`Self::handle_inputs_as_visitor`].
     #[must_use]
     pub fn accepts_visitors(&self) -> bool {
         self.pending_work() < PendingWork::Propagate
@@ -436,13 +446,16 @@ impl DataPlane {
             && !self.aof.holds_output()
     }
 
-    /// Executes input inline on an I/O thread, which is faster than waking the data thread for it.
+    /// Executes client input directly on an I/O thread, which is faster than waking the data thread
+    /// for it.
     ///
-    /// Only fast-path commands on keys run. Any other command is deferred together with all
-    /// input after it, including that of other clients. The caller may send the replies only if
-    /// [`Self::may_reply_inline`] returns `true`; otherwise it calls [`Self::announce_output`].
+    /// Only commands on keys that need no special checks are run. Any other command is deferred to
+    /// the data thread together with all input after it, including that of other clients. The
+    /// caller may send the replies only if [`Self::may_reply_inline`] returns `true`; otherwise it
+    /// calls [`Self::announce_output`].
     ///
-    /// Returns `true` if the data thread must call [`Self::catch_up`] and then drain the polls.
+    /// Returns `true` if the data thread must call [`Self::catch_up`] and then drain the `poll_*`
+    /// methods.
     pub fn handle_inputs_as_visitor(
         &mut self,
         now: Now,
@@ -450,7 +463,8 @@ impl DataPlane {
         inputs: &[ClientInput],
     ) -> bool {
         let due = self.next_timer();
-        // Bypass `run_call`, which would perform deferred work on this thread.
+        // Do not use `run_call` here. It would perform deferred work, which only the data thread
+        // may do.
         self.outbox.now = now;
         self.update_slow_path();
         self.timing.begin_iteration(self.stats.commands);
@@ -476,8 +490,8 @@ impl DataPlane {
         self.deferred < PendingWork::Propagate && self.primary.writable().next().is_none()
     }
 
-    /// Returns `true` if inline execution has deferred work. The data thread must then call
-    /// [`Self::catch_up`] and drain the polls before it takes any client's output.
+    /// Returns `true` if an I/O thread has left work for the data thread. The data thread must then
+    /// call [`Self::catch_up`] and drain the `poll_*` methods before it takes any client's output.
     #[must_use]
     pub fn needs_catch_up(&self) -> bool {
         self.deferred != PendingWork::None
@@ -489,8 +503,8 @@ impl DataPlane {
         self.clients.flags_of(client).contains(Flags::REPLICA)
     }
 
-    /// Queues a [`DataEvent::Output`] so that the data thread sends the client's output after
-    /// inline execution. Returns `false` if the client has no output.
+    /// Queues a [`DataEvent::Output`], so that the data thread sends replies that an I/O thread
+    /// produced but may not send itself. Returns `false` if the client has no output.
     pub fn announce_output(&mut self, client: ClientId) -> bool {
         let is_left = !self.output(client).is_empty();
         if is_left {
@@ -500,8 +514,8 @@ impl DataPlane {
         is_left
     }
 
-    /// Performs the work that [`Self::handle_inputs_as_visitor`] deferred. Any other input that
-    /// arrives first also performs it.
+    /// Performs the work that an I/O thread left for the data thread in
+    /// [`Self::handle_inputs_as_visitor`]. Any other input that arrives first also performs it.
     pub fn catch_up(&mut self, now: Now) {
         self.deferred = PendingWork::None;
         self.run_timed_call(now, |_| {});
@@ -639,7 +653,8 @@ impl DataPlane {
         self.next_timer()
     }
 
-    /// Returns whether writes since the last call may have made [`Self::poll_timeout`] earlier.
+    /// Returns whether output written to a replica since the last call may have made
+    /// [`Self::poll_timeout`] earlier, and clears that flag.
     pub const fn has_become_due(&mut self) -> bool {
         core::mem::replace(&mut self.has_become_due, false)
     }
@@ -649,7 +664,7 @@ impl DataPlane {
     pub fn poll_event(&mut self) -> Option<DataEvent> {
         debug_assert!(
             !self.clients.has_changes(),
-            "a call did not reconcile the clients"
+            "a call returned without running `reconcile_clients`"
         );
         let event = self.outbox.poll_event()?;
         if let DataEvent::Output(client) = &event
@@ -666,9 +681,9 @@ impl DataPlane {
     }
 
     /// Sets the process information that `INFO` reports.
-    pub fn set_process_facts(&mut self, facts: ProcessFacts) {
-        self.aof.set_pid(facts.pid);
-        self.process = facts;
+    pub fn set_process_facts(&mut self, info: ProcessFacts) {
+        self.aof.set_pid(info.pid);
+        self.process = info;
     }
 
     /// Sets the thread count that `INFO` reports for `io-threads`.

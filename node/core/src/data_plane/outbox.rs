@@ -16,11 +16,12 @@ use super::replication::handover::Target;
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
 
-/// A request from one component to others that it cannot access. `DataPlane::follow_up` handles
-/// these in order after the component returns.
+/// A request for work that the requesting component cannot do itself, because it has no access to
+/// the rest of the data plane. `DataPlane::follow_up` handles these in order after the component
+/// returns.
 #[derive(Debug)]
 pub(crate) enum Followup {
-    /// Send `reply` to the client that is blocked on `ticket`.
+    /// Send `reply` to the client that is waiting for the request with this `ticket`.
     Answer {
         ticket: Ticket,
         reply: Vec<u8>,
@@ -31,7 +32,7 @@ pub(crate) enum Followup {
     ReleaseHeld,
     /// Perform the migration work that is due.
     AdvanceMigrations,
-    /// Become a replica of the target.
+    /// Become a replica of the server at this address.
     Follow(Target),
     BecomePrimary,
     /// Pause (`true`) or resume writes for `FAILOVER`, which needs a fixed replication offset.
@@ -65,7 +66,7 @@ pub(crate) enum Followup {
     },
     /// Load the snapshot that `DEBUG RELOAD` has saved.
     ReloadSnapshot(Ticket, ReloadOptions),
-    /// The snapshot before a shutdown is saved, or has failed.
+    /// The final snapshot before a shutdown has ended. `done` is whether it was saved.
     FinalSnapshotEnded {
         done: bool,
     },
@@ -102,7 +103,8 @@ impl Outbox {
         }
     }
 
-    /// Advances the time of the current call after a command has slept.
+    /// Advances the current time by the duration of a `DEBUG SLEEP`, which the driver performs only
+    /// later.
     pub(crate) fn pass_time(&mut self, slept: Duration) {
         let micros = u64::try_from(slept.as_micros()).unwrap_or(u64::MAX);
         self.now.instant += slept;
@@ -127,12 +129,12 @@ impl Outbox {
         self.to_control.push_back(message);
     }
 
-    /// Queues a request for another component.
+    /// Queues work for the data plane to perform after the current component returns.
     pub(crate) fn then(&mut self, followup: Followup) {
         self.followups.push_back(followup);
     }
 
-    /// Queues a reply for the client that is blocked on `ticket`.
+    /// Queues a reply for the client that is waiting for the request with this `ticket`.
     pub(crate) fn answer(&mut self, ticket: Ticket, reply: impl Into<Vec<u8>>) {
         let reply = reply.into();
         self.then(Followup::Answer { ticket, reply });
@@ -163,26 +165,28 @@ impl Outbox {
         }));
     }
 
-    /// Removes and returns the purpose of a completed disk operation.
+    /// Removes and returns the record of why a completed disk operation was requested.
     pub(crate) fn purpose_of(&mut self, ticket: DiskTicket) -> Option<DiskPurpose> {
         self.disk_in_flight.remove(&ticket)
     }
 
-    /// Allocates a key for a file that is about to be opened.
+    /// Allocates the handle by which disk operations will refer to a file that is about to be
+    /// opened.
     pub(crate) const fn new_file_key(&mut self) -> FileKey {
         let key = FileKey(self.next_file);
         self.next_file += 1;
         key
     }
 
-    /// Allocates a ticket, which matches an asynchronous result with the client blocked on it.
+    /// Allocates a ticket: an ID that matches an asynchronous result to the client that is waiting
+    /// for it.
     pub(crate) const fn new_ticket(&mut self) -> Ticket {
         let ticket = Ticket(self.next_ticket);
         self.next_ticket += 1;
         ticket
     }
 
-    /// Returns whether any event, control plane message or followup is queued.
+    /// Returns whether anything is queued for the driver, the control plane or another component.
     pub(crate) fn has_queued(&self) -> bool {
         !(self.events.is_empty() && self.to_control.is_empty()) || self.has_followups()
     }

@@ -1,9 +1,11 @@
-//! The work that completes a call into the data plane.
+//! The work that completes each call into the data plane, such as serving unblocked clients and
+//! writing the AOF.
 //!
-//! Commands run on two paths. The data thread performs every [`Step`] before its call returns. An
-//! I/O thread that executes commands inline performs none: it records the pending steps as
-//! [`PendingWork`], and the data thread performs them later. Both paths use the list of steps in
-//! this file, so a new step must state how to detect it and what it has to precede.
+//! The data thread performs every [`Step`] before its call returns. An I/O thread that executes
+//! commands itself (inline execution) performs none. It only records what is outstanding as
+//! [`PendingWork`], and the data thread performs it later. Both use the list of steps in this file,
+//! so a new step must define how to detect that it has work, and whether it must run before replies
+//! or before later commands.
 
 use shoal_slots::Now;
 
@@ -13,7 +15,7 @@ use super::{DataEvent, DataPlane};
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
 const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;
 
-/// One kind of work at the end of a call.
+/// One kind of work that is performed at the end of each call into the data plane.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Step {
     /// Handles the requests that components have queued for each other.
@@ -22,15 +24,17 @@ enum Step {
     ReadyKeys,
     /// Executes the buffered input of clients that are no longer blocked.
     ResumedClients,
-    /// Propagates the writes of a transaction whose client was closed while a script in it ran.
+    /// Propagates the writes of a transaction that never finished, because its client was closed
+    /// while one of its scripts was suspended.
     AbandonedTransaction,
-    /// Announces new replication stream data to the driver.
+    /// Notifies the driver that replicas have new replication stream data to be sent.
     Replicas,
     /// Sends invalidations to clients in `CLIENT TRACKING ... BCAST` mode.
     Broadcasts,
     /// Enforces `maxmemory-clients`.
     ClientEviction,
-    /// Releases withheld replies, so that their clients can send more writes before the next sync.
+    /// Releases the replies that were waiting for an AOF sync. This precedes writing the AOF, so
+    /// that those clients can send more writes in time for the next sync.
     Barrier,
     /// Writes the AOF buffer.
     Aof,
@@ -41,7 +45,7 @@ enum Step {
 }
 
 impl Step {
-    /// Steps that may execute commands. No later input may be executed before them.
+    /// Steps that may execute commands. They must run before any later client input is executed.
     const EXECUTE: [Self; 3] = [Self::Followups, Self::ReadyKeys, Self::ResumedClients];
     /// Steps that propagate the effects of commands. No reply may be sent before them.
     const PROPAGATE: [Self; 6] = [
@@ -65,9 +69,11 @@ impl Step {
             Self::AbandonedTransaction => plane.stream.is_open() && !plane.scripts.is_suspended(),
             Self::Replicas => plane.stream.has_grown(),
             Self::Broadcasts => plane.tracking.has_broadcasts(),
-            // The limit is also enforced after each client's input, on either path.
+            // Never left pending, because `maxmemory-clients` is also enforced after each client's
+            // input, even on an I/O thread.
             Self::ClientEviction => false,
-            // Only the data thread makes progress that releases replies.
+            // Never left pending by an I/O thread, because only the data thread syncs the AOF and
+            // thereby makes withheld replies ready to send.
             Self::Barrier => false,
             Self::Aof => plane.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.graveyard().is_empty(),
@@ -75,7 +81,8 @@ impl Step {
         }
     }
 
-    /// Performs the step, if there is work for it, and reconciles the clients.
+    /// Performs the step if there is work for it, and then cleans up after any clients that it has
+    /// changed or closed.
     #[inline]
     fn run(self, plane: &mut DataPlane) {
         match self {
@@ -103,8 +110,8 @@ impl Step {
             Self::Aof => plane.flush_aof(),
             Self::LazyFree => {
                 if self.is_pending(plane) {
-                    let garbage = plane.keyspace.graveyard_mut().take();
-                    plane.outbox.push(DataEvent::Free(garbage));
+                    let values = plane.keyspace.graveyard_mut().take();
+                    plane.outbox.push(DataEvent::Free(values));
                 }
             }
             Self::Buffers => {
@@ -118,16 +125,18 @@ impl Step {
     }
 }
 
-/// The most urgent work that inline execution has left to the data thread.
+/// The most urgent kind of work that an I/O thread has left for the data thread after executing
+/// commands itself.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum PendingWork {
     #[default]
     None,
-    /// Work that neither replies nor later commands have to wait for.
+    /// Only freeing memory, which neither replies nor later commands have to wait for.
     CleanUp,
-    /// Work that must precede every reply.
+    /// Propagating writes, for example to replicas and the AOF. No reply may be sent before that.
     Propagate,
-    /// Work that must precede every reply and every later command.
+    /// Executing commands, for example of unblocked clients. No reply may be sent and no later
+    /// command may run before that.
     Execute,
 }
 
@@ -168,7 +177,8 @@ impl DataPlane {
     fn finish_call(&mut self) {
         self.deferred = PendingWork::None;
         self.reconcile_clients();
-        // Excludes ready keys, which stay pending for as long as a script is suspended.
+        // Do not count keys that are ready for blocked clients. They cannot be served while a
+        // script is suspended, so the loop would never end.
         let has_commands_to_resume =
             |plane: &Self| plane.outbox.has_followups() || plane.clients.has_resumed();
         loop {

@@ -21,7 +21,7 @@ use shoal_resp::Limits;
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) cluster_enabled: bool,
-    /// `cluster-allow-cross-slot-keys`
+    /// Whether one command may use keys of several slots (`cluster-allow-cross-slot-keys`).
     pub(crate) cross_slot_keys: bool,
     /// `cluster-slot-stats-enabled`. Always `false` outside cluster mode.
     pub(crate) slot_stats: bool,
@@ -43,7 +43,7 @@ pub(crate) struct Settings {
     pub(crate) on_error: OnError,
     pub(crate) debug_command: Allowed,
     pub(crate) expire_effort: u32,
-    /// The limit in bytes, or zero for no limit.
+    /// The `maxmemory` limit in bytes, or zero for no limit.
     pub(crate) maxmemory: u64,
     /// `maxmemory-clients`, in bytes.
     pub(crate) clients_memory_max: Option<u64>,
@@ -62,9 +62,10 @@ pub(crate) struct Settings {
     pub(crate) thresholds: Thresholds,
     /// The `hotkey-*` options.
     pub(crate) hot_keys: hot_keys::HotKeyOptions,
-    /// `latency-tracking-info-percentiles`
+    /// The percentiles that `INFO latencystats` reports (`latency-tracking-info-percentiles`).
     pub(crate) percentiles: Vec<f64>,
-    /// How long a node that has lost its data waits for a replica with a copy. Zero disables this.
+    /// How long a primary that restarted without its data waits for a replica that still has a copy
+    /// to take over. Zero disables the wait.
     pub(crate) lost_data_timeout: Duration,
 }
 
@@ -83,7 +84,9 @@ impl Settings {
         let cluster_enabled = config.cluster_enabled();
         let mut limits = Limits::default();
         limits.bulk_len_max = config.proto_max_bulk_len();
-        // Fully parsed arguments count toward the client's memory, not toward this limit.
+        // Disable the parser's own limit, which includes arguments that are already parsed. Those
+        // count toward the client's memory instead, and `client-query-buffer-limit` applies only to
+        // unparsed input.
         limits.query_buffer_max = usize::MAX;
         let clients_memory_max =
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
@@ -136,14 +139,14 @@ pub(crate) struct Saving {
     pub(crate) compress: bool,
     pub(crate) checksum: bool,
     pub(crate) incremental_fsync: bool,
-    /// `aof-rewrite-incremental-fsync`
+    /// Whether an AOF rewrite syncs its file as it is written (`aof-rewrite-incremental-fsync`).
     pub(crate) aof_incremental_fsync: bool,
     pub(crate) delete_sync_files: bool,
-    /// `rdb-key-save-delay`
+    /// An artificial delay per saved key, for tests (`rdb-key-save-delay`).
     pub(crate) key_delay: i64,
     /// The number of bytes to load from a file before serving clients again.
     pub(crate) load_interval_bytes: u64,
-    /// `key-load-delay`
+    /// An artificial delay per loaded key, for tests (`key-load-delay`).
     pub(crate) load_delay: i64,
     pub(crate) shutdown_timeout: Duration,
 }
@@ -232,7 +235,8 @@ pub(crate) fn primary_config(config: &Config) -> PrimaryConfig {
     settings.diskless_sync_max_replicas = config.read(options::REPL_DISKLESS_SYNC_MAX_REPLICAS);
     settings.writer_patience = config.repl_lag_patience();
     settings.accept_node_id = config.cluster_enabled();
-    // A replica's version determines which formats it can read.
+    // Accept `REPLCONF version` from replicas, because a replica's version determines which formats
+    // it can read.
     settings.accept_version = true;
     let [_, limit, _] = config.output_buffer_limits();
     settings.lag_limit = LagLimit {
@@ -259,7 +263,8 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
         password,
     });
     settings.timeout = config.repl_timeout();
-    // Otherwise Valkey 9 sends an older RDB format, or nothing if a value does not fit that format.
+    // Announce a version to the primary. Without one, Valkey 9 sends an older RDB format, or no
+    // snapshot at all if some value cannot be represented in that format.
     settings.announce_version =
         Some(super::replication::slot_changes::ANNOUNCED_VERSION.to_owned());
     settings

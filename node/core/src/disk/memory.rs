@@ -1,7 +1,7 @@
 //! An in-memory disk for tests and simulations, with injectable errors and crashes.
 //!
-//! Durability is pessimistic. Bytes survive a crash only after an fsync, and a file name only after
-//! the file's first fsync or a rename in its directory.
+//! The model assumes the worst about durability. Written bytes survive a crash only after an fsync.
+//! A file's name survives only after the file's first fsync, or after a rename in its directory.
 
 use std::collections::BTreeMap;
 
@@ -23,13 +23,13 @@ struct Content {
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
     names: BTreeMap<String, Inode>,
-    /// The names that survive a crash.
+    /// The directory entries that are durable, and so survive a crash.
     synced_names: BTreeMap<String, Inode>,
     contents: BTreeMap<Inode, Content>,
     open: BTreeMap<FileKey, (Inode, String)>,
     next_inode: Inode,
     failure: Option<(u64, DiskError)>,
-    lies: bool,
+    ignores_syncs: bool,
 }
 
 type Outcome = Result<DiskDone, DiskError>;
@@ -48,7 +48,7 @@ impl MemoryDisk {
             }
             *left -= 1;
         }
-        self.attempt(operation)
+        self.apply(operation)
     }
 
     /// Makes one operation fail with `error`, after `operations` others have been executed.
@@ -56,9 +56,10 @@ impl MemoryDisk {
         self.failure = Some((operations, error));
     }
 
-    /// Makes every later fsync succeed without effect, to check that tests detect data loss.
+    /// Makes every later fsync report success without making anything durable. Use this to check
+    /// that a test detects data loss.
     pub const fn lie_about_syncs(&mut self) {
-        self.lies = true;
+        self.ignores_syncs = true;
     }
 
     /// Simulates power loss: discards unsynced data and closes all files.
@@ -77,13 +78,13 @@ impl MemoryDisk {
             content.bytes.truncate(content.synced + kept);
             content.synced = content.bytes.len();
         }
-        self.forget_nameless();
+        self.free_unlinked();
     }
 
     /// Simulates a process exit: closes all files and keeps all written data.
     pub fn close_all(&mut self) {
         self.open.clear();
-        self.forget_nameless();
+        self.free_unlinked();
     }
 
     /// Returns the current contents of a file, or `None` if it does not exist.
@@ -97,7 +98,7 @@ impl MemoryDisk {
 
     /// Creates or replaces a file, as if it had been written and synced.
     pub fn put(&mut self, path: &str, bytes: &[u8]) {
-        let inode = self.make(path);
+        let inode = self.create(path);
         if let Some(content) = self.contents.get_mut(&inode) {
             content.bytes = bytes.to_vec();
             content.synced = bytes.len();
@@ -110,11 +111,11 @@ impl MemoryDisk {
         self.names.keys().map(String::as_str)
     }
 
-    fn attempt(&mut self, operation: DiskOperation) -> Outcome {
+    fn apply(&mut self, operation: DiskOperation) -> Outcome {
         match operation {
             DiskOperation::Create { file, path }
             | DiskOperation::CreateToReplace { file, path, .. } => {
-                let inode = self.make(&path);
+                let inode = self.create(&path);
                 self.open.insert(file, (inode, path));
             }
             DiskOperation::OpenAppend { file, path } => return Ok(self.open_append(file, path)),
@@ -127,17 +128,17 @@ impl MemoryDisk {
                 self.opened_content(file)?.bytes.extend_from_slice(&bytes);
             }
             DiskOperation::Sync { file } => self.sync(file)?,
-            DiskOperation::SetLen { file, len } => cut(self.opened_content(file)?, len),
+            DiskOperation::SetLen { file, len } => truncate(self.opened_content(file)?, len),
             DiskOperation::Close { file } => drop(self.open.remove(&file)),
             DiskOperation::ReadAt { file, offset, len } => {
                 return Ok(read(self.opened_content(file)?, offset, len));
             }
-            other => return self.attempt_on_closed(other),
+            other => return self.apply_to_path(other),
         }
         Ok(DiskDone::Done)
     }
 
-    fn attempt_on_closed(&mut self, operation: DiskOperation) -> Outcome {
+    fn apply_to_path(&mut self, operation: DiskOperation) -> Outcome {
         match operation {
             DiskOperation::Rename { from, to } => {
                 let inode = self.inode(&from)?;
@@ -151,7 +152,7 @@ impl MemoryDisk {
             DiskOperation::Truncate { path, len } => {
                 let inode = self.inode(&path)?;
                 let content = self.contents.get_mut(&inode).ok_or_else(not_found)?;
-                cut(content, len);
+                truncate(content, len);
                 content.synced = content.bytes.len();
             }
             DiskOperation::Read { path, offset, len } => {
@@ -175,14 +176,14 @@ impl MemoryDisk {
     fn open_append(&mut self, file: FileKey, path: String) -> DiskDone {
         let inode = match self.names.get(&path) {
             Some(inode) => *inode,
-            None => self.make(&path),
+            None => self.create(&path),
         };
         self.open.insert(file, (inode, path));
         self.opened(inode)
     }
 
     /// Creates an empty file.
-    fn make(&mut self, path: &str) -> Inode {
+    fn create(&mut self, path: &str) -> Inode {
         let inode = self.next_inode;
         self.next_inode += 1;
         self.contents.insert(inode, Content::default());
@@ -207,7 +208,7 @@ impl MemoryDisk {
     }
 
     fn sync(&mut self, file: FileKey) -> Result<(), DiskError> {
-        if self.lies {
+        if self.ignores_syncs {
             return self.opened_content(file).map(drop);
         }
         let content = self.opened_content(file)?;
@@ -221,7 +222,7 @@ impl MemoryDisk {
     }
 
     /// Frees the contents of files that no longer have a name.
-    fn forget_nameless(&mut self) {
+    fn free_unlinked(&mut self) {
         let named: Vec<Inode> = self
             .names
             .values()
@@ -232,7 +233,7 @@ impl MemoryDisk {
     }
 }
 
-fn cut(content: &mut Content, len: u64) {
+fn truncate(content: &mut Content, len: u64) {
     let len = usize::try_from(len).unwrap_or(usize::MAX);
     content.bytes.truncate(len);
     content.synced = content.synced.min(content.bytes.len());
@@ -295,11 +296,15 @@ mod tests {
         disk.crash_keeping(|unsynced| unsynced / 2);
         assert_eq!(disk.file("log"), Some(&b"keptto"[..]));
         disk.crash();
-        assert_eq!(disk.file("log"), Some(&b"keptto"[..]), "that is there now");
+        assert_eq!(
+            disk.file("log"),
+            Some(&b"keptto"[..]),
+            "bytes that survived one crash must survive the next"
+        );
     }
 
     #[test]
-    fn crash_with_fake_fsync_loses_synced_data() {
+    fn crash_loses_synced_file_when_disk_ignores_fsync() {
         let mut disk = MemoryDisk::default();
         disk.lie_about_syncs();
         write(&mut disk, "synced", "lost", true);
@@ -308,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn crash_after_unsynced_rename_leaves_empty_file() {
+    fn crash_after_renaming_unsynced_file_leaves_it_empty() {
         let mut disk = MemoryDisk::default();
         write(&mut disk, "temp", "lost", false);
         let (from, to) = ("temp".to_owned(), "file".to_owned());

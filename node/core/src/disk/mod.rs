@@ -23,19 +23,21 @@ use bytes::Bytes;
 
 pub use memory::MemoryDisk;
 
-/// A queue of disk operations that run in order.
+/// A queue of disk operations. Operations in one lane run in order, and different lanes run
+/// concurrently.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Lane {
-    /// Runs inline on the data plane's thread, without queueing. Used for small writes, which only
-    /// reach the page cache, and for fast fsyncs that all clients wait for anyway.
+    /// Operations that run immediately on the data plane's thread, without queueing. Used for small
+    /// writes, which only reach the page cache, and for fast fsyncs that all clients wait for
+    /// anyway.
     Now,
-    /// AOF fsyncs, and changes to the set of AOF files.
+    /// The queue for AOF fsyncs, and for changes to the set of AOF files.
     Log,
-    /// AOF writes that may block, because they are large or an fsync is running.
+    /// The queue for AOF writes that may block, because they are large or an fsync is running.
     Append,
-    /// Snapshots that are being saved or sent to replicas.
+    /// The queue for snapshots that are being saved or sent to replicas.
     Snapshot,
-    /// Files that are being loaded.
+    /// The queue for files that are being loaded.
     Load,
 }
 
@@ -64,7 +66,7 @@ pub struct DiskRequest {
 pub enum DiskOperation {
     /// Creates or truncates a file, and opens it for writing.
     Create {
-        /// The handle to assign.
+        /// The handle by which later operations refer to the opened file.
         file: FileKey,
         /// The path of the file.
         path: String,
@@ -72,7 +74,7 @@ pub enum DiskOperation {
     /// Like [`DiskOperation::Create`], for a temporary file that will be renamed over another. Its
     /// permissions must not be wider than those of the replaced file.
     CreateToReplace {
-        /// The handle to assign.
+        /// The handle by which later operations refer to the opened file.
         file: FileKey,
         /// The path of the temporary file.
         path: String,
@@ -81,7 +83,7 @@ pub enum DiskOperation {
     },
     /// Opens a file for appending, and creates it if needed. Returns [`DiskDone::Opened`].
     OpenAppend {
-        /// The handle to assign.
+        /// The handle by which later operations refer to the opened file.
         file: FileKey,
         /// The path of the file.
         path: String,
@@ -141,7 +143,7 @@ pub enum DiskOperation {
     },
     /// Opens a file for reading. Returns [`DiskDone::Opened`].
     OpenRead {
-        /// The handle to assign.
+        /// The handle by which later operations refer to the opened file.
         file: FileKey,
         /// The path of the file.
         path: String,

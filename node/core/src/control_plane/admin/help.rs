@@ -2,7 +2,7 @@
 
 use shoal_resp::ReplyWriter;
 
-use super::Answer;
+use super::CommandResult;
 
 /// The usage and description of each subcommand.
 const LINES: &[(&str, &str)] = &[
@@ -100,7 +100,7 @@ const LINES: &[(&str, &str)] = &[
 ];
 
 /// Writes the help text as an array of simple strings.
-pub(super) fn show(out: &mut ReplyWriter<'_>) -> Answer {
+pub(super) fn write_reply(out: &mut ReplyWriter<'_>) -> CommandResult {
     let lines = LINES.iter().flat_map(|(usage, text)| {
         let usage = Some((*usage).to_owned()).filter(|usage| !usage.is_empty());
         usage.into_iter().chain([format!("    {text}")])

@@ -6,14 +6,15 @@ use shoal_gossip::{Gossip, PACKET_NAMES};
 use shoal_resp::ReplyWriter;
 use shoal_slots::ClusterState;
 
-use super::Answer;
+use super::CommandResult;
 
-/// Writes `CLUSTER INFO`. `last_refusal` is the reason why this node's last failover failed.
+/// Writes the reply to `CLUSTER INFO`. `last_refusal` is the reason why this node's last attempt to
+/// fail over did not succeed.
 pub(super) fn write_info(
     gossip: &Gossip,
     last_refusal: Option<impl Display>,
     out: &mut ReplyWriter<'_>,
-) -> Answer {
+) -> CommandResult {
     let mut text = String::new();
     let _ = write_fields(gossip, last_refusal, &mut text);
     out.verbatim(b"txt", text.as_bytes());
@@ -61,8 +62,8 @@ fn write_fields(
         "total_cluster_links_buffer_limit_exceeded:{}\r\n",
         stats.links_over_limit
     )?;
-    // This field is not in Redis. It comes last, so that it does not disturb existing parsers, and
-    // appears only while the primary is flagged FAIL.
+    // `cluster_failover_last_refusal` is not in Redis. It comes last, so that it does not disturb
+    // existing parsers, and appears only while this node's primary is flagged FAIL.
     let wanted = gossip
         .my_primary()
         .is_some_and(|primary| primary.is_failed());
@@ -92,8 +93,8 @@ fn write_packets(
     write!(text, "cluster_stats_messages_{direction}:{total}\r\n")
 }
 
-/// `CLUSTER LINKS`
-pub(super) fn write_links(gossip: &Gossip, out: &mut ReplyWriter<'_>) -> Answer {
+/// Writes the reply to `CLUSTER LINKS`.
+pub(super) fn write_links(gossip: &Gossip, out: &mut ReplyWriter<'_>) -> CommandResult {
     let links: Vec<_> = gossip.links().collect();
     out.array(links.len());
     for link in links {

@@ -1,7 +1,8 @@
 //! The `CLUSTER` subcommands that need cluster state.
 //!
-//! Replies pass through the save barrier after the new view, so a client receives its reply only
-//! when the change is saved and in effect.
+//! A reply is queued after the updated cluster view, and is withheld until nodes.conf is saved (see
+//! `barrier.rs`). A client therefore receives its reply only when the change is saved and in
+//! effect.
 
 mod help;
 mod info;
@@ -17,7 +18,7 @@ use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, Slot};
 
 use super::event::Generation;
-use super::names::{Meeting, is_name};
+use super::names::{PendingMeet, is_hostname};
 use super::{ControlEvent, ControlPlane, Lookup};
 use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::LogLevel;
@@ -26,32 +27,35 @@ use topology::Topology;
 
 /// The error reply of a rejected command.
 #[derive(Debug)]
-pub(super) struct Refusal(String);
+pub(super) struct CommandError(String);
 
-impl Refusal {
+impl CommandError {
     fn new(text: impl Display) -> Self {
         Self(format!("ERR {text}"))
     }
 }
 
-/// The errors of lower-level crates already display as the text of the reply.
-impl<E: std::error::Error> From<E> for Refusal {
+/// Converts an error of a lower-level crate, whose `Display` output is already the text that the
+/// client should receive.
+impl<E: std::error::Error> From<E> for CommandError {
     fn from(error: E) -> Self {
         Self::new(error)
     }
 }
 
-type Answer = Result<(), Refusal>;
+type CommandResult = Result<(), CommandError>;
 
 impl ControlPlane {
-    /// Executes a command and replies, unless the reply is deferred.
+    /// Executes a `CLUSTER` subcommand and queues its reply, unless the reply has to wait for a
+    /// hostname lookup or for replicas.
     pub(super) fn handle_call(&mut self, call: &ClusterCall) {
         self.handle_status(call.replication);
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, call.version);
-        // A slot must not be reassigned while it still holds the copies of a dead import.
+        // First undo any slot import that has failed, which deletes the keys it received. Otherwise
+        // this command could assign a slot that still contains those partial copies.
         self.tick_imports();
-        if let Err(Refusal(text)) = self.dispatch(call, &mut writer) {
+        if let Err(CommandError(text)) = self.dispatch(call, &mut writer) {
             reply.clear();
             ReplyWriter::new(&mut reply, call.version).error(&text);
         }
@@ -79,7 +83,7 @@ impl ControlPlane {
         }
     }
 
-    fn dispatch(&mut self, call: &ClusterCall, out: &mut ReplyWriter<'_>) -> Answer {
+    fn dispatch(&mut self, call: &ClusterCall, out: &mut ReplyWriter<'_>) -> CommandResult {
         let has_keys = call.keys > 0;
         match &call.request {
             ClusterRequest::AddSlots(slots) => self.execute(Order::AddSlots(slots))?,
@@ -91,9 +95,9 @@ impl ControlPlane {
                 replicas_know,
             } => {
                 match self.set_slot(call.ticket, args, *keys_here, *replicas_know)? {
-                    Done::Now => out.ok(),
-                    Done::Later => {}
-                    Done::Before => {
+                    SetSlotOutcome::Applied => out.ok(),
+                    SetSlotOutcome::Deferred => {}
+                    SetSlotOutcome::AlreadyApplied => {
                         self.send_view();
                         self.barrier.confirm(call.ticket);
                     }
@@ -108,10 +112,10 @@ impl ControlPlane {
             ClusterRequest::KeepImport(name) => self.keep_import_alive(name)?,
             ClusterRequest::CommitImport(name) => self.commit_import(name)?,
             ClusterRequest::GetSlotMigrations(exports) => {
-                let rows: Vec<_> = exports.iter().chain(self.imports.rows()).collect();
-                out.array(rows.len());
-                for row in rows {
-                    row.write(out);
+                let statuses: Vec<_> = exports.iter().chain(self.imports.statuses()).collect();
+                out.array(statuses.len());
+                for status in statuses {
+                    status.write(out);
                 }
                 return Ok(());
             }
@@ -121,7 +125,7 @@ impl ControlPlane {
                 bus_port,
             } => {
                 let (port, bus_port) = (*port, *bus_port);
-                if is_name(host) {
+                if is_hostname(host) {
                     // The reply is deferred until the hostname is resolved.
                     let lookup = Lookup::for_client(call, host, port, bus_port);
                     self.events.push_back(ControlEvent::LookUp(lookup));
@@ -153,7 +157,8 @@ impl ControlPlane {
                 }
                 return Ok(());
             }
-            // The reply is withheld until the save completes, and replaced if the save fails.
+            // The `OK` below is withheld until nodes.conf is saved, and is replaced by an error if
+            // saving fails.
             ClusterRequest::SaveConfig => self
                 .barrier
                 .request_save_for_client(call.ticket, call.version),
@@ -179,10 +184,10 @@ impl ControlPlane {
             ClusterRequest::Shards => return self.topology(call).write_shards(out),
             ClusterRequest::Links => return info::write_links(self.gossip(), out),
             ClusterRequest::Events { since } => {
-                self.history.show(*since, out);
+                self.history.write_reply(*since, out);
                 return Ok(());
             }
-            ClusterRequest::Help => return help::show(out),
+            ClusterRequest::Help => return help::write_reply(out),
             ClusterRequest::DropPackets(kind) => self.execute(Order::DropPackets(*kind))?,
             ClusterRequest::CutLinks { direction, node } => self.execute(Order::CutLinks {
                 node,
@@ -197,7 +202,7 @@ impl ControlPlane {
         Topology::new(self.gossip(), &self.config, call)
     }
 
-    fn execute(&mut self, order: Order<'_>) -> Answer {
+    fn execute(&mut self, order: Order<'_>) -> CommandResult {
         self.coordinator.execute(self.now, order)?;
         Ok(())
     }
@@ -210,8 +215,9 @@ impl ControlPlane {
         args: &[Bytes],
         keys_here: u64,
         replicas_know: bool,
-    ) -> Result<Done, Refusal> {
-        // Check the role before the arguments, because `redis-cli --cluster` tolerates this error.
+    ) -> Result<SetSlotOutcome, CommandError> {
+        // Check that this node is a primary before parsing the arguments. `redis-cli --cluster`
+        // ignores the error that a replica returns, but would fail on any other error.
         if self.gossip().myself().is_replica() {
             return Err(SetSlotError::OnReplica.into());
         }
@@ -221,35 +227,38 @@ impl ControlPlane {
             if replicas_know {
                 self.resend_slot_state(args);
             }
-            return Err(Refusal::new("Slot import in progress."));
+            return Err(CommandError::new("Slot import in progress."));
         }
-        let is_elsewhere = self.is_elsewhere(slot, &action);
+        let is_between_other_nodes = self.is_between_other_nodes(slot, &action);
         let owner = self.gossip().slot_owner(slot);
         let is_migrating = self.gossip().migrating().any(|(other, _)| other == slot);
-        if is_elsewhere && !is_migrating && owner.is_some_and(|owner| owner.as_str() == id) {
+        if is_between_other_nodes
+            && !is_migrating
+            && owner.is_some_and(|owner| owner.as_str() == id)
+        {
             self.execute(Order::SetSlot { slot, action })?;
-            return Ok(Done::Before);
+            return Ok(SetSlotOutcome::AlreadyApplied);
         }
-        if replicas_know || is_elsewhere {
-            let leaves = matches!(action, SetSlot::Migrating(_));
-            if let Err(refusal) = self.execute(Order::SetSlot { slot, action }) {
+        if replicas_know || is_between_other_nodes {
+            let starts_migrating = matches!(action, SetSlot::Migrating(_));
+            if let Err(error) = self.execute(Order::SetSlot { slot, action }) {
                 self.resend_slot_state(args);
-                return Err(refusal);
+                return Err(error);
             }
-            if leaves {
+            if starts_migrating {
                 self.send_to_data(ToData::MovesUnsaved);
             }
-            return Ok(Done::Now);
+            return Ok(SetSlotOutcome::Applied);
         }
         self.gossip().may_set_slot(slot, action)?;
         let args = args.to_vec();
         self.send_to_data(ToData::TellSlotChange { ticket, args });
-        Ok(Done::Later)
+        Ok(SetSlotOutcome::Deferred)
     }
 
     /// Returns whether `action` moves a slot between two other nodes. Tools send such changes to
     /// every primary, and this node's replicas do not need them.
-    fn is_elsewhere(&self, slot: Slot, action: &SetSlot<'_>) -> bool {
+    fn is_between_other_nodes(&self, slot: Slot, action: &SetSlot<'_>) -> bool {
         let me = self.gossip().my_id();
         let SetSlot::Node { id, .. } = action else {
             return false;
@@ -267,7 +276,8 @@ impl ControlPlane {
         }
     }
 
-    /// Sends the migrating and importing slots to the replicas, because a full resync omits them.
+    /// Sends the migrating and importing state of all slots to the replicas. A full resync does not
+    /// transfer that state.
     pub(super) fn send_open_slots(&mut self) {
         let open = open_slots(self.gossip());
         if !open.is_empty() {
@@ -275,8 +285,9 @@ impl ControlPlane {
         }
     }
 
-    /// Resends a slot's actual state after a rejected `CLUSTER SETSLOT`. Replicas may have applied
-    /// the change already, and must not act on it after a failover.
+    /// Replicates a slot's actual migrating or importing state after a `CLUSTER SETSLOT` was
+    /// rejected. The replicas may have applied the rejected command already, and would otherwise
+    /// keep the wrong state after a failover.
     pub(super) fn resend_slot_state(&mut self, args: &[Bytes]) {
         let Some(slot) = args.first() else { return };
         let mut commands = vec![vec![slot.clone(), Bytes::from_static(b"STABLE")]];
@@ -289,10 +300,10 @@ impl ControlPlane {
     pub(super) fn finish_meet(
         &mut self,
         host: &str,
-        meeting: &Meeting,
+        meet: &PendingMeet,
         found: Result<&[IpAddr], &str>,
     ) {
-        let port = meeting.port;
+        let port = meet.port;
         let met = match found {
             Err(reason) => {
                 let text = format!("The host {host} of CLUSTER MEET was not found: {reason}");
@@ -303,27 +314,28 @@ impl ControlPlane {
                 let order = Order::Meet {
                     host: &ip.to_string(),
                     port,
-                    bus_port: meeting.bus_port,
+                    bus_port: meet.bus_port,
                 };
                 let met = self.coordinator.execute(self.now, order);
-                met.map(drop).map_err(|refusal| refusal.to_string())
+                met.map(drop).map_err(|error| error.to_string())
             }),
         };
         // Queue the command's effects before its reply.
         self.finish_call();
         let mut reply = Vec::new();
-        let mut writer = ReplyWriter::new(&mut reply, meeting.version);
+        let mut writer = ReplyWriter::new(&mut reply, meet.version);
         match met {
             Ok(()) => writer.ok(),
             Err(reason) => writer.error(&format!("ERR {reason}")),
         }
-        let ticket = meeting.ticket;
+        let ticket = meet.ticket;
         self.send_to_data(ToData::AdminReply { ticket, reply });
     }
 
-    /// Replies with an error if only `CLUSTER SAVECONFIG` needed the failed save. Returns whether
-    /// that was the case.
-    pub(super) fn answer_failed_save(&mut self, generation: Generation, reason: &str) -> bool {
+    /// Handles a failed save of nodes.conf that only `CLUSTER SAVECONFIG` had requested, by
+    /// replying to those clients with an error. Returns `false` if the node needed the save for
+    /// another reason.
+    pub(super) fn reply_to_failed_save(&mut self, generation: Generation, reason: &str) -> bool {
         let clients = self.barrier.take_clients(generation);
         for (_, ticket, version) in &clients {
             let mut reply = Vec::new();
@@ -352,12 +364,14 @@ fn open_slots(gossip: &Gossip) -> Vec<Vec<Bytes>> {
     migrating.chain(importing).collect()
 }
 
-/// When a `CLUSTER SETSLOT` takes effect.
-enum Done {
-    /// Gossip has already made the same change.
-    Before,
-    Now,
-    Later,
+/// The outcome of a valid `CLUSTER SETSLOT`.
+enum SetSlotOutcome {
+    /// This node had already learned of the change through gossip.
+    AlreadyApplied,
+    /// The change took effect just now.
+    Applied,
+    /// The replicas must receive the command first. The data plane then resubmits it.
+    Deferred,
 }
 
 /// Parses the arguments of `CLUSTER SETSLOT`, of which `id` is the third. Ignores Valkey's
@@ -366,8 +380,8 @@ fn parse_set_slot<'a>(
     args: &[Bytes],
     id: &'a str,
     keys_here: u64,
-) -> Result<(Slot, SetSlot<'a>), Refusal> {
-    let slot = cluster_request::slot(args.first().map(|slot| &slot[..])).map_err(Refusal)?;
+) -> Result<(Slot, SetSlot<'a>), CommandError> {
+    let slot = cluster_request::slot(args.first().map(|slot| &slot[..])).map_err(CommandError)?;
     let is = |index: usize, word: &[u8]| {
         args.get(index)
             .is_some_and(|argument| argument.eq_ignore_ascii_case(word))
@@ -382,7 +396,7 @@ fn parse_set_slot<'a>(
         3 if is(1, b"importing") => SetSlot::Importing(id),
         3 if is(1, b"node") => SetSlot::Node { id, keys_here },
         _ => {
-            return Err(Refusal::new(
+            return Err(CommandError::new(
                 "Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP",
             ));
         }

@@ -10,7 +10,7 @@ use shoal_gossip::{Gossip, Peer};
 use shoal_resp::ReplyWriter;
 use shoal_slots::{EndpointType, NodeId, ReplOffset, ShardId, Slot};
 
-use super::Answer;
+use super::CommandResult;
 use crate::cluster_request::ClusterCall;
 
 /// The settings that select the addresses shown to a client.
@@ -21,11 +21,12 @@ struct AddressOptions<'a> {
     host: Option<&'a str>,
     /// Whether the client uses TLS.
     tls: bool,
-    /// Whether the main port of each node in the node table is a TLS port.
+    /// The `tls-cluster` option. If set, the port that nodes announce as their main client port is
+    /// a TLS port.
     tls_cluster: bool,
 }
 
-/// The known nodes, as presented to one client.
+/// Formats the cluster's nodes and slots for one client, with addresses that the client can reach.
 pub(super) struct Topology<'a> {
     gossip: &'a Gossip,
     options: AddressOptions<'a>,
@@ -44,16 +45,16 @@ impl<'a> Topology<'a> {
         Self { gossip, options }
     }
 
-    /// `CLUSTER NODES`
-    pub(super) fn write_nodes(&self, out: &mut ReplyWriter<'_>) -> Answer {
+    /// Writes the reply to `CLUSTER NODES`.
+    pub(super) fn write_nodes(&self, out: &mut ReplyWriter<'_>) -> CommandResult {
         let line = |node| self.node_line(node) + "\n";
         let text: String = self.gossip.nodes().map(line).collect();
         out.verbatim(b"txt", text.as_bytes());
         Ok(())
     }
 
-    /// `CLUSTER REPLICAS`
-    pub(super) fn write_replicas(&self, node: &str, out: &mut ReplyWriter<'_>) -> Answer {
+    /// Writes the reply to `CLUSTER REPLICAS`.
+    pub(super) fn write_replicas(&self, node: &str, out: &mut ReplyWriter<'_>) -> CommandResult {
         let mut replicas = self.gossip.replicas_of(node)?;
         replicas.sort_unstable_by_key(|replica| replica.id);
         out.array(replicas.len());
@@ -63,8 +64,8 @@ impl<'a> Topology<'a> {
         Ok(())
     }
 
-    /// `CLUSTER SLOTS`
-    pub(super) fn write_slots(&self, out: &mut ReplyWriter<'_>) -> Answer {
+    /// Writes the reply to `CLUSTER SLOTS`.
+    pub(super) fn write_slots(&self, out: &mut ReplyWriter<'_>) -> CommandResult {
         let ranges = self.owned_ranges();
         out.array(ranges.len());
         for (range, owner) in ranges {
@@ -82,13 +83,15 @@ impl<'a> Topology<'a> {
         Ok(())
     }
 
-    /// `CLUSTER SHARDS`
-    pub(super) fn write_shards(&self, out: &mut ReplyWriter<'_>) -> Answer {
+    /// Writes the reply to `CLUSTER SHARDS`.
+    pub(super) fn write_shards(&self, out: &mut ReplyWriter<'_>) -> CommandResult {
         let mut shards: BTreeMap<ShardId, Vec<&Peer>> = BTreeMap::new();
         for node in self.gossip.nodes().filter(|node| !node.handshake) {
             shards.entry(node.shard).or_default().push(node);
         }
-        // Shard IDs cannot define the order: each node invents its own for a Redis 7.0 member.
+        // Sort by first slot, so that all nodes list the shards in the same order. Sorting by shard
+        // ID would not achieve that: Redis 7.0 nodes have no shard ID, so each peer generates a
+        // different one for them.
         let mut shards: Vec<Vec<&Peer>> = shards.into_values().collect();
         shards.sort_by_cached_key(|nodes| {
             let slots = nodes.iter().map(|node| self.gossip.slots_of(&node.id));

@@ -1,7 +1,8 @@
 //! The reasons for which a client is blocked, and the deadlines of blocked clients.
 //!
-//! A blocked client's input stays unparsed in `Pending`, which keeps its replies in order.
-//! Deadlines are stored in one ordered set, so finding the next one needs no scan of the sessions.
+//! A blocked client's further input stays unparsed in its query buffer, which keeps its replies in
+//! order. Deadlines are stored in one ordered set, so finding the next one needs no scan of the
+//! sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,26 +15,29 @@ use crate::messages::Ticket;
 /// The event that a blocked client is waiting for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Blocked {
-    /// The control plane's reply to a `CLUSTER` subcommand.
+    /// Waits for the control plane's reply to a `CLUSTER` subcommand.
     Admin(Ticket),
-    /// A result from the driver, such as a rewritten configuration file or allocator statistics.
+    /// Waits for a result from the driver, such as the completion of `CONFIG REWRITE` or allocator
+    /// statistics.
     Driver(Ticket),
-    /// The target's reply to `MIGRATE`.
+    /// Waits for the target server's reply to `MIGRATE`.
     Migrate(Ticket),
-    /// The completion of a snapshot (`SAVE`, `DEBUG RELOAD`).
+    /// Waits for a snapshot to complete (`SAVE`, `DEBUG RELOAD`).
     Job(Ticket),
-    /// Acknowledgments of the client's writes (`WAIT`, `WAITAOF`).
+    /// Waits until the client's writes are acknowledged (`WAIT`, `WAITAOF`).
     Wait(Wait),
-    /// One of the keys of a blocking command becoming ready. The session stores the request.
+    /// Waits in a blocking command such as `BLPOP` until one of its keys is ready. The session
+    /// stores the command.
     Keys {
         /// The time at which the command times out.
         deadline: Option<Instant>,
     },
-    /// The end of a pause. The client then resumes with its stored command or its pending input.
+    /// Waits because its command was postponed, for example by `CLIENT PAUSE`. The command is
+    /// retried afterward.
     Paused,
-    /// The end of the client's script.
+    /// Waits for the client's own long-running script to finish.
     Script,
-    /// The exit of the process.
+    /// Waits for the process to exit after `SHUTDOWN`.
     Shutdown,
 }
 
@@ -43,7 +47,8 @@ impl Blocked {
         matches!(self, Self::Wait(_) | Self::Keys { .. })
     }
 
-    /// Returns whether the client is reported as blocked. Waits that are internal to Shoal are not.
+    /// Returns whether `CLIENT LIST` shows the client as blocked. Waiting for the control plane,
+    /// the driver, `MIGRATE` or a snapshot does not count, because that is internal to Shoal.
     pub(crate) const fn is_shown(&self) -> bool {
         !matches!(
             self,

@@ -14,7 +14,7 @@ const FLAGS: &str = "ABEIMNOPRSTUbcdeirtux";
 /// The valid `CLIENT CAPA` letters: `r` for `redirect`.
 const CAPABILITIES: &str = "r";
 
-/// A set of conditions that a client must all match.
+/// The filter of a `CLIENT LIST` or `CLIENT KILL`. A client must match all of its conditions.
 #[derive(Debug, Default)]
 pub(crate) struct ClientFilter {
     conditions: Vec<Condition>,
@@ -25,7 +25,7 @@ pub(crate) struct ClientFilter {
 struct Condition {
     attribute: Attribute,
     /// Whether the condition is negated.
-    not: bool,
+    negated: bool,
 }
 
 #[derive(Debug)]
@@ -33,10 +33,10 @@ enum Attribute {
     Address(String),
     /// The minimum connection age in seconds.
     Age(u64),
-    /// The required capability letters. May be empty.
+    /// The capabilities (`CLIENT CAPA`) that the client must have, one letter each. May be empty.
     Capabilities(String),
     Db(usize),
-    /// The required flag letters.
+    /// The letters that the client's `flags` field in `CLIENT LIST` must contain.
     Flags(String),
     /// Client IDs, of which one must match.
     Ids(Vec<u64>),
@@ -54,7 +54,7 @@ enum Attribute {
 impl Attribute {
     fn matches(&self, session: &Session, now: Instant) -> bool {
         let about = &session.about;
-        // An unnamed client does not match the empty string.
+        // A client without a name never matches, even if the filter asks for the empty string.
         let has_name = |name: &[u8], wanted: &[u8]| !name.is_empty() && name == wanted;
         match self {
             Self::Address(address) => *address == about.peer.addr,
@@ -97,18 +97,18 @@ impl ClientFilter {
             let value = call.arg(next + 1).ok_or(SYNTAX)?;
             let text = || String::from_utf8_lossy(value).into_owned();
             let word = word.to_ascii_lowercase();
-            let (name, not) = match word.strip_prefix(b"not-") {
+            let (name, negated) = match word.strip_prefix(b"not-") {
                 Some(name) => (name, true),
                 None => (&word[..], false),
             };
             next += 2;
-            let attribute = match (name, not) {
+            let attribute = match (name, negated) {
                 (b"addr", _) => Attribute::Address(text()),
                 (b"capa", _) => {
-                    Attribute::Capabilities(letters("capa", text(), CAPABILITIES, not)?)
+                    Attribute::Capabilities(letters("capa", text(), CAPABILITIES, negated)?)
                 }
-                (b"db", _) => Attribute::Db(db(call.arg_i64(next - 1), databases, not)?),
-                (b"flags", _) => Attribute::Flags(letters("flags", text(), FLAGS, not)?),
+                (b"db", _) => Attribute::Db(db(call.arg_i64(next - 1), databases, negated)?),
+                (b"flags", _) => Attribute::Flags(letters("flags", text(), FLAGS, negated)?),
                 (b"id", _) => {
                     let ids = ids(call, next - 1)?;
                     next += ids.len() - 1;
@@ -136,20 +136,20 @@ impl ClientFilter {
                 }
                 _ => return Err(SYNTAX.to_owned()),
             };
-            filter.add(attribute, not);
+            filter.add(attribute, negated);
         }
         Ok(filter)
     }
 
     /// Adds a condition, replacing any of the same kind. Lists of IDs are merged instead.
-    fn add(&mut self, attribute: Attribute, not: bool) {
+    fn add(&mut self, attribute: Attribute, negated: bool) {
         let kind = discriminant(&attribute);
         let mut known = self.conditions.iter_mut();
-        let known = known.find(|it| it.not == not && discriminant(&it.attribute) == kind);
+        let known = known.find(|it| it.negated == negated && discriminant(&it.attribute) == kind);
         match (known.map(|known| &mut known.attribute), attribute) {
             (Some(Attribute::Ids(known)), Attribute::Ids(more)) => known.extend(more),
             (Some(known), attribute) => *known = attribute,
-            (None, attribute) => self.conditions.push(Condition { attribute, not }),
+            (None, attribute) => self.conditions.push(Condition { attribute, negated }),
         }
     }
 
@@ -160,7 +160,7 @@ impl ClientFilter {
 
     pub(crate) fn includes(&self, session: &Session, now: Instant) -> bool {
         let mut conditions = self.conditions.iter();
-        conditions.all(|condition| condition.attribute.matches(session, now) != condition.not)
+        conditions.all(|condition| condition.attribute.matches(session, now) != condition.negated)
     }
 
     /// Returns whether the filter has a condition on this peer address.
@@ -177,7 +177,8 @@ fn ids(call: &Call<'_>, first: usize) -> Result<Vec<u64>, String> {
     let ids = numbers.map(|number| u64::try_from(number).ok().filter(|id| *id > 0));
     match ids.collect::<Option<Vec<u64>>>() {
         Some(ids) if !ids.is_empty() => Ok(ids),
-        // Use the error text of Redis; Valkey replies "syntax error".
+        // For a non-numeric ID in `CLIENT LIST`, use the error text of Redis. Valkey replies
+        // "syntax error" instead.
         Some(_) if call.arg_is(1, "list") => Err("ERR Invalid client ID".to_owned()),
         _ => Err("ERR client-id should be greater than 0".to_owned()),
     }
@@ -189,8 +190,8 @@ fn seconds(name: &str, value: Option<i64>) -> Result<u64, String> {
     seconds.ok_or_else(|| format!("ERR {name} should be greater than 0"))
 }
 
-fn db(value: Option<i64>, databases: usize, not: bool) -> Result<usize, String> {
-    let name = if not { "NOT-DB" } else { "DB" };
+fn db(value: Option<i64>, databases: usize, negated: bool) -> Result<usize, String> {
+    let name = if negated { "NOT-DB" } else { "DB" };
     let value = value.ok_or_else(|| format!("ERR {name} is not an integer or out of range"))?;
     let db = usize::try_from(value).ok().filter(|db| *db < databases);
     let last = databases - 1;
@@ -198,11 +199,11 @@ fn db(value: Option<i64>, databases: usize, not: bool) -> Result<usize, String> 
 }
 
 /// Returns `letters` if all of them are in `known`, or else the error reply.
-fn letters(name: &str, letters: String, known: &str, not: bool) -> Result<String, String> {
+fn letters(name: &str, letters: String, known: &str, negated: bool) -> Result<String, String> {
     if letters.chars().all(|letter| known.contains(letter)) {
         return Ok(letters);
     }
-    let location = if not {
+    let location = if negated {
         format!("the NOT-{} filter", name.to_ascii_uppercase())
     } else {
         "the provided filter".to_owned()

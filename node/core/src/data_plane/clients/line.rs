@@ -9,7 +9,7 @@ use super::pubsub::Topic;
 use super::session::{Flags, Session};
 use super::tracking::ClientTracking;
 
-/// The client types of the `TYPE` filter.
+/// The client types that `CLIENT LIST TYPE` and `CLIENT KILL TYPE` distinguish.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum ClientType {
     Normal,
@@ -43,9 +43,9 @@ impl ClientType {
     }
 }
 
-/// Formats a client without a trailing newline. `running` is the length in bytes of the client's
-/// current request, which counts toward `qbuf`.
-pub(crate) fn client_line(session: &Session, now: Instant, running: usize) -> String {
+/// Returns a client's line of `CLIENT LIST`, without a trailing newline. `request_len` is the
+/// length in bytes of the request being executed, which counts toward `qbuf`.
+pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -> String {
     let about = &session.about;
     let lossy = String::from_utf8_lossy;
     let output = session.untaken();
@@ -80,7 +80,7 @@ pub(crate) fn client_line(session: &Session, now: Instant, running: usize) -> St
     let _ = write!(
         line,
         "qbuf={} qbuf-free={free} argv-mem={parsed} multi-mem={} rbs={} rbp=0 obl={output} oll=0 omem={} tot-mem={} events=r ",
-        unparsed + running,
+        unparsed + request_len,
         session.transaction_memory(),
         session.output.capacity(),
         output,

@@ -1,8 +1,8 @@
 //! Client memory accounting, for `maxmemory-clients` and `maxmemory`.
 //!
-//! A connection with a small buffer and no other state counts as a fixed size. Other connections
-//! are recounted whenever their usage may have changed, so unread replies and partial requests
-//! count toward `maxmemory` immediately.
+//! A connection with a small output buffer and no other state counts as a fixed size. Other
+//! connections are recounted whenever their usage may have changed, so replies that the client has
+//! not read and partial requests count toward `maxmemory` immediately.
 
 use core::time::Duration;
 
@@ -17,18 +17,20 @@ const LIMIT_MIN: u64 = 128 * 1024;
 
 /// The memory charged to a client, in bytes. For a replica, only `stream` is nonzero.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub(crate) struct Counted {
+pub(crate) struct ClientUsage {
     /// Memory in use beyond the fixed size of a connection.
     held: u64,
-    /// The missing part of a partially received argument. This never causes key eviction.
+    /// Bytes of the current argument that its length prefix has announced but that have not arrived
+    /// yet. They count toward `maxmemory-clients`, but never cause key eviction.
     announced: u64,
-    /// Memory that is allocated for that argument but not written yet.
+    /// Memory that is allocated for an incomplete argument but not written yet, and so not
+    /// resident.
     reserved: u64,
     /// Replication stream data that the driver has buffered for a replica.
     stream: u64,
 }
 
-impl Counted {
+impl ClientUsage {
     pub(crate) const fn total(self) -> u64 {
         self.held + self.announced
     }
@@ -39,7 +41,7 @@ impl Counted {
 pub(crate) struct RecentMax {
     /// The maximum of each second, newest first.
     seconds: [u64; Self::SECONDS],
-    /// The end of the newest second.
+    /// The time at which the current one-second bucket ends.
     ends: Instant,
 }
 
@@ -73,12 +75,13 @@ impl RecentMax {
 /// The memory usage of all clients, in bytes.
 #[derive(Debug, Default)]
 pub(crate) struct ClientMemory {
-    all: Counted,
+    all: ClientUsage,
     /// The largest recent input buffer of a single client.
     pub(crate) inputs: RecentMax,
     /// The largest recent output buffer of a single client.
     pub(crate) outputs: RecentMax,
-    /// The number of closing connections, which no longer count toward the limit.
+    /// The number of connections that are being closed. They no longer count toward
+    /// `maxmemory-clients`.
     pub(crate) closing: usize,
     /// The number of clients evicted by `maxmemory-clients`.
     pub(crate) evicted: u64,
@@ -100,8 +103,9 @@ impl ClientMemory {
         self.all.stream
     }
 
-    /// Replaces a client's usage with `to`. Returns by how many bytes `held` grew.
-    pub(super) const fn change(&mut self, counted: &mut Counted, to: Counted) -> u64 {
+    /// Replaces a client's recorded usage (`counted`) with `to`, and updates the totals. Returns by
+    /// how many bytes the client's memory in use (`held`) grew.
+    pub(super) const fn change(&mut self, counted: &mut ClientUsage, to: ClientUsage) -> u64 {
         let from = core::mem::replace(counted, to);
         self.all.held = self.all.held + to.held - from.held;
         self.all.announced = self.all.announced + to.announced - from.announced;
@@ -111,7 +115,7 @@ impl ClientMemory {
     }
 
     pub(super) fn forget(&mut self, session: &Session) {
-        self.change(&mut { session.counted }, Counted::default());
+        self.change(&mut { session.counted }, ClientUsage::default());
         self.closing -= usize::from(session.is_closing());
     }
 
@@ -130,11 +134,11 @@ impl ClientMemory {
 impl Session {
     /// Returns the memory to charge to this client.
     #[inline]
-    pub(super) fn count(&self) -> Counted {
+    pub(super) fn count(&self) -> ClientUsage {
         if self.is_replica() {
-            return Counted {
+            return ClientUsage {
                 stream: self.in_driver as u64,
-                ..Counted::default()
+                ..ClientUsage::default()
             };
         }
         let ordinary = self.output_memory() <= UNCHARGED_OUTPUT_MAX
@@ -144,9 +148,9 @@ impl Session {
             && self.subscriptions.is_none()
             && self.tracking.is_none();
         if ordinary {
-            return Counted::default();
+            return ClientUsage::default();
         }
-        Counted {
+        ClientUsage {
             held: (self.memory() - Self::FIXED_MEMORY) as u64,
             announced: self.announced() as u64,
             reserved: self.pending.as_ref().map_or(0, |it| it.reserved()) as u64,
@@ -183,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_accepts_bytes_or_percentage_of_maxmemory() {
+    fn maxmemory_clients_accepts_bytes_or_percentage_of_maxmemory() {
         assert_eq!(limit(0, 1 << 30), None);
         assert_eq!(limit(1 << 20, 0), Some(1 << 20));
         assert_eq!(limit(-5, 100 << 20), Some(5 << 20));

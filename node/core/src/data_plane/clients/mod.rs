@@ -1,7 +1,8 @@
 //! Client connections: their state, buffered input and pending output.
 //!
-//! Other components borrow [`Clients`] to reply to a client, push to it, block it or close it. The
-//! effects on the rest of the data plane are queued here and applied by [`reconcile`].
+//! Other components borrow [`Clients`] to reply to a client, send it a push message, block it or
+//! close it. Any resulting cleanup in other components, such as removing a closed client's
+//! subscriptions, is queued here and performed later by [`reconcile`].
 
 pub(crate) mod acl;
 pub(crate) mod blocked;
@@ -59,8 +60,9 @@ pub use sessions::ClientId;
 /// The maximum unread output of an unauthenticated client, in bytes. Without a limit, `NOAUTH`
 /// errors could exhaust memory (CVE-2025-21605).
 const UNAUTHENTICATED_OUTPUT_MAX: usize = 1024;
-/// The size in bytes above which a transaction's replies are limited, or discarded if unwanted.
-const UNREAD_IN_TRANSACTION: usize = 64 * 1024;
+/// The output size in bytes above which limits are enforced after each command of a transaction. A
+/// reply above this size is dropped at once if the client is closing or has turned replies off.
+const TRANSACTION_OUTPUT_CHECK_LEN: usize = 64 * 1024;
 /// The minimum number of clients checked per cron tick. Each client is checked about once a second.
 const CHECKED_PER_TICK_MIN: usize = 50;
 
@@ -86,11 +88,13 @@ pub(crate) struct Clients {
     memory_max: Option<u64>,
     barrier: Barrier,
     last_number: u64,
-    /// The slab index at which the next cron tick continues checking clients.
+    /// The position in the session table at which the next cron tick continues to check clients for
+    /// timeouts and output limits.
     next_index: usize,
     /// The time of the last rate-limited warning about a misbehaving client.
     last_warning: Option<Instant>,
-    /// Whether memory use or one of the following queues has changed since the last [`reconcile`].
+    /// Whether the data plane has cleanup to do ([`reconcile`]), because a client's memory usage
+    /// has changed or `closing` or `ended` has new entries.
     changed: bool,
     /// Clients to close after their last reply.
     closing: VecDeque<ClientId>,
@@ -202,10 +206,13 @@ impl Clients {
         session.map_or("", |session| session.about.peer.addr.as_str())
     }
 
-    /// Formats a client as in `CLIENT LIST`. See [`client_line`] for `running`.
-    pub(crate) fn line_of(&self, client: ClientId, now: Instant, running: usize) -> String {
+    /// Returns a client's line of `CLIENT LIST`. `request_len` is the length in bytes of the
+    /// request being executed.
+    pub(crate) fn line_of(&self, client: ClientId, now: Instant, request_len: usize) -> String {
         let session = self.get(client);
-        session.map_or_else(String::new, |session| client_line(session, now, running))
+        session.map_or_else(String::new, |session| {
+            client_line(session, now, request_len)
+        })
     }
 
     // ---- Input ----
@@ -226,7 +233,8 @@ impl Clients {
             .pending
             .get_or_insert_with(|| Box::new(Pending::new(RequestParser::new(limits), &[])));
         pending.extend(bytes);
-        // Count parsed arguments too, so that an unauthenticated client cannot send unlimited ones.
+        // For an unauthenticated client, arguments that are already parsed count toward the limit
+        // too. Otherwise it could exhaust memory with one request that has countless arguments.
         let waiting = if limits.unauthenticated {
             pending.rest().len()
         } else {
@@ -289,10 +297,12 @@ impl Clients {
 
     // ---- Replies and pushes ----
 
-    /// Returns a writer that appends to the client's output, or to the sink if it has disconnected.
+    /// Returns a writer that appends to the client's output. If the client has disconnected, the
+    /// writer fills a scratch buffer that is discarded.
     #[inline]
     pub(crate) fn reply(&mut self, client: ClientId) -> ReplyWriter<'_> {
-        // Calling `get_with_buffer` would keep `self` borrowed in the `None` arm.
+        // This duplicates `get_with_buffer`, whose result would keep all of `self` borrowed in the
+        // `None` arm.
         match self.sessions.get_mut(client) {
             Some(session) => {
                 if session.output.capacity() == 0 {
@@ -370,8 +380,8 @@ impl Clients {
         Some(len)
     }
 
-    /// Like [`Self::push`], for a message with several recipients. A subscriber that keeps up
-    /// shares the encoded message and needs no buffer.
+    /// Like [`Self::push`], for a Pub/Sub message with several recipients. A subscriber without
+    /// unsent output references the shared encoded message, and needs no buffer of its own.
     pub(crate) fn push_message(
         &mut self,
         client: ClientId,
@@ -404,22 +414,24 @@ impl Clients {
         Some(bytes.len())
     }
 
-    /// Starts deferring pushes to a client whose command is about to run.
+    /// Starts deferring push messages to a client whose command is about to run, so that they
+    /// cannot land in the middle of its reply.
     pub(crate) fn begin_command(&mut self, client: ClientId) {
         self.pushes.begin_command(self.sessions.get(client));
     }
 
-    /// Stops deferring pushes after the client's command has completed or blocked.
+    /// Stops deferring push messages to a client after its command has completed or blocked.
     pub(crate) fn end_command(&mut self, client: ClientId, outbox: &mut Outbox) {
         self.pushes.end_command();
         let session = self.get(client);
         if session.is_some_and(|session| session.blocked.is_some()) {
-            // A blocked command has no reply yet, so the pushes need not wait.
+            // A blocked command has written no reply yet, so the deferred push messages cannot
+            // split one and may be sent now.
             self.send_pending(client, outbox);
         }
     }
 
-    /// Sends a client's deferred pushes, unless it is in the middle of the reply to `EXEC`.
+    /// Sends a client's deferred push messages, unless its reply to `EXEC` is only partly written.
     #[inline]
     pub(crate) fn send_pending(&mut self, client: ClientId, outbox: &mut Outbox) {
         if !self.pushes.is_empty()
@@ -453,17 +465,19 @@ impl Clients {
             return None;
         }
         if session.flags.contains(Flags::CUT_OFF) {
-            // A transaction may still add replies, which the client would mistake for lost ones.
+            // This client's unsent output was discarded, but its transaction may have added replies
+            // since. Do not send them, because the client would match them to the wrong commands.
             return Some(&[]);
         }
-        if let Some(piece) = session.shared.front() {
-            return Some(piece);
+        if let Some(chunk) = session.shared.front() {
+            return Some(chunk);
         }
         let end = self.barrier.released(session);
         Some(session.output.get(session.sent..end).unwrap_or_default())
     }
 
-    /// Returns [`Self::output`] as shared bytes, if it is already shared or is large.
+    /// Returns the client's next output as reference-counted bytes, to avoid a copy. Returns `None`
+    /// if the output is in a small private buffer, which the caller should copy instead.
     pub(crate) fn share_output(&mut self, client: ClientId) -> Option<&Bytes> {
         let session = self.get(client)?;
         if session.shared.is_empty() && session.unsent() > LARGE_CHUNK {
@@ -472,8 +486,11 @@ impl Clients {
         self.get(client)?.shared.front()
     }
 
-    /// Moves a client's output buffer to its shared chunks. Call only between commands. Returns
-    /// `false` if there is no unsent output or the reply barrier is active.
+    /// Converts a client's output buffer into an immutable, reference-counted chunk, so that later
+    /// replies go to a new buffer. Call only between commands.
+    ///
+    /// Returns `false` and does nothing if there is no unsent output, or while replies are being
+    /// withheld for `appendfsync always`.
     pub(crate) fn freeze_output(&mut self, client: ClientId) -> bool {
         let session = self.sessions.get_mut(client);
         let Some(session) =
@@ -634,7 +651,7 @@ impl Clients {
 
     // ---- Limits and closing ----
 
-    /// Updates the memory accounting after a client's usage may have changed.
+    /// Updates the memory accounting after a client's memory usage may have changed.
     #[inline]
     pub(crate) fn count_memory_of(&mut self, client: ClientId) {
         if let Some(session) = self.sessions.get_mut(client) {
@@ -668,9 +685,9 @@ impl Clients {
     }
 
     fn evict_above(&mut self, max: u64, outbox: &mut Outbox) {
-        let spared = Flags::NO_EVICT | Flags::REPLICA | Flags::CLOSING;
+        let exempt = Flags::NO_EVICT | Flags::REPLICA | Flags::CLOSING;
         while self.memory.limited(self.len()) > max {
-            let others = self.iter().filter(|it| !it.flags.intersects(spared));
+            let others = self.iter().filter(|it| !it.flags.intersects(exempt));
             let Some(session) = others.max_by_key(|session| session.counted.total()) else {
                 return;
             };
@@ -699,14 +716,14 @@ impl Clients {
         };
         let hard = usize::try_from(limit.hard).unwrap_or(usize::MAX);
         let soft = usize::try_from(limit.soft).unwrap_or(usize::MAX);
-        let locked =
+        let over_unauthenticated =
             session.flags.contains(Flags::UNAUTHENTICATED) && unsent > UNAUTHENTICATED_OUTPUT_MAX;
         let over_hard = hard > 0 && unsent > hard;
         let over_soft = soft > 0 && unsent > soft && {
             let since = *session.soft_limit_since.get_or_insert(now);
             now.since(since).as_secs() >= limit.soft_seconds.max(1)
         };
-        if !(locked || over_hard || over_soft) {
+        if !(over_unauthenticated || over_hard || over_soft) {
             return false;
         }
         let text = format!(
@@ -723,15 +740,19 @@ impl Clients {
     /// Returns `true` if the client is closing.
     #[cold]
     pub(crate) fn limit_output(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
-        // Check this client first, because closing it may make evicting others unnecessary.
+        // Enforce this client's own output limit first. If that closes it, no other client may need
+        // to be evicted.
         self.enforce_output_limit(client, outbox);
         self.count_memory_of(client);
         self.evict(outbox);
         self.flags_of(client).contains(Flags::CLOSING)
     }
 
-    /// Like [`Self::limit_output`], after a command in a transaction whose reply begins at `start`.
-    /// The remaining commands run regardless, so large replies that will never be sent are dropped.
+    /// Enforces the output limits after one command of a transaction, whose reply begins at offset
+    /// `start`.
+    ///
+    /// The transaction runs to its end even if the client is closing or has turned replies off. In
+    /// those cases a large reply is dropped at once, because it would never be sent.
     pub(crate) fn limit_output_in_transaction(
         &mut self,
         client: ClientId,
@@ -741,12 +762,12 @@ impl Clients {
         let Some(session) = self.sessions.get_mut(client) else {
             return;
         };
-        if session.output.len() <= UNREAD_IN_TRANSACTION {
+        if session.output.len() <= TRANSACTION_OUTPUT_CHECK_LEN {
             return;
         }
         if !session.flags.suppresses_reply() && !session.is_closing() {
             self.limit_output(client, outbox);
-        } else if session.output.len() > start + UNREAD_IN_TRANSACTION {
+        } else if session.output.len() > start + TRANSACTION_OUTPUT_CHECK_LEN {
             session.output.truncate(start);
             session.output.shrink_to_fit();
         }
@@ -841,7 +862,8 @@ impl Clients {
         self.changed = true;
     }
 
-    /// Returns `true` if [`reconcile`] has work to do.
+    /// Returns `true` if changes to clients, such as closed connections, still have to be applied
+    /// to other components (see [`reconcile`]).
     #[inline]
     pub(crate) const fn has_changes(&self) -> bool {
         self.changed

@@ -1,6 +1,7 @@
 //! `MONITOR`: streams every executed command to the monitoring clients.
 //!
-//! While any client is monitoring, all commands take the slow path.
+//! While any client is monitoring, all commands take the slow path (`execution/checks.rs`), which
+//! is where they are reported.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -16,7 +17,7 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::stats::timing::redacted;
 use crate::data_plane::{ClientId, DataPlane, PrimaryLink, SlowPath};
 
-/// The origin of a command.
+/// The sender of a command, as shown by `MONITOR`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Actor {
     Client(ClientId),
@@ -27,7 +28,7 @@ pub(crate) enum Actor {
 }
 
 impl Actor {
-    /// Returns the database and the address that `MONITOR` shows for the actor.
+    /// Returns the database and the client address that `MONITOR` shows for this source.
     #[cold]
     fn origin(self, clients: &Clients, upstream: Option<&PrimaryLink>) -> Option<(usize, String)> {
         Some(match self {
@@ -74,14 +75,15 @@ impl Monitors {
         }
         // Quoted arguments are ASCII, so the conversion is lossless.
         let line = String::from_utf8_lossy(&line);
-        for &watcher in &self.clients {
-            // The command may have closed or reset the monitor.
-            if !clients.flags_of(watcher).contains(Flags::MONITOR) {
+        for &monitor in &self.clients {
+            // This client may have left `MONITOR` mode during the command, by being closed or by
+            // `RESET`.
+            if !clients.flags_of(monitor).contains(Flags::MONITOR) {
                 continue;
             }
-            clients.reply(watcher).simple(&line);
-            if !clients.enforce_output_limit(watcher, outbox) {
-                clients.announce(watcher, outbox);
+            clients.reply(monitor).simple(&line);
+            if !clients.enforce_output_limit(monitor, outbox) {
+                clients.announce(monitor, outbox);
             }
         }
     }
@@ -120,7 +122,7 @@ context! {
     }
 }
 
-/// `MONITOR`.
+/// Handles `MONITOR`.
 pub(crate) fn monitor(cx: MonitorContext<'_>, call: &Call<'_>) -> Flow {
     cx.monitors.clients.insert(call.client);
     if let Some(session) = cx.clients.get_mut(call.client) {

@@ -11,7 +11,7 @@ use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings};
 
 context! {
-    /// Drives keyspace notifications, client tracking and `WATCH`.
+    /// Reports key accesses and changes to keyspace notifications, client-side caching and `WATCH`.
     pub(crate) struct Notifier from DataPlane {
         mut {
             clients: Clients, keyspace: Keyspace, tracking: Tracking, watched_keys: WatchedKeys,
@@ -22,9 +22,11 @@ context! {
 }
 
 impl Notifier<'_> {
-    /// Reports the modified keys to `WATCH`, client tracking and migrations.
+    /// Reports the keys that were modified since the last call to `WATCH`, client-side caching and
+    /// running migrations.
     ///
-    /// `changed` is whether the current command changed data, and `author` is its client.
+    /// `changed` is whether the current command changed data, and `author` is the client that sent
+    /// it.
     pub(crate) fn touched_keys(self, changed: bool, author: Option<ClientId>) {
         let flushed = self.keyspace.take_flushed();
         if flushed {

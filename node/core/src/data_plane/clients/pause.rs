@@ -1,9 +1,10 @@
 //! Client pauses.
 //!
-//! Commands can be paused by `CLIENT PAUSE`, a manual failover, `FAILOVER`, a shutdown, a disk that
-//! cannot keep up with the AOF, a lagging replica, or a snapshot with a large backlog. The causes
-//! are independent, and a command waits while any of them applies. A postponed command stays in the
-//! session's pending input, and sessions resume in arrival order.
+//! Commands can be paused by `CLIENT PAUSE`, `CLUSTER FAILOVER`, `FAILOVER`, a shutdown, a disk
+//! that cannot keep up with the AOF, a lagging replica, or a snapshot that has too much data
+//! waiting to be written. The causes are independent, and a command waits while any of them
+//! applies. A postponed command stays in the client's query buffer, and clients resume in arrival
+//! order.
 
 use std::collections::VecDeque;
 
@@ -15,7 +16,7 @@ use crate::data_plane::{ClientId, Clients, Outbox};
 /// The commands that `CLIENT PAUSE` postpones.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum PauseKind {
-    /// Commands that write or may replicate.
+    /// Only commands that write or that may be replicated (`CLIENT PAUSE WRITE`).
     Writes,
     All,
 }
@@ -52,7 +53,7 @@ impl Pause {
         self.client.is_some()
     }
 
-    /// Starts the pause for a manual failover.
+    /// Pauses writes for a manual failover (`CLUSTER FAILOVER`), at most until `until`.
     pub(crate) const fn by_failover(&mut self, until: Instant) {
         self.failover = Some(until);
     }
@@ -66,12 +67,12 @@ impl Pause {
         self.failover.is_some() || self.handover
     }
 
-    /// Starts or ends the pause for `FAILOVER`.
+    /// Pauses or resumes writes for the `FAILOVER` command.
     pub(crate) const fn by_handover(&mut self, on: bool) {
         self.handover = on;
     }
 
-    /// Starts the pause for a shutdown.
+    /// Pauses writes for a shutdown.
     pub(crate) const fn by_shutdown(&mut self) {
         self.shutdown = true;
     }
@@ -80,12 +81,12 @@ impl Pause {
         self.shutdown = false;
     }
 
-    /// Starts or ends the pause for a disk that cannot keep up with the AOF.
+    /// Pauses writes while the disk cannot keep up with the AOF (`slow`), or resumes them.
     pub(crate) const fn by_disk(&mut self, slow: bool) {
         self.disk = slow;
     }
 
-    /// Starts or ends the pause for a lagging replica.
+    /// Pauses writes while a replica lags too far behind (`slow`), or resumes them.
     pub(crate) const fn by_replicas(&mut self, slow: bool) {
         self.replicas = slow;
     }
@@ -94,17 +95,20 @@ impl Pause {
         self.replicas
     }
 
-    /// Starts or ends the pause for the backlog of a snapshot.
+    /// Pauses writes while a running snapshot has too much data waiting to be written, or resumes
+    /// them.
     pub(crate) const fn by_snapshot(&mut self, on: bool) {
         self.snapshot = on;
     }
 
-    /// Returns whether a buffer is full, so that the primary's stream must wait like a client.
+    /// Returns whether writes are paused because too much snapshot or AOF data is waiting to be
+    /// written. A replica must then also stop applying the stream from its primary.
     pub(crate) const fn for_full_buffer(&self) -> bool {
         self.snapshot || self.disk
     }
 
-    /// Returns whether any pause is active. Keys do not expire meanwhile, so nothing is propagated.
+    /// Returns whether any pause is active. Keys do not expire during a pause, so that no deletions
+    /// are propagated to replicas.
     pub(crate) const fn is_active(&self) -> bool {
         let waits = self.shutdown || self.replicas || self.for_full_buffer();
         self.client.is_some() || self.for_failover() || waits
@@ -139,8 +143,9 @@ impl Pause {
         }
     }
 
-    /// Ends the pause of a manual failover once the view shows this node as a replica, so that
-    /// postponed writes are redirected. Returns whether the pause ended.
+    /// Ends the write pause of a manual failover once the cluster view shows this node as a
+    /// replica. The postponed writes are then redirected to the new primary. Returns whether the
+    /// pause ended.
     pub(crate) fn end_if_demoted(&mut self, view: &ClusterView) -> bool {
         let ends = view.my_role() == Role::Replica && self.for_failover();
         if ends {
@@ -176,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn failover_pause_survives_client_unpause() {
+    fn manual_failover_write_pause_survives_client_unpause() {
         let mut pause = Pause::default();
         pause.by_client(at(10), PauseKind::All);
         pause.by_failover(at(20));

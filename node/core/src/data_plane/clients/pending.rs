@@ -1,17 +1,19 @@
 //! The query buffer: client input that cannot be executed yet.
 //!
-//! Large arguments are received into their final allocation, because copying them would stall other
-//! clients. The first large argument of a request stays in the buffer. Each further one is
-//! *detached*: it gets its own allocation, and an empty placeholder replaces it in the buffer.
+//! Large arguments are received directly into the allocation that will store them, because copying
+//! them would stall other clients. The first large argument of a request stays in the query buffer.
+//! Each further one is *detached*: it gets its own allocation, and an empty bulk string takes its
+//! place in the buffer.
 
 use bytes::Bytes;
 use shoal_resp::RequestParser;
 
-/// The minimum length in bytes of a large argument.
+/// The minimum length in bytes of an argument that is stored in the keyspace without being copied.
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
 /// Extra capacity in bytes after a large argument, for the short arguments that follow it.
 const TAIL: usize = 64 * 1024;
-/// The highest index of a detached argument. Each detach reparses all preceding arguments.
+/// The highest argument index at which a large argument still gets its own allocation. The limit
+/// bounds the cost, because all preceding arguments have to be parsed again each time.
 const DETACHED_INDEX_MAX: usize = 10_000;
 /// The size of a memory page in bytes.
 const PAGE: usize = 4096;
@@ -19,18 +21,19 @@ const PAGE: usize = 4096;
 /// Input that cannot be executed yet: a partial request, or the requests after a blocked command.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    /// The parser, with its progress in the input after `start`.
+    /// The parser, which remembers how far it has parsed `buffer[start..]`.
     pub(crate) parser: RequestParser,
     pub(crate) buffer: Vec<u8>,
     /// The offset of the first unconsumed byte. Advancing it avoids shifting a long pipeline after
     /// each blocking command.
     pub(crate) start: usize,
-    /// The detached arguments of the first request, with their argument indices.
+    /// Large arguments of the first request that have their own allocations instead of being in
+    /// `buffer`, each with its argument index.
     pub(crate) detached: Vec<(usize, Bytes)>,
     arriving: Option<Arriving>,
 }
 
-/// A detached argument that is not complete yet.
+/// A large argument that is still being received into its own allocation.
 #[derive(Debug)]
 struct Arriving {
     index: usize,
@@ -54,7 +57,8 @@ impl Pending {
         self.buffer.get(self.start..).unwrap_or_default()
     }
 
-    /// Returns the number of unconsumed bytes, including detached arguments.
+    /// Returns the number of unconsumed bytes, including large arguments that are stored outside
+    /// the buffer.
     pub(crate) fn len(&self) -> usize {
         self.rest().len() + self.detached_len()
     }
@@ -105,7 +109,8 @@ impl Pending {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Detaches the argument that is being parsed if both it and the preceding input are large.
+    /// Moves the partially received argument out of the buffer into its own allocation, if both its
+    /// missing part and the input before it are large.
     pub(crate) fn detach_if_large(&mut self) {
         let (parsed, missing) = (self.parser.bytes_parsed(), self.missing());
         if self.arriving.is_some() || parsed.min(missing) < LARGE_ARGUMENT {
@@ -115,7 +120,8 @@ impl Pending {
         let Some(last) = before.last().filter(|_| before.len() <= DETACHED_INDEX_MAX) else {
             return;
         };
-        // The argument's CRLF goes into the buffer, where it terminates the placeholder.
+        // Exclude the trailing CRLF from the argument's own allocation. It goes into the buffer,
+        // where it terminates the empty bulk string that stands in for the argument.
         let (index, missing) = (before.len(), missing - 2);
         let begun = self.rest().get(parsed..).unwrap_or_default();
         let mut bytes = Vec::new();
@@ -131,7 +137,9 @@ impl Pending {
         self.buffer.truncate(self.start + last.end + 2);
         self.buffer.extend_from_slice(b"$0\r\n");
         let mut parser = RequestParser::new(*self.parser.limits());
-        // Parsing stops in the placeholder. Any error from changed limits recurs in the next call.
+        // Parse the request again up to the empty placeholder argument, which is still incomplete.
+        // An error, possible if the limits have changed, can be ignored because the next parse
+        // repeats it.
         let _ = parser.parse(self.rest());
         self.parser = parser;
     }
@@ -146,7 +154,8 @@ impl Pending {
         written.min(self.buffer.capacity())
     }
 
-    /// Returns the additional bytes needed once the current argument has fully arrived.
+    /// Returns by how many bytes [`Self::memory`] will grow until the partially received argument
+    /// is complete, according to its length prefix.
     pub(crate) fn announced(&self) -> usize {
         (self.buffer.len() + self.missing()).saturating_sub(self.buffer_memory())
     }

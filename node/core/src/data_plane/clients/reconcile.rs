@@ -1,11 +1,14 @@
-//! Applies changes in [`Clients`](super::Clients) to the other components.
+//! Deferred cleanup after changes to clients, called *reconciling*.
 //!
-//! Code that replies to a client or closes it needs no further cleanup. The data plane reconciles
-//! before every command (of a client, a transaction, a script or the primary), and after each step
-//! that completes a call. `DataPlane::poll_event` asserts that no changes are left.
+//! When a client is closed or reset, its subscriptions, watched keys and similar registrations must
+//! be removed from other components. [`Clients`](super::Clients) only queues that work, so code
+//! that replies to a client or closes it needs no access to those components. The data plane
+//! performs the queued work before every command (of a client, a transaction, a script or the
+//! primary), and after each step that completes a call. `DataPlane::poll_event` asserts that none
+//! is left.
 //!
-//! Until then, a registry may list a client whose session has dropped the registration, so code
-//! that iterates over a registry must check the session.
+//! Until then, a component may still list a client that is no longer registered, so code that
+//! iterates over such a list must check the session.
 
 use super::blocking::Waiter;
 use super::pubsub::Subscriptions;
@@ -14,7 +17,8 @@ use super::transactions::Transaction;
 use crate::data_plane::replication::key_of;
 use crate::data_plane::{ClientId, DataPlane};
 
-/// Registrations that a session has dropped, and that other components must remove.
+/// The state that a client has given up, for example by closing or by `RESET`. The components that
+/// refer to it (wait queues, `WATCH`, Pub/Sub and so on) still have to remove the client.
 #[derive(Debug)]
 pub(super) struct Registrations {
     pub(super) client: ClientId,
@@ -27,7 +31,8 @@ pub(super) struct Registrations {
 }
 
 impl DataPlane {
-    /// Applies all changes to clients since the last call.
+    /// Performs the cleanup that changes to clients have queued, such as removing the subscriptions
+    /// of a closed client. Also releases replies whose writes have become durable.
     #[inline]
     pub(crate) fn reconcile_clients(&mut self) {
         if self.clients.has_changes() {
@@ -61,7 +66,8 @@ impl DataPlane {
                 self.primary.detach(self.outbox.now, key_of(client));
             }
         }
-        // The writes of a running transaction or script have no AOF position until it ends.
+        // Replies cannot be released while a transaction or script is running. Its writes enter the
+        // AOF only when it ends, so the AOF position that they must wait for is not known yet.
         if self.stream.is_open() && !self.scripts.is_suspended() {
             self.clients.changed =
                 self.clients.barrier.is_active() || !self.clients.closing.is_empty();

@@ -14,7 +14,7 @@ use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::blocked::Blocked;
 use super::blocking::Waiter;
-use super::memory::Counted;
+use super::memory::ClientUsage;
 use super::pending::Pending;
 use super::pubsub::{Subscriptions, Topic};
 use super::replies::barrier::HeldOutput;
@@ -32,9 +32,9 @@ bitflags! {
         const UNAUTHENTICATED = 1;
         /// `ASKING` was received, and applies to the next command.
         const ASKING = 1 << 1;
-        /// `READONLY` was received.
+        /// The client has sent `READONLY`, so a cluster replica may serve its reads.
         const READONLY = 1 << 2;
-        /// `CLIENT REPLY OFF`.
+        /// The client has sent `CLIENT REPLY OFF`.
         const REPLY_OFF = 1 << 3;
         /// `CLIENT REPLY SKIP` was received, so the next command gets no reply.
         const REPLY_SKIP_NEXT = 1 << 4;
@@ -42,15 +42,16 @@ bitflags! {
         const REPLY_SKIP = 1 << 5;
         /// The client is a replica of this node.
         const REPLICA = 1 << 6;
-        /// `CLIENT NO-EVICT ON`.
+        /// The client has sent `CLIENT NO-EVICT ON`.
         const NO_EVICT = 1 << 7;
-        /// `CLIENT NO-TOUCH ON`.
+        /// The client has sent `CLIENT NO-TOUCH ON`.
         const NO_TOUCH = 1 << 8;
         /// Further input is ignored, and the connection closes once its output is written.
         const CLOSING = 1 << 9;
-        /// A `DataEvent::Output` is queued for the client.
+        /// A `DataEvent::Output`, which makes the driver write this client's output, is already
+        /// queued.
         const ANNOUNCED = 1 << 10;
-        /// The client is queued to have its pending input processed.
+        /// The client has been unblocked, and is queued to have its buffered input executed.
         const RESUMING = 1 << 11;
         /// The client is inside `MULTI`.
         const MULTI = 1 << 12;
@@ -58,27 +59,31 @@ bitflags! {
         const SUBSCRIBED = 1 << 14;
         /// The client's `EXEC` is suspended because one of its commands has blocked.
         const EXECUTING = 1 << 13;
-        /// `CLIENT TRACKING ON`.
+        /// The client has sent `CLIENT TRACKING ON`.
         const TRACKING = 1 << 15;
         /// The client is in `MONITOR` mode.
         const MONITOR = 1 << 16;
         /// The client's ACL user is restricted, so its commands need permission checks.
         const LIMITED = 1 << 17;
-        /// Tracking is in the default mode, which records every key that the client reads.
+        /// `CLIENT TRACKING` is on in the default mode, which records every key that the client
+        /// reads.
         const TRACKS_READS = 1 << 18;
-        /// The client has selected a database or queried the number of cluster databases.
+        /// The client has sent `SELECT` or read the `cluster-databases` option, which shows that it
+        /// is aware of multiple databases. Other clients may not list a migrating slot's keys if
+        /// some are in another database.
         const KNOWS_DATABASES = 1 << 19;
         /// `CLIENT CAPA redirect`: the client follows a `REDIRECT` from a replica to its primary.
         const CAPA_REDIRECT = 1 << 20;
         /// The client is being closed, and its unsent output is discarded.
         const CUT_OFF = 1 << 21;
-        /// The node opened this session itself, for metrics or a probe (`own_queries.rs`).
+        /// An internal connection that the node opened for metrics or a health probe
+        /// (`internal_queries.rs`).
         const OWN = 1 << 31;
     }
 }
 
 impl Flags {
-    /// Flags that force every command onto the slow path.
+    /// Client states in which every command needs the full checks (the slow path).
     pub(crate) const SLOW_PATH: Self = Self::UNAUTHENTICATED
         .union(Self::ASKING)
         .union(Self::REPLY_OFF)
@@ -88,13 +93,13 @@ impl Flags {
         .union(Self::CLOSING)
         .union(Self::MULTI)
         .union(Self::SUBSCRIBED);
-    /// Flags that force some or all commands onto the slow path.
+    /// Client states in which at least some commands need the full checks (the slow path).
     pub(crate) const SPECIAL: Self = Self::SLOW_PATH
         .union(Self::TRACKING)
         .union(Self::LIMITED)
         .union(Self::CAPA_REDIRECT);
 
-    /// Flags that correspond to a registration in another component.
+    /// Flags that mean that another component (Pub/Sub, tracking or `MONITOR`) lists this client.
     pub(crate) const REGISTERED: Self = Self::SUBSCRIBED
         .union(Self::TRACKING)
         .union(Self::TRACKS_READS)
@@ -139,7 +144,7 @@ pub(crate) struct Session {
     /// The output buffer. The bytes from offset `sent` have not been written yet.
     pub(crate) output: Vec<u8>,
     pub(crate) sent: usize,
-    /// Shared chunks that are written before `output`.
+    /// Reference-counted output, such as Pub/Sub messages, that is sent before `output`.
     pub(super) shared: SharedOutput,
     /// Bytes of output that the driver has taken but not written yet.
     pub(super) in_driver: usize,
@@ -153,17 +158,17 @@ pub(crate) struct Session {
     pub(crate) traffic: Traffic,
     pub(crate) pending: Option<Box<Pending>>,
     pub(crate) blocked: Option<Blocked>,
-    /// The blocked command to execute again.
+    /// The blocking command, such as `BLPOP`, to execute again when the client is woken.
     pub(crate) waiter: Option<Box<Waiter>>,
     /// The queued commands and watched keys.
     pub(crate) transaction: Option<Box<Transaction>>,
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
-    /// The part of `output` that the reply barrier withholds.
+    /// Records which part of `output` is withheld until the AOF is synced (`appendfsync always`).
     pub(super) held: Option<Box<HeldOutput>>,
     /// The `CLIENT TRACKING` settings.
     pub(crate) tracking: Option<Box<ClientTracking>>,
     /// This client's current contribution to the total client memory.
-    pub(super) counted: Counted,
+    pub(super) counted: ClientUsage,
     /// The time at which the output exceeded its soft limit.
     pub(super) soft_limit_since: Option<Instant>,
     /// The ID that `CLIENT ID` returns.
@@ -206,7 +211,7 @@ impl Session {
             subscriptions: None,
             held: None,
             tracking: None,
-            counted: Counted::default(),
+            counted: ClientUsage::default(),
             soft_limit_since: None,
             number,
             about: Box::new(ClientInfo {
@@ -224,8 +229,9 @@ impl Session {
         self.shared.len() + self.output.len() - self.sent.min(self.output.len())
     }
 
-    /// Returns [`Self::unsent`] plus the bytes that the driver has buffered. A replica's buffered
-    /// bytes are excluded, because the replication stream has its own limit.
+    /// Returns the output in bytes that counts toward `client-output-buffer-limit`:
+    /// [`Self::unsent`] plus the bytes that the driver has buffered. A replica's buffered bytes are
+    /// excluded, because the replication stream has its own limit.
     pub(crate) fn untaken(&self) -> usize {
         self.unsent() + if self.is_replica() { 0 } else { self.in_driver }
     }
@@ -244,8 +250,8 @@ impl Session {
         self.flags.contains(Flags::REPLICA)
     }
 
-    /// Returns whether the client is limited to the Pub/Sub commands. In RESP2, replies cannot be
-    /// distinguished from messages.
+    /// Returns whether the client may only send Pub/Sub commands. That applies to a RESP2
+    /// subscriber, which could not tell replies from messages.
     pub(crate) fn is_in_subscriber_mode(&self) -> bool {
         self.flags.contains(Flags::SUBSCRIBED) && self.version == Version::Resp2
     }
@@ -254,7 +260,8 @@ impl Session {
         self.flags.contains(Flags::CLOSING)
     }
 
-    /// Returns the idle time for `timeout`, or zero if the client is expected to be silent.
+    /// Returns the idle time to compare with the `timeout` option. Returns zero for clients that
+    /// are expected to be silent, such as subscribers, replicas and blocked clients.
     pub(crate) fn idle_for(&self, now: Instant) -> Duration {
         let quiet = Flags::REPLICA | Flags::CLOSING | Flags::SUBSCRIBED | Flags::MONITOR;
         if self.flags.intersects(quiet) || self.blocked.is_some() {
@@ -286,7 +293,8 @@ impl Session {
             + self.transaction_memory()
     }
 
-    /// Returns the additional bytes needed once the current argument has fully arrived.
+    /// Returns by how many bytes the query buffer will grow until the partially received argument
+    /// is complete.
     pub(crate) fn announced(&self) -> usize {
         self.pending
             .as_ref()
@@ -320,21 +328,22 @@ impl Session {
         self.about.name.clear();
     }
 
-    /// Returns whether a stored command or transaction must run before any further input.
+    /// Returns whether the client has a postponed blocking command or a suspended `EXEC`, which
+    /// must run before any further input.
     pub(crate) const fn has_stored_command(&self) -> bool {
         self.waiter.is_some() || self.flags.contains(Flags::EXECUTING)
     }
 
-    /// Updates the parser's limits if the authentication state has changed, as after `AUTH` or
-    /// `RESET`. Returns whether it has.
+    /// Updates the parser's request size limits if the client's authentication state has changed,
+    /// as after `AUTH` or `RESET`. Returns whether it has.
     #[inline]
     pub(crate) fn update_parser_limits(
         &self,
         parser: &mut RequestParser,
         authenticated: &Limits,
     ) -> bool {
-        let locked = self.flags.contains(Flags::UNAUTHENTICATED);
-        let changed = locked != parser.limits().unauthenticated;
+        let unauthenticated = self.flags.contains(Flags::UNAUTHENTICATED);
+        let changed = unauthenticated != parser.limits().unauthenticated;
         if changed {
             *parser.limits_mut() = self.limits(authenticated);
         }

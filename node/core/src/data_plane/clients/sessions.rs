@@ -1,8 +1,8 @@
-//! A generational slab of sessions.
+//! The table of client sessions, as a generational slab.
 //!
-//! A [`ClientId`] includes the generation of its entry, so a stale ID finds no session instead of a
-//! later one. The most recently freed entry is reused first and iteration is by index, so behavior
-//! does not depend on addresses or hashing.
+//! A [`ClientId`] includes the generation of its entry, so the ID of a closed client never finds a
+//! later client in the same entry. The most recently freed entry is reused first, and iteration is
+//! by index. Behavior is therefore deterministic, and does not depend on addresses or hashing.
 
 use super::session::Session;
 
@@ -121,7 +121,8 @@ impl Sessions {
         self.entries.len()
     }
 
-    /// Returns the session at `index`, for scans that span several calls.
+    /// Returns the session at table position `index`, for scans that continue over several cron
+    /// ticks.
     pub(crate) fn at(&self, index: usize) -> Option<&Session> {
         self.entries.get(index)?.session.as_deref()
     }

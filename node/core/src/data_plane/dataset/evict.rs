@@ -9,16 +9,19 @@ use core::time::Duration;
 use shoal_keyspace::{Effects, Eviction, Keyspace};
 use shoal_slots::{Instant, Now};
 
-/// The error for a command that may allocate while no memory can be freed.
+/// The error for a command that may allocate memory, if usage is over `maxmemory` and no key can be
+/// evicted.
 pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 /// The delay before the next eviction step if one step was not enough.
-const PAUSE: Duration = Duration::from_micros(500);
-/// The time that clients get to read eviction notifications before eviction resumes.
+const STEP_INTERVAL: Duration = Duration::from_micros(500);
+/// How long eviction waits after freeing enough keys, so that clients can read the eviction
+/// notifications and release that memory too.
 const NOTIFICATION_GRACE: Duration = Duration::from_millis(100);
-/// The number of keys evicted in 50 µs, the time unit of `maxmemory-eviction-tenacity`.
+/// The number of keys that one unit of `maxmemory-eviction-tenacity` allows per step. Redis allows
+/// 50 µs per unit, and evicting this many keys takes about that long.
 const KEYS_PER_TENACITY_UNIT: f64 = 25.0;
-/// The minimum key limit of an eviction step.
+/// The number of keys that an eviction step may evict even at the lowest tenacity.
 const KEYS_MIN: usize = 16;
 
 /// The result of an eviction step.
@@ -41,7 +44,7 @@ pub(crate) struct Evictor {
     at: Option<Instant>,
     /// The time since which eviction has failed to bring usage within the limit.
     over_since: Option<Instant>,
-    /// The total duration of earlier periods over the limit.
+    /// The total duration of the completed periods in which memory usage was over `maxmemory`.
     over_for: Duration,
 }
 
@@ -68,7 +71,7 @@ impl Evictor {
             self.over_for += self.over(now);
             self.over_since = None;
         } else if self.at.is_none() && may_evict {
-            self.at = Some(now + PAUSE);
+            self.at = Some(now + STEP_INTERVAL);
         }
         core::mem::replace(&mut self.is_over, over) != over
     }
@@ -102,12 +105,12 @@ impl Evictor {
         EvictResult::InProgress
     }
 
-    /// Schedules the next step according to the result of this one. After a successful step, call
-    /// this only once usage has been checked again.
+    /// Schedules the next eviction step according to the result of this one. If `result` is `Done`,
+    /// the caller must first compare the memory usage with `maxmemory` again.
     pub(crate) fn finish_step(&mut self, result: EvictResult, now: Instant) {
         self.at = match result {
             EvictResult::Done => self.at.map(|_| now + NOTIFICATION_GRACE),
-            EvictResult::InProgress => Some(now + PAUSE),
+            EvictResult::InProgress => Some(now + STEP_INTERVAL),
             EvictResult::Failed => None,
         };
         if result != EvictResult::Done {
@@ -115,13 +118,13 @@ impl Evictor {
         }
     }
 
-    /// Returns the duration of the current period over the limit.
+    /// Returns for how long memory usage has been over `maxmemory`, or zero if it is not.
     pub(crate) fn over(&self, now: Instant) -> Duration {
         self.over_since
             .map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// Returns the total time spent over the limit.
+    /// Returns the total time for which memory usage has been over `maxmemory`.
     pub(crate) fn total_time_over_limit(&self, now: Instant) -> Duration {
         self.over_for + self.over(now)
     }

@@ -9,19 +9,25 @@ use core::time::Duration;
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_slots::{Instant, Now};
 
-/// The keys checked per slow cycle at the lowest effort. Each effort level adds 25%.
+/// The number of keys that the expiry cycle of a cron tick checks at `active-expire-effort 1`. Each
+/// further effort level adds 25%.
 const KEYS_PER_SLOW_CYCLE: usize = 400;
-/// The interval between fast cycles while many keys have expired.
+/// The interval between fast expiry cycles, which run while many of the checked keys have expired.
 const FAST_CYCLE_INTERVAL: Duration = Duration::from_millis(1);
-/// The keys checked per fast cycle at the lowest effort, which takes 25% of that interval.
+/// The number of keys that a fast expiry cycle checks at `active-expire-effort 1`. This takes about
+/// 25% of [`FAST_CYCLE_INTERVAL`].
 const KEYS_PER_FAST_CYCLE: usize = 2500;
-/// The keys that each effort level adds to a fast cycle, about 2% of a CPU core.
+/// The number of keys that each level of `active-expire-effort` adds to a fast expiry cycle. They
+/// cost about 2% of a CPU core.
 const KEYS_PER_EFFORT_LEVEL: usize = 200;
-/// The cost of removing a field from a large hash, in key checks.
+/// Removing an expired field from a large hash costs about as much as checking this many keys for
+/// expiry.
 const KEYS_PER_FIELD: usize = 3;
-/// The interval between fast cycles while many fields have expired. Removes a million in 1.5 s.
+/// The interval between fast expiry cycles while many hash fields have expired. At this rate, a
+/// million fields are removed in 1.5 s.
 const FIELD_CYCLE_INTERVAL: Duration = Duration::from_micros(600);
-/// The tolerated percentage of expired keys at the lowest effort. Each effort level subtracts one.
+/// Fast expiry cycles run while more than this percentage of the checked keys has expired. Each
+/// level of `active-expire-effort` above 1 subtracts one.
 const STALE_PERCENT: usize = 10;
 
 /// The kind of an active expiry cycle.
@@ -46,7 +52,7 @@ pub(crate) struct Expiry {
     stale: f64,
     capped: u64,
     spent: Duration,
-    /// Whether anything has expired since the last call to [`Self::took`].
+    /// Whether any key or field has expired since the last call to [`Self::took`].
     busy: bool,
 }
 
@@ -79,7 +85,8 @@ impl Expiry {
         self.fast_cycle_at = None;
     }
 
-    /// Deletes some expired keys. Returns the work to pass to [`Self::expire_fields`].
+    /// Runs one expiry cycle over the keys. Returns the budget for expiring hash fields, to pass to
+    /// [`Self::expire_fields`].
     pub(crate) fn expire_keys(
         &mut self,
         cycle: ExpireCycle,
@@ -109,8 +116,9 @@ impl Expiry {
         }
     }
 
-    /// Deletes some expired hash fields of one database and returns its number, or `None` if no
-    /// work is left. The caller must propagate `effects` in that database before the next call.
+    /// Deletes some expired hash fields of one database and returns the database's index, or `None`
+    /// if the budget is used up or no database is left. The caller must propagate `effects` in that
+    /// database before the next call.
     pub(crate) fn expire_fields(
         &mut self,
         work: &mut FieldWork,
@@ -131,7 +139,8 @@ impl Expiry {
         Some(report.db)
     }
 
-    /// Updates the moving average of expired keys, giving the last cron period a weight of 5%.
+    /// Updates the moving average of the fraction of checked keys that had expired. The cron period
+    /// that just ended has a weight of 5%.
     pub(crate) fn end_period(&mut self) {
         let current = if self.checked == 0 {
             0.0
@@ -143,7 +152,8 @@ impl Expiry {
         (self.checked, self.expired) = (0, 0);
     }
 
-    /// Returns whether the timer call expired anything, and if so counts `time` as expiry time.
+    /// Records that the last `handle_timeout` call took `time`. If that call expired anything,
+    /// counts the time as spent on active expiry and returns `true`.
     pub(crate) fn took(&mut self, time: Duration) -> bool {
         let busy = core::mem::take(&mut self.busy);
         if busy {
@@ -162,7 +172,8 @@ impl Expiry {
         self.capped
     }
 
-    /// Returns the total duration of the timer calls that expired keys.
+    /// Returns the time spent on active expiry, measured as the total duration of the
+    /// `handle_timeout` calls that expired anything.
     pub(crate) const fn spent(&self) -> Duration {
         self.spent
     }

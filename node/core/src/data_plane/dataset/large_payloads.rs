@@ -17,7 +17,7 @@ use crate::data_plane::execution::call::is_word;
 pub(crate) const LARGE: usize = 1024 * 1024;
 /// The minimum interval between the starts of two steps. Other clients run in between.
 const STEP_INTERVAL: Duration = Duration::from_micros(100);
-/// How long a finished result is kept for its client.
+/// How long an encoded or decoded payload is kept for its `DUMP` or `RESTORE` command to use.
 const RESULT_TTL: Duration = Duration::from_secs(1);
 
 /// A payload that is being encoded or decoded for a client.
@@ -93,7 +93,8 @@ impl Work {
 enum Stage {
     /// The next step is due at this time.
     Working(Instant),
-    /// The result is kept until this time, in case its command is postponed again or rejected.
+    /// The payload is fully processed. The result is dropped at this time if its command has not
+    /// used it, for example because the command was postponed again or rejected.
     Ready(Instant),
 }
 
@@ -102,8 +103,9 @@ enum Stage {
 pub(crate) struct LargePayloads(Option<Box<Job>>);
 
 impl LargePayloads {
-    /// Returns whether a command must wait for its own payload or another client's. If its payload
-    /// is ready, passes the result to the keyspace.
+    /// Returns whether a `RESTORE` or `DUMP` must wait, because its own large payload or another
+    /// client's is still being processed. Starts processing if needed. Once the client's result is
+    /// ready, hands it to the keyspace for the command to use.
     pub(crate) fn holds_back(
         &mut self,
         client: ClientId,
@@ -134,13 +136,15 @@ impl LargePayloads {
         self.0.is_some()
     }
 
-    /// Returns the time of the next step, or at which an unclaimed result is dropped.
+    /// Returns the time of the next processing step, or the time at which an unused result is
+    /// dropped.
     pub(crate) fn due(&self) -> Option<Instant> {
         let (Stage::Working(due) | Stage::Ready(due)) = self.0.as_ref()?.stage;
         Some(due)
     }
 
-    /// Performs a step if one is due. Returns whether postponed commands should be retried.
+    /// Processes the next part of the payload if a step is due. Returns `true` if the waiting
+    /// commands should be retried, because the payload is finished or was dropped.
     pub(crate) fn advance(&mut self, keyspace: &mut Keyspace, now: Instant) -> bool {
         let Some(job) = self.0.as_mut() else {
             return false;
@@ -169,13 +173,15 @@ impl LargePayloads {
         let Some(job) = job else {
             return false;
         };
-        // Drop the work through the keyspace, which frees large values lazily.
+        // Hand the partial result to the keyspace and withdraw it again, so that the keyspace frees
+        // a large value lazily.
         job.work.offer(keyspace);
         Self::end_offers(keyspace);
         true
     }
 
-    /// Drops any prepared result that a rejected command has left in the keyspace.
+    /// Drops any encoded or decoded payload that was handed to the keyspace but not used, because
+    /// its `RESTORE` or `DUMP` was rejected.
     pub(crate) fn end_offers(keyspace: &mut Keyspace) {
         keyspace.offer_unpacked(None);
         keyspace.offer_packed(None);

@@ -1,8 +1,9 @@
 //! Memory accounting.
 //!
-//! Querying the allocator takes longer than a command, so the driver samples it a few times per
-//! second. Between samples, the usage that components report estimates the change. A simulation has
-//! no allocator samples and uses the reported usage alone.
+//! Querying the allocator takes longer than a command, so the driver samples it only a few times
+//! per second. Between samples, the current usage is estimated by adding the change in the usage
+//! that the components (keyspace, clients and so on) report. A simulation has no allocator samples
+//! and uses the reported usage alone.
 
 use shoal_keyspace::Keyspace;
 use shoal_replication::Primary;
@@ -23,10 +24,11 @@ pub(crate) struct MemoryUsage {
     pub(crate) snapshot: u64,
     /// The replication stream, including the backlog.
     pub(crate) stream: u64,
-    /// The part of `stream` beyond the backlog size: chunk overhead and data that replicas have not
-    /// read yet.
+    /// The part of `stream` that exceeds `repl-backlog-size`: allocation overhead, and data that
+    /// replicas have not read yet.
     pub(crate) surplus: u64,
-    /// Equal to `surplus` if there are replicas, to which `INFO` attributes it, and otherwise zero.
+    /// The memory that `INFO` attributes to replica connections: `surplus` if there are replicas,
+    /// and otherwise zero.
     pub(crate) replicas: u64,
     /// Client buffers and other per-client state.
     pub(crate) clients: u64,
@@ -59,8 +61,8 @@ impl MemoryUsage {
 /// The last allocator sample, from which the current memory usage is estimated.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryTracker {
-    facts: MemoryFacts,
-    /// The total usage that components reported at the time of the sample.
+    stats: MemoryFacts,
+    /// The total usage that the components reported when the allocator was last sampled.
     usage: u64,
     /// The allocated bytes at the first sample, before any data was loaded.
     startup: Option<u64>,
@@ -69,20 +71,20 @@ pub(crate) struct MemoryTracker {
 
 impl MemoryTracker {
     /// Records an allocator sample.
-    pub(crate) fn set_facts(&mut self, facts: MemoryFacts, usage: &MemoryUsage) {
-        self.facts = facts;
+    pub(crate) fn set_allocator_stats(&mut self, stats: MemoryFacts, usage: &MemoryUsage) {
+        self.stats = stats;
         self.usage = usage.sum();
-        self.startup.get_or_insert(facts.allocated);
+        self.startup.get_or_insert(stats.allocated);
         self.note_peak(usage);
     }
 
     pub(crate) const fn facts(&self) -> MemoryFacts {
-        self.facts
+        self.stats
     }
 
     /// Returns `used_memory`, in bytes.
     pub(crate) fn used(&self, usage: &MemoryUsage) -> u64 {
-        (self.facts.allocated + usage.sum())
+        (self.stats.allocated + usage.sum())
             .saturating_sub(self.usage)
             .max(usage.sum())
     }
@@ -155,7 +157,8 @@ context! {
 }
 
 impl MemoryLimit<'_> {
-    /// Updates the evictor. Returns whether the used memory has crossed the limit.
+    /// Compares the used memory with `maxmemory`, and schedules eviction if needed. Returns whether
+    /// usage has crossed the limit in either direction since the last check.
     #[inline]
     pub(super) fn check(&mut self) -> bool {
         let limit = self.settings.maxmemory;

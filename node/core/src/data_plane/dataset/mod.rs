@@ -68,13 +68,13 @@ impl DataPlane {
     }
 
     /// Records a sample of the allocator's statistics. Call this a few times per second.
-    pub fn set_memory_facts(&mut self, mut facts: MemoryFacts) {
+    pub fn set_memory_facts(&mut self, mut stats: MemoryFacts) {
         // Memory reserved for arguments that have not arrived yet must not cause eviction.
-        facts.allocated = facts
+        stats.allocated = stats
             .allocated
             .saturating_sub(self.clients.memory.reserved());
         let usage = MemoryUsers::of(self).usage();
-        self.memory.set_facts(facts, &usage);
+        self.memory.set_allocator_stats(stats, &usage);
         self.clients
             .eviction_output
             .keep(0, self.clients.spare_memory());
@@ -90,8 +90,9 @@ impl DataPlane {
         }
     }
 
-    /// Evicts keys before a command. Returns `true` if memory is still exhausted and the command
-    /// has `DENYOOM` or would be queued. For `EXEC`, `flags` are those of the whole transaction.
+    /// Evicts keys before a command runs, if memory usage is over `maxmemory`. Returns `true` if
+    /// the command must fail with `OOM`: no key can be evicted, and the command has the `DENYOOM`
+    /// flag or would be queued in `MULTI`. For `EXEC`, `flags` are those of the whole transaction.
     pub(crate) fn is_out_of_memory(
         &mut self,
         client: ClientId,
@@ -102,7 +103,7 @@ impl DataPlane {
             return false;
         }
         let result = self.evict_keys();
-        // Send the invalidations for evicted keys before the reply begins.
+        // Send the tracking invalidations for evicted keys before this command's reply begins.
         self.clients.eviction_output.set_share(Some((1, 1)));
         self.clients.send_pending(client, &mut self.outbox);
         self.clients.eviction_output.set_share(None);
@@ -123,7 +124,8 @@ impl DataPlane {
         if !self.evictor.is_over() || !MemoryLimit::of(self).may_evict() {
             return EvictResult::Done;
         }
-        // Fix the target first, so that the output caused by eviction cannot cause more eviction.
+        // Compute the amount to free once, before evicting. The notifications that eviction
+        // produces use memory too, and must not cause further eviction.
         let excess = self.memory.limited(&MemoryUsers::of(self).usage());
         let excess = excess.saturating_sub(self.settings.maxmemory);
         let (now, tenacity) = (self.outbox.now, self.settings.eviction_tenacity);
@@ -147,7 +149,8 @@ impl DataPlane {
         result
     }
 
-    /// Reports how long the last [`Self::handle_timeout`] took, for expiry and snapshot timing.
+    /// Reports how long the last [`Self::handle_timeout`] call took. The data plane uses this to
+    /// account for the time spent on active expiry and on snapshots.
     pub fn timeout_took(&mut self, time: Duration) {
         self.snapshots.call_took(time);
         if self.expiry.took(time) {

@@ -1,7 +1,8 @@
 //! Expiry of keys that clients of a writable replica have given a TTL.
 //!
 //! A replica relies on its primary to delete expired keys, but the primary does not know these
-//! keys. The set is empty with `replica-read-only yes`, and is cleared when the role changes.
+//! keys. The replica therefore records them and expires them itself. No keys are recorded with
+//! `replica-read-only yes`, and the record is cleared when the node's role changes.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -56,11 +57,11 @@ impl ReplicaTtlKeys {
         effects: &mut Effects,
     ) {
         for _ in 0..KEYS_PER_TICK {
-            let Some(own) = self.next() else {
+            let Some(entry) = self.next() else {
                 break;
             };
-            if keyspace.expire_key(own.0, &own.1, now, effects) != Some(false) {
-                self.keys.remove(&own);
+            if keyspace.expire_key(entry.0, &entry.1, now, effects) != Some(false) {
+                self.keys.remove(&entry);
             }
         }
     }
@@ -83,11 +84,11 @@ mod tests {
 
     #[test]
     fn cursor_visits_all_keys_then_restarts() {
-        let mut own = ReplicaTtlKeys::default();
+        let mut tracked = ReplicaTtlKeys::default();
         for key in [b"a", b"b"] {
-            own.keys.insert((0, key.to_vec()));
+            tracked.keys.insert((0, key.to_vec()));
         }
-        let mut next = || own.next().map(|(_, key)| key);
+        let mut next = || tracked.next().map(|(_, key)| key);
         assert_eq!(next(), Some(b"a".to_vec()));
         assert_eq!(next(), Some(b"b".to_vec()));
         assert_eq!(next(), None);

@@ -35,7 +35,8 @@ impl<'a> Call<'a> {
         self.arg(index).is_some_and(|arg| is_word(arg, word))
     }
 
-    /// Returns the value of the keyword that argument `index` matches, ignoring case.
+    /// Looks up argument `index` among the keywords in `choices`, ignoring case, and returns the
+    /// value paired with it.
     pub(crate) fn arg_choice<T: Copy>(&self, index: usize, choices: &[(&str, T)]) -> Option<T> {
         let found = choices.iter().find(|(word, _)| self.arg_is(index, word));
         found.map(|(_, value)| *value)
@@ -71,7 +72,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// The action that the input loop takes after a command.
+/// How to continue with a client's input after one of its commands.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Flow {
     /// Continue with the next request.

@@ -1,7 +1,8 @@
-//! The slow path: every check that a command must pass before it runs.
+//! The slow path: every check that a command must pass before it runs. Commands skip these checks
+//! (the fast path) only if neither the client nor the node is in a special state.
 //!
-//! The checks are in the order of Redis. The order is observable, because a request can fail
-//! several of them.
+//! The checks run in the same order as in Redis. Clients can observe the order, because a request
+//! that would fail several checks gets the error of the first.
 
 use shoal_keyspace::command::{
     Attributes, CommandError, CommandFlags, CommandSpec, Handler, attributes, find_by_full_name,
@@ -26,7 +27,8 @@ use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::refuse_replica;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
-/// Commands that a replica's connection may not send, because it is exempt from pauses.
+/// The flags of commands that a replica may not send on its replication connection. That connection
+/// is exempt from pauses, so it must not access keys.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
 impl DataPlane {
@@ -57,7 +59,8 @@ impl DataPlane {
             return Flow::Stop;
         };
         if flow == Flow::Hold {
-            // Restore the one-shot flags for the retry.
+            // The command was postponed. Restore `ASKING` and `CLIENT REPLY SKIP`, so that they
+            // apply when it is retried.
             session.flags = before;
             self.clients.block(client, Blocked::Paused);
             self.pause.hold(client);
@@ -144,7 +147,9 @@ impl DataPlane {
         };
         if let Some(text) = Refusals::of(self).redirection(caller, flags) {
             if self.handover.is_offered() {
-                // The failover target may not be the primary yet, and would redirect back here.
+                // `FAILOVER` is in progress. Postpone the command instead of redirecting it,
+                // because the target may not be the primary yet and would redirect the client back
+                // here.
                 return Flow::Hold;
             }
             return Admission::of(self).redirect(client, spec, &text);
@@ -235,11 +240,13 @@ impl DataPlane {
         flow
     }
 
-    /// Completes a slow-path command whose reply begins at `start`: updates statistics, applies
-    /// `CLIENT REPLY` and enforces output limits. Returns whether the client was closed.
+    /// Completes a command that ran through the full checks, whose reply begins at offset `start`.
+    /// Updates statistics, applies `CLIENT REPLY` and enforces output limits. Returns whether the
+    /// client was closed.
     pub(crate) fn finish_command(&mut self, client: ClientId, start: usize) -> bool {
         self.stats.commands += 1;
-        // Account for `DEBUG SLEEP`, which the driver performs only after this call.
+        // After `DEBUG SLEEP`, advance the current time as if the sleep had happened. The driver
+        // really sleeps only after the data plane returns.
         self.outbox.pass_time(self.timing.take_sleep());
         self.clients.count_error_at(client, start);
         let Some(session) = self.clients.get_mut(client) else {
@@ -255,14 +262,15 @@ impl DataPlane {
             refuse_replica(&mut self.clients, client, start, &mut self.outbox);
             return true;
         }
-        session.forget_caching();
+        session.clear_caching_flag();
         self.clients.send_pending(client, &mut self.outbox);
         self.clients.enforce_output_limit(client, &mut self.outbox)
             || self.clients.flags_of(client).contains(Flags::CUT_OFF)
     }
 }
 
-/// Returns the command of a request that has the wrong number of arguments.
+/// Returns the command table entry of a request that failed with the wrong number of arguments, or
+/// `None` for any other error.
 fn command_with_wrong_arity(error: &CommandError) -> Option<&'static CommandSpec> {
     match error {
         CommandError::WrongArity { name } => find_by_full_name(name.as_bytes()),

@@ -1,4 +1,5 @@
-//! Conditions under which a command is postponed.
+//! Conditions under which a command is postponed and retried later, such as a migration of its
+//! keys.
 
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
@@ -24,8 +25,11 @@ context! {
 }
 
 impl Holds<'_> {
-    /// Returns whether a command must wait until the migrating state of its slot is on disk. The
-    /// command could delete a key, or redirect the client to the target.
+    /// Returns whether a command on a migrating slot must wait until the slot's migrating state is
+    /// synced to nodes.conf, and requests that sync.
+    ///
+    /// The command could delete a key here, or redirect the client to create one on the target. If
+    /// a power failure then lost the migrating state, this node would report that key as missing.
     #[inline(always)]
     pub(super) fn awaits_slot_state(
         &mut self,
@@ -47,7 +51,8 @@ impl Holds<'_> {
         waits
     }
 
-    /// Returns whether a command must wait until the migration of its keys has succeeded or failed.
+    /// Returns whether a command must wait because one of its keys is being migrated to another
+    /// server. It is retried when that migration has succeeded or failed.
     #[inline(always)]
     pub(super) fn awaits_migration(
         &self,
@@ -63,13 +68,14 @@ impl Holds<'_> {
             Some(transaction) => transaction
                 .commands()
                 .any(|kept| moves(kept.spec, kept.args())),
-            // The command will only be queued, so it need not wait.
+            // Inside `MULTI` the command is only queued, so it need not wait.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => false,
             None => moves(spec, args),
         }
     }
 
-    /// Returns whether `RESTORE` or `DUMP` must wait for its own or another client's large payload.
+    /// Returns whether a `RESTORE` or `DUMP` must wait while a large payload, its own or another
+    /// client's, is decoded or encoded in steps.
     #[inline(always)]
     pub(super) fn awaits_payload(
         &mut self,
@@ -87,7 +93,8 @@ impl Holds<'_> {
         let was_busy = payloads.due().is_some();
         let waits = payloads.holds_back(client, db, spec, args, self.keyspace, now);
         if was_busy && payloads.due().is_none() {
-            // Let the next waiting client start its payload.
+            // Only one large payload is processed at a time, and this one is done. Retry the
+            // waiting clients so that the next can start.
             self.outbox.then(Followup::ReleaseHeld);
         }
         waits

@@ -41,11 +41,13 @@ impl Step {
     }
 }
 
-/// The output growth in bytes between checks of the limits within a batch. Checking every small
-/// reply would be slow, but a few large replies could exhaust memory.
+/// Within a pipeline, output limits are checked each time the client's output has grown by this
+/// many bytes. Checking after every small reply would be slow, but a few unchecked large replies
+/// could exhaust memory.
 const OUTPUT_CHECK_INTERVAL: usize = 64 * 1024;
 
-/// The output size in bytes at which a new buffer is started, to avoid repeated reallocation.
+/// The size in bytes at which a client's output buffer is set aside for sending and a new one is
+/// started. This avoids repeatedly reallocating a growing buffer.
 const OUTPUT_FREEZE_LEN: usize = 512 * 1024;
 
 impl DataPlane {
@@ -60,7 +62,8 @@ impl DataPlane {
             session.last_active = now.instant;
             session.traffic.input += bytes.len() as u64;
             if session.is_replica() {
-                // Any input counts as activity: a replica sends empty lines while it loads.
+                // Any input from a replica resets its timeout. A replica sends empty lines as
+                // keepalives while it loads a snapshot.
                 self.primary.touch(now, key_of(client));
             }
             if session.blocked.is_some()
@@ -77,7 +80,8 @@ impl DataPlane {
                 let done = self.run(client, bytes, &mut parser);
                 let rest = bytes.get(done..).unwrap_or_default();
                 let session = self.clients.get_mut(client);
-                // After a protocol error the parser is in the middle of a request, so drop it.
+                // Keep the parser only if the client stays open. After a protocol error it is stuck
+                // in the middle of a request, and must not be reused.
                 if let Some(session) = session.filter(|session| !session.is_closing()) {
                     if rest.is_empty() {
                         self.parser = parser;
@@ -96,8 +100,9 @@ impl DataPlane {
         inputs.note(now.instant, kept.max(bytes.len()));
         self.clients.submit_output(client);
         self.clients.count_memory_of(client);
-        // Evict now, so that later clients in the batch see the result. Commands deferred by inline
-        // execution run first, as they would without I/O threads.
+        // Enforce `maxmemory-clients` now, before the next client's input is processed. Skip this
+        // if an I/O thread has deferred commands to the data thread, because those must run first,
+        // as they would without I/O threads.
         if self.inline != Inline::Stopped {
             self.clients.evict(&mut self.outbox);
         }
@@ -113,7 +118,7 @@ impl DataPlane {
             self.clients.resume_later(client);
             return;
         }
-        // A stored command or transaction precedes the pending input.
+        // A postponed blocking command or a suspended `EXEC` must run before the buffered input.
         if let Some(waiter) = session.waiter.take() {
             self.retry(client, waiter);
         } else if session.flags.contains(Flags::EXECUTING) {
@@ -144,7 +149,8 @@ impl DataPlane {
         }
     }
 
-    /// Like [`Self::run`], for large arguments that the keyspace can store without a copy.
+    /// Like [`Self::run`], for a query buffer that holds large arguments. Shares the buffer with
+    /// the keyspace, so that those arguments can be stored without a copy.
     fn run_large(
         &mut self,
         client: ClientId,
@@ -171,7 +177,8 @@ impl DataPlane {
         };
         self.keyspace.lend_input(None);
         if done < rest.len() && input.is_unique() {
-            // No value references the buffer, so reuse it for the remaining input.
+            // The keyspace stored no argument by reference to this buffer, so it can be reused for
+            // the remaining input.
             pending.buffer = Vec::from(input);
             return done;
         }
@@ -198,8 +205,9 @@ impl DataPlane {
         done + step.taken()
     }
 
-    /// Executes the batch of requests that can be parsed ahead at the start of `input`, and then
-    /// the request that ended the batch.
+    /// Parses a batch of pipelined requests from the start of `input`, prefetches their keys and
+    /// executes them. If the batch ended at a request that cannot be parsed ahead, then handles
+    /// that request too.
     fn run_batch(
         &mut self,
         client: ClientId,
@@ -215,7 +223,8 @@ impl DataPlane {
         let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.output.len()));
         batch.find(parser, input, db, &self.names, &self.keyspace);
         if self.hot_keys.wants(executed + batch.len() as u64) {
-            // End the batch before the request that `HOTKEYS` samples.
+            // `HOTKEYS` will sample one of these requests. End the batch before it, so that it is
+            // executed and measured on its own.
             batch.shorten(self.hot_keys.distance(executed));
         }
         let check_interval = OUTPUT_CHECK_INTERVAL.min(self.timing.large_reply().saturating_sub(1));
@@ -249,7 +258,8 @@ impl DataPlane {
             }
             start = output;
             if limits_changed {
-                // The rest of the batch was parsed under the old limits, so parse it again.
+                // This command changed the request size limits, as `AUTH` does. The rest of the
+                // batch was parsed under the old limits, so parse it again.
                 return Step::Continue(done);
             }
         }
@@ -263,7 +273,8 @@ impl DataPlane {
         self.run_next(client, rest, &[], parser).after(done)
     }
 
-    /// Parses and executes the first request in `input`, substituting its `detached` arguments.
+    /// Parses and executes the first request in `input`. `detached` holds its large arguments that
+    /// were received into separate allocations, with their argument indices.
     fn run_next(
         &mut self,
         client: ClientId,
@@ -283,7 +294,7 @@ impl DataPlane {
                     (request.args, request.raw) = (Args::from_slices(&args), None);
                 }
                 let resolved = Resolved::of(request.args, &self.names, &self.keyspace);
-                match self.execute_observed(client, request, resolved) {
+                match self.execute_and_record(client, request, resolved) {
                     Flow::Next => Step::Continue(consumed),
                     Flow::Stop => return Step::End(consumed),
                     Flow::Hold => return Step::End(0),
@@ -304,7 +315,7 @@ impl DataPlane {
     }
 
     /// Executes a request, and records its cost for `COMMANDLOG` and `HOTKEYS` if needed.
-    fn execute_observed(
+    fn execute_and_record(
         &mut self,
         client: ClientId,
         request: Request<'_>,

@@ -1,9 +1,10 @@
 //! Command execution, from the bytes of a client to the handler.
 //!
-//! `input.rs` parses requests and passes each to [`DataPlane::execute_request`]. A keyspace command
-//! takes the fast path in this file if neither the session nor the node is in a special state. All
-//! other commands pass the checks in `checks.rs`, which use `routing.rs`, `refusals.rs` and
-//! `holds.rs`. Both paths end in `run.rs`, which calls the handler and propagates its effects.
+//! `input.rs` parses requests and passes each to [`DataPlane::execute_request`]. A command on keys
+//! takes the *fast path* in this file, which skips most checks, if neither the client nor the node
+//! is in a special state. All other commands take the *slow path* through the checks in
+//! `checks.rs`, which use `routing.rs`, `refusals.rs` and `holds.rs`. Both paths end in `run.rs`,
+//! which calls the handler and propagates its effects.
 
 pub(crate) mod call;
 mod checks;
@@ -45,7 +46,8 @@ pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlag
 #[derive(Clone, Copy)]
 pub(crate) struct Request<'a> {
     pub(crate) args: Args<'a>,
-    /// The RESP encoding, if it can be propagated unchanged. `None` for an inline request.
+    /// The request's RESP encoding, if it can be propagated unchanged. `None` for a request in the
+    /// inline (plain text) protocol.
     pub(crate) raw: Option<&'a [u8]>,
 }
 
@@ -60,7 +62,8 @@ impl Request<'_> {
     }
 }
 
-/// A keyspace command that was resolved ahead of execution, as a candidate for the fast path.
+/// The command table entry and hashed key of a request, looked up ahead of execution. Only such
+/// requests can take the fast path, which skips most checks.
 #[derive(Clone, Copy)]
 pub(crate) struct Resolved {
     spec: &'static CommandSpec,
@@ -70,12 +73,16 @@ pub(crate) struct Resolved {
 }
 
 impl Resolved {
-    /// Resolves a request if it is a keyspace command that never blocks. The result depends only on
-    /// the request, so a whole pipeline can be resolved before it runs (`prefetch.rs`).
+    /// Looks up the command of a request and hashes its key. Returns `None` unless it is a command
+    /// on keys that never blocks.
+    ///
+    /// The result depends only on the request, so a whole pipeline can be resolved before it runs
+    /// (`prefetch.rs`).
     #[inline(always)]
     pub(crate) fn of(args: Args<'_>, names: &Names, keyspace: &Keyspace) -> Option<Self> {
         if !names.are_default() {
-            // With `rename-command`, the slow path resolves the name.
+            // With `rename-command`, the name may denote a different command, so leave the lookup
+            // to the full checks in `checks.rs`.
             return None;
         }
         let spec = lookup(args.first()?)?;
@@ -85,7 +92,8 @@ impl Resolved {
         if spec.flags.contains(CommandFlags::BLOCKING)
             || attributes(spec).contains(Attributes::RETURNS_PAYLOAD)
         {
-            // These commands may have to wait, which only the slow path supports.
+            // Blocking commands and `DUMP` may have to wait, which only the full checks in
+            // `checks.rs` support.
             return None;
         }
         let key = only_key(spec).and_then(|index| args.get(index));
@@ -96,8 +104,8 @@ impl Resolved {
         })
     }
 
-    /// Returns the slot of the keys if this node serves it without further checks. `replica_reads`
-    /// is set if the client accepts reads from a replica.
+    /// Returns the slot of the command's keys if this node can serve it without a redirection or a
+    /// migration check. `replica_reads` is set for a read by a client that has sent `READONLY`.
     #[inline]
     fn plain_slot(self, view: &ClusterView, args: Args<'_>, replica_reads: bool) -> Option<Slot> {
         let Some(key) = self.key else {
@@ -116,7 +124,12 @@ impl Resolved {
 
     /// Returns the prefetch hint for the command's key, if it has exactly one.
     #[inline(always)]
-    pub(crate) fn ahead(&self, db: usize, args: Args<'_>, keyspace: &Keyspace) -> Option<KeyAhead> {
+    pub(crate) fn prefetch_hint(
+        &self,
+        db: usize,
+        args: Args<'_>,
+        keyspace: &Keyspace,
+    ) -> Option<KeyAhead> {
         Some(keyspace.foresee(db, self.key?, self.spec, args))
     }
 }
@@ -124,7 +137,7 @@ impl Resolved {
 /// Precomputed properties of a command's keys.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct KnownKeys {
-    /// The slot of all keys.
+    /// The slot to which all of the command's keys belong.
     slot: Option<Slot>,
     /// The hash of the key, if there is exactly one.
     hash: Option<u64>,
@@ -139,8 +152,9 @@ impl DataPlane {
         resolved: Option<Resolved>,
     ) -> Flow {
         self.reconcile_clients();
-        // Large requests take the slow path, which may process them in steps.
-        let is_plain = |resolved: &Resolved| {
+        // A large request always gets the full checks, because a large `RESTORE` is processed in
+        // steps there. An I/O thread runs only commands that have keys.
+        let may_use_fast_path = |resolved: &Resolved| {
             let may_run = match self.inline {
                 Inline::Off => true,
                 Inline::Running => !resolved.spec.key_specs.is_empty(),
@@ -149,12 +163,13 @@ impl DataPlane {
             may_run && request.len() < LARGE
         };
         let done = resolved
-            .filter(is_plain)
+            .filter(may_use_fast_path)
             .and_then(|resolved| self.execute_fast(client, request, resolved));
         done.unwrap_or_else(|| match self.inline {
             Inline::Off => self.execute_slow(client, request),
             Inline::Running | Inline::Stopped => {
-                // An I/O thread leaves the command to `catch_up` on the data thread.
+                // This command needs the full checks, which an I/O thread does not run. Leave it
+                // for the data thread, which executes it in `catch_up`.
                 self.inline = Inline::Stopped;
                 self.clients.resume_later(client);
                 Flow::Hold
@@ -162,7 +177,8 @@ impl DataPlane {
         })
     }
 
-    /// Executes a request on the fast path. Returns `None` if the request needs the slow path.
+    /// Executes a request on the fast path, which skips most checks. Returns `None` without
+    /// executing it if the state of the client, the node or the slot requires the full checks.
     #[inline]
     fn execute_fast(
         &mut self,
@@ -178,8 +194,9 @@ impl DataPlane {
         let reads = spec.flags.contains(CommandFlags::READONLY);
         if caller.intersects(Flags::SPECIAL) {
             let db = session.db;
-            // A tracking client's write may need an invalidation after the reply, and
-            // `CLIENT CACHING` must be cleared after one command.
+            // With `CLIENT TRACKING`, only reads in the default mode can skip the full checks. A
+            // write may need an invalidation after its reply, and `CLIENT CACHING` must be cleared
+            // after one command.
             let tracks = caller.contains(Flags::TRACKING)
                 && !(reads && caller.contains(Flags::TRACKS_READS));
             if caller.intersects(Flags::SLOW_PATH)
@@ -191,12 +208,12 @@ impl DataPlane {
                 return None;
             }
         }
-        let unusual = if reads {
+        let slow_conditions = if reads {
             SlowPath::READS
         } else {
             SlowPath::all()
         };
-        if self.slow_path.intersects(unusual) || !spec.takes(args.len()) {
+        if self.slow_path.intersects(slow_conditions) || !spec.takes(args.len()) {
             return None;
         }
         let mut keys = KnownKeys {

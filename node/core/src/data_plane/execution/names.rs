@@ -9,10 +9,11 @@ use shoal_config::Config;
 use shoal_keyspace::command::{CommandError, CommandSpec, lookup, resolve, resolve_with};
 use shoal_resp::Args;
 
-/// Lowercase names whose meaning differs from the command table. `None` marks a removed name.
+/// Maps each lowercase name that `rename-command` affects to the command that it now denotes, or to
+/// `None` if the name was removed.
 type Renamed = BTreeMap<Vec<u8>, Option<&'static CommandSpec>>;
 
-/// The command names in effect.
+/// The command names in effect after applying `rename-command`.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     renamed: Option<Box<Renamed>>,

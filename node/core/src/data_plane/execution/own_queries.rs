@@ -14,7 +14,8 @@ use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::{ClientId, DataPlane, commands};
 
 impl DataPlane {
-    /// Executes a query of the node itself. Returns `None` if the request is an ordinary command.
+    /// Executes a monitoring query, such as `INFO`, from the node's internal metrics client.
+    /// Returns `None` if the request must be executed like any other client's.
     pub(super) fn execute_own_query(&mut self, client: ClientId, args: Args<'_>) -> Option<Flow> {
         let caller = self.clients.flags_of(client);
         let spec = resolve(args).ok()?;
@@ -23,7 +24,8 @@ impl DataPlane {
         {
             return None;
         }
-        // The readiness probe relies on PING to return the error that clients get.
+        // The readiness probe sends `PING`, and must get the same `BUSY`, `LOADING` or other error
+        // that a client would.
         if attributes(spec).contains(Attributes::HEALTH_CHECK) {
             if let Some(Busy::Refuse(text)) = self.scripts.is_busy_for(spec, self.is_loading()) {
                 return Some(self.clients.error(client, text));

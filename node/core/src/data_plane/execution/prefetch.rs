@@ -1,8 +1,8 @@
 //! Pipeline prefetching: parses the requests of one read together, and prefetches their keys before
 //! the first request runs, so that their cache misses overlap.
 //!
-//! The results depend only on the bytes of the requests. Permissions and other checks are evaluated
-//! at execution, because earlier requests may change them.
+//! Only work that depends on nothing but the bytes of a request is done ahead. Permissions and
+//! other checks are evaluated at execution, because earlier requests may change their outcome.
 
 use shoal_keyspace::command::{Group, lookup};
 use shoal_keyspace::{KeyAhead, Keyspace};
@@ -12,7 +12,8 @@ use super::Resolved;
 use super::names::Names;
 use crate::data_plane::{ClientInput, Clients};
 
-/// Requests that were parsed ahead, with their resolved commands. Reused between calls.
+/// Pipelined requests that were parsed before execution, each with its command table entry. The
+/// allocations are reused between calls.
 #[derive(Default)]
 pub(crate) struct Batch {
     requests: RequestBatch,
@@ -21,8 +22,8 @@ pub(crate) struct Batch {
     keys: Vec<KeyAhead>,
 }
 
-/// The longest input in bytes that is prefetched across clients. A longer one contains a large
-/// value, or a pipeline that is prefetched separately.
+/// When the keys of several clients are prefetched together, inputs longer than this many bytes are
+/// skipped. They contain either a large value, or a pipeline that gets its own prefetch.
 const SINGLE_LEN_MAX: usize = 256;
 
 impl Batch {
@@ -70,7 +71,7 @@ impl Batch {
         if self.resolved.len() > 1 {
             let requests = self.requests.iter(input).zip(&self.resolved);
             let keys = requests.filter_map(|(request, found)| {
-                key_ahead(found.as_ref(), db, request.args, keyspace)
+                key_to_prefetch(found.as_ref(), db, request.args, keyspace)
             });
             self.keys.clear();
             self.keys.extend(keys);
@@ -104,7 +105,7 @@ impl Batch {
             let first = self.requests.iter(bytes).next();
             self.keys.extend(first.and_then(|first| {
                 let resolved = Resolved::of(first.args, names, keyspace);
-                key_ahead(resolved.as_ref(), session.db, first.args, keyspace)
+                key_to_prefetch(resolved.as_ref(), session.db, first.args, keyspace)
             }));
         }
         keyspace.prefetch(&self.keys);
@@ -113,16 +114,17 @@ impl Batch {
 
 /// Returns the key to prefetch: the only key of a keyspace command, or the first key of a script.
 #[inline(always)]
-fn key_ahead(
+fn key_to_prefetch(
     resolved: Option<&Resolved>,
     db: usize,
     args: Args<'_>,
     keyspace: &Keyspace,
 ) -> Option<KeyAhead> {
     match resolved {
-        Some(resolved) => resolved.ahead(db, args, keyspace),
+        Some(resolved) => resolved.prefetch_hint(db, args, keyspace),
         None => {
-            // The key follows the script and `numkeys`. Without keys, one prefetch is wasted.
+            // In `EVAL` and `FCALL`, the first key follows the script and `numkeys`. If `numkeys`
+            // is 0, this only wastes one prefetch.
             let key = args.get(3)?;
             let spec = lookup(args.first()?).filter(|spec| spec.group == Group::Scripting)?;
             Some(keyspace.foresee(db, keyspace.know(key), spec, args))

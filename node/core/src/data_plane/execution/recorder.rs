@@ -35,7 +35,8 @@ impl Recorder<'_> {
         }
     }
 
-    /// Logs a command if its reply of `len` bytes is large.
+    /// Adds a command to `COMMANDLOG` if its reply of `len` bytes reaches
+    /// `commandlog-reply-larger-than`.
     #[inline(always)]
     pub(crate) fn note_reply(self, client: ClientId, args: Args<'_>, len: usize) {
         if len >= self.timing.large_reply() {
@@ -53,7 +54,8 @@ impl Recorder<'_> {
         }
     }
 
-    /// Returns the keys that a request is about to use. A command that is only queued uses none.
+    /// Returns the keys that a request is about to access, as a sample for `HOTKEYS`. A command
+    /// that is only being queued in `MULTI` accesses none.
     pub(super) fn sample(self, client: ClientId, args: Args<'_>) -> Sample {
         let mut sample = Sample::default();
         let (Ok(spec), Some(session)) = (self.names.resolve(args), self.clients.get(client)) else {

@@ -1,4 +1,5 @@
-//! Errors caused by the node's state: loading, a failing disk, too few replicas, or its role.
+//! Errors that reject a command because of the node's state: loading, a failing disk, too few
+//! replicas, or being a replica.
 
 use std::borrow::Cow;
 
@@ -112,11 +113,12 @@ impl Refusals<'_> {
                 return Some(NO_REPLICAS.into());
             }
         }
-        let frugal = flags.intersects(ScriptFlags::ALLOW_OOM | ScriptFlags::NO_WRITES);
-        (out_of_memory && !frugal).then_some("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'".into())
+        let runs_when_oom = flags.intersects(ScriptFlags::ALLOW_OOM | ScriptFlags::NO_WRITES);
+        (out_of_memory && !runs_when_oom).then_some("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'".into())
     }
 
-    /// Returns whether this node is a replica outside of a cluster and `caller` accepts `REDIRECT`.
+    /// Returns whether commands of this client may get a `REDIRECT` to the primary: this node is a
+    /// replica outside of a cluster, and the client has sent `CLIENT CAPA redirect`.
     #[inline]
     pub(super) const fn may_redirect(self, caller: Flags) -> bool {
         caller.contains(Flags::CAPA_REDIRECT)
@@ -152,7 +154,8 @@ impl Refusals<'_> {
         not_saved.or_else(|| self.aof.refusal())
     }
 
-    /// Returns [`Self::disk_error`] in the wording for scripts that may write.
+    /// Like [`Self::disk_error`], but returns the error text that Redis uses for scripts that may
+    /// write.
     fn disk_error_for_script(self) -> Option<String> {
         if self.save_failed() {
             return Some(
@@ -169,7 +172,8 @@ impl Refusals<'_> {
         ))
     }
 
-    /// Returns whether `stop-writes-on-bgsave-error` is in effect.
+    /// Returns whether writes must be refused because the last snapshot failed
+    /// (`stop-writes-on-bgsave-error`).
     fn save_failed(self) -> bool {
         let saving = &self.settings.saving;
         saving.stop_writes_on_error && !saving.points.is_empty() && self.snapshots.status().failed

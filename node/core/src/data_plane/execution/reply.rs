@@ -1,7 +1,8 @@
 //! The result of a command handler.
 //!
-//! A handler with a flat reply returns it as a [`Reply`], and so needs no access to the client's
-//! output. A handler with a nested reply writes it through [`Clients::reply`].
+//! A handler with a simple reply, such as an integer or a string, returns it as a [`Reply`] and
+//! needs no access to the client's output. A handler with a nested reply writes it through
+//! [`Clients::reply`].
 
 use shoal_resp::ReplyWriter;
 
@@ -45,7 +46,8 @@ impl Clients {
     /// Writes the result of a handler to the output of `client`.
     #[inline]
     pub(crate) fn respond(&mut self, client: ClientId, outcome: impl Into<Outcome>) -> Flow {
-        // For a handler that returns `Flow`, this match is resolved at compile time.
+        // If the handler has written its own reply and returns a `Flow`, the compiler reduces this
+        // match to its first arm.
         match outcome.into() {
             Ok(Reply::Handled(flow)) => flow,
             outcome => self.write_outcome(client, outcome),
@@ -83,7 +85,8 @@ pub(crate) trait ReplyWriterExt {
     /// Writes an array of bulk strings.
     fn bulks(&mut self, items: &[impl AsRef<[u8]>]);
 
-    /// Writes the key of a map entry. The caller writes the value to the result.
+    /// Writes the key of a map entry. Returns the writer, so that the call that writes the value
+    /// can be chained.
     fn field(&mut self, name: &str) -> &mut Self;
 
     /// Writes map entries with integer values.

@@ -1,4 +1,6 @@
 //! Cluster routing: decides whether a request runs on this node or is redirected.
+//!
+//! A slot is *open* while it is in the migrating or importing state.
 
 use core::cell::LazyCell;
 
@@ -27,7 +29,8 @@ context! {
 }
 
 impl<'a> Router<'a> {
-    /// Returns the slot in which the request runs on this node, or the redirection.
+    /// Decides whether this node serves a request. Returns the slot of its keys, if any, or an
+    /// error reply such as `MOVED`, `ASK` or `CROSSSLOT`.
     #[inline(always)]
     pub(crate) fn route_request(
         self,
@@ -57,7 +60,8 @@ impl<'a> Router<'a> {
         let keys = spec.keys(args).map(|position| position.key);
         self.route_keys(session, keys.clone(), || {
             if session.flags.contains(Flags::MULTI) && self.settings.databases > 1 {
-                // As in Valkey, only EXEC checks which keys of an open slot are present.
+                // Treat all keys as present while the command is only being queued. As in Valkey,
+                // only `EXEC` checks which keys of a migrating or importing slot are on this node.
                 self.route_with(&request, spans_databases(spec), keys, |_| true)
             } else {
                 self.route_in(session.db, spec, &request, keys)
@@ -65,8 +69,8 @@ impl<'a> Router<'a> {
         })
     }
 
-    /// Returns the slot of `keys`, or the redirection. Calls `decide` unless all keys are in one
-    /// stable slot of this node.
+    /// Returns the slot of `keys`, or an error reply such as `MOVED`. `decide` computes the route,
+    /// and is skipped if all keys are in one slot that this node owns and is not migrating.
     fn route_keys<'k, 'v>(
         self,
         session: &Session,
@@ -98,7 +102,7 @@ impl<'a> Router<'a> {
     /// Routes a request. `present` returns whether a key exists on this node.
     ///
     /// With `cluster-allow-cross-slot-keys`, several slots count as one if they have the same owner
-    /// and none of them is open.
+    /// and none of them is migrating or importing.
     fn route_with<'k>(
         self,
         request: &RouteRequest,
@@ -113,9 +117,10 @@ impl<'a> Router<'a> {
         {
             return route(self.view, request, keys.take(1), present);
         }
-        // In an open slot, a key may have been migrated in one database but not in the other.
-        let about_two = spans_databases && self.settings.databases > 1;
-        let slot = keys.map(Slot::of_key).next().filter(|_| about_two);
+        // A command such as `MOVE` accesses two databases. While its slot is migrating or
+        // importing, the key may have been migrated in only one of them, so reply `TRYAGAIN`.
+        let uses_two_databases = spans_databases && self.settings.databases > 1;
+        let slot = keys.map(Slot::of_key).next().filter(|_| uses_two_databases);
         match (&decision, slot) {
             (Route::Local | Route::Ask { .. }, Some(slot))
                 if self
@@ -130,7 +135,8 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// Returns the slot of keys that were routed to this node, if they all have the same one.
+    /// Returns the slot of `keys`, which this node has already accepted. Returns `None` if there
+    /// are no keys, or if `cluster-allow-cross-slot-keys` let them span several slots.
     pub(crate) fn slot_of_all<'k>(
         self,
         keys: impl Iterator<Item = &'k [u8]> + Clone,
@@ -140,7 +146,8 @@ impl<'a> Router<'a> {
         first.filter(|first| !self.settings.cross_slot_keys || slots.all(|slot| slot == *first))
     }
 
-    /// Returns the error reply for `route`, with a host name that this client can reach.
+    /// Returns the error reply for `route`, such as `MOVED` or `ASK`, with a host that this client
+    /// can reach. Returns `None` if the request runs on this node.
     pub(crate) fn refusal_for(self, session: &Session, route: &Route<'_>) -> Option<String> {
         let peer = &session.about.peer;
         let host = self.config.read_bytes(options::CLUSTER_OUTSIDE_HOST);
@@ -150,8 +157,9 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// Corrects `route` if `keys` are in a slot that is being imported. Only the source's
-    /// connection may access such a slot; other clients are redirected even after `ASKING`.
+    /// Adjusts `route` if `keys` are in a slot that an atomic slot migration is importing. Only the
+    /// source node's connection may access such a slot. Other clients are redirected, even after
+    /// `ASKING`.
     pub(crate) fn guard_imports<'k>(
         self,
         client: ClientId,
@@ -170,8 +178,9 @@ impl<'a> Router<'a> {
             |node: &ViewNode| node.role == Role::Primary && (node.failing || node.suspected);
         match (&route, view.owner(slot)) {
             (Route::Local, Some(node)) if !is_source => Route::Moved { slot, node },
-            // A node that has just joined reports CLUSTERDOWN for a few seconds, which is when a
-            // rebalance sends it slots. A node that may be in a minority partition must refuse.
+            // Accept the source node's keys despite `CLUSTERDOWN`. A node that has just joined
+            // reports that for a few seconds, just when a rebalance sends it slots. If a primary is
+            // unreachable, though, this node may be in a minority partition and must refuse.
             (Route::Down(_), Some(_)) if is_source && !view.nodes().iter().any(is_unreachable) => {
                 Route::Local
             }
@@ -179,11 +188,11 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// Routes `EXEC`. In an open slot, each key is looked up in the database of its command.
+    /// Routes `EXEC` by the keys of all queued commands. If their slot is migrating or importing,
+    /// each key is looked up in the database that its command will run in.
     fn route_transaction(self, transaction: &Transaction, mut request: RouteRequest) -> Route<'a> {
-        let names_keys =
-            |it: &OwnedRequest| !is_shard_pubsub(it.spec) && it.keys().next().is_some();
-        if request.kind == CommandKind::Read && !transaction.commands().any(names_keys) {
+        let has_keys = |it: &OwnedRequest| !is_shard_pubsub(it.spec) && it.keys().next().is_some();
+        if request.kind == CommandKind::Read && !transaction.commands().any(has_keys) {
             request.kind = CommandKind::ShardPubSub;
         }
         let now = self.outbox.now.unix();
@@ -195,8 +204,9 @@ impl<'a> Router<'a> {
                     .map(move |key| self.keyspace.contains(db, key, now))
             })
         };
-        // The router identifies a key by its name, but a name can be present in one database and
-        // missing in another. Give the router one answer for all keys, and detect a mix here.
+        // `route_with` asks whether a key is present by name only, but a name can be present in one
+        // database and missing in another. So answer "present" only if all keys are. If that yields
+        // `ASK` although some keys are here, reply `TRYAGAIN` instead.
         let all_present = LazyCell::new(|| presence().all(|present| present));
         let spans = transaction.commands().any(|it| spans_databases(it.spec));
         match self.route_with(&request, spans, transaction.keys(), |_| *all_present) {

@@ -14,9 +14,11 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::{ClientId, DataPlane, Notifier, commands};
 
 impl DataPlane {
-    /// Runs a keyspace handler for a client and propagates its effects to replicas and the AOF.
+    /// Runs the handler of a command on keys, and propagates its effects to the replicas and the
+    /// AOF.
     ///
-    /// Returns the start of the reply if the reply is an error or exceeded the client's limit.
+    /// If the reply is an error or exceeded the client's output limit, returns the offset at which
+    /// it starts in the output buffer.
     #[inline]
     pub(crate) fn run_on_keyspace(
         &mut self,
@@ -196,7 +198,8 @@ impl DataPlane {
     }
 }
 
-/// Returns whether a command may read keys that are not in its arguments. Only `SORT` is checked.
+/// Returns whether ACL rules allow a command to read keys that are not among its arguments, as
+/// `SORT` does with `BY` and `GET` patterns. Returns `true` for commands that never do so.
 #[inline]
 pub(crate) fn reads_all_keys(
     user: &User,

@@ -1,8 +1,10 @@
-//! Node-wide conditions that force commands onto the slow path.
+//! Node-wide conditions that force commands onto the slow path, which runs the full checks in
+//! `checks.rs`.
 //!
 //! The conditions change rarely but are tested for every command, so they are cached as a bit set.
-//! The set is recomputed at the start of every call, after `follow_up`, after a non-keyspace
-//! command, and before an unblocked client resumes. Other code queries the components directly.
+//! The set is recomputed at the start of every call into the data plane, after `follow_up`, after a
+//! command that does not operate on keys, and before an unblocked client resumes. Code that runs at
+//! other times must query the components directly.
 
 use bitflags::bitflags;
 
@@ -15,7 +17,7 @@ bitflags! {
     /// The conditions that currently require additional checks.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub(crate) struct SlowPath: u16 {
-        /// A pause is active.
+        /// Clients are paused, by `CLIENT PAUSE` or for an internal reason such as a failover.
         const PAUSED = 1;
         /// A dataset is being loaded.
         const LOADING = 1 << 1;
@@ -33,7 +35,7 @@ bitflags! {
         const DISK = 1 << 7;
         /// A client is in `MONITOR` mode.
         const MONITORED = 1 << 8;
-        /// A script is suspended.
+        /// A long-running script is suspended between two time slices.
         const SCRIPT = 1 << 9;
         /// A new dataset is being loaded while the old one is still served.
         const ASYNC_LOADING = 1 << 10;
@@ -45,7 +47,8 @@ bitflags! {
 }
 
 impl SlowPath {
-    /// The conditions that affect reads. Every condition affects writes.
+    /// The conditions under which even read-only commands need the full checks. Other commands need
+    /// them under any condition.
     pub(crate) const READS: Self = Self::PAUSED
         .union(Self::LOADING)
         .union(Self::ASYNC_LOADING)
@@ -83,8 +86,9 @@ impl DataPlane {
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
-        // Keys must not expire during a pause, because nothing may be propagated, or while the AOF
-        // loads, because it contains the deletions.
+        // Keep expired keys instead of deleting them, as a replica does, in two more cases. During
+        // a pause, no deletion may be propagated. While the AOF loads, it contains the deletions
+        // itself.
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading());
         self.keyspace.attend_moving(self.migrations.wants_touched());

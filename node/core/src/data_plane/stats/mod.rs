@@ -14,7 +14,7 @@ pub(crate) struct Stats {
     pub(crate) connections_received: u64,
     pub(crate) connections_rejected: u64,
     pub(crate) commands: u64,
-    /// The number of `commands` whose execution was delayed.
+    /// The number of `commands` that completed only after their client had blocked, as in `BLPOP`.
     pub(crate) delayed_commands: u64,
     pub(crate) net_input: u64,
     pub(crate) net_output: u64,
@@ -44,18 +44,18 @@ impl Stats {
         rates.repl_output.sample(now, self.repl_output);
     }
 
-    /// Returns the number of commands that were executed without delay.
+    /// Returns the number of commands that completed without their client blocking first.
     pub(crate) const fn executed_at_once(&self) -> u64 {
         self.commands - self.delayed_commands
     }
 
-    /// `CONFIG RESETSTAT`.
+    /// Resets all counters, for `CONFIG RESETSTAT`.
     pub(crate) fn reset(&mut self) {
         *self = Self::default();
     }
 }
 
-/// The moving averages of `instantaneous_*`.
+/// The moving averages that `INFO` reports in its `instantaneous_*` fields.
 #[derive(Debug, Default)]
 pub(crate) struct Rates {
     pub(crate) commands: Rate,

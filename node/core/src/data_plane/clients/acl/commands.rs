@@ -30,7 +30,8 @@ context! {
     }
 }
 
-/// `ACL LOAD`, `ACL SAVE`: starts the file operation and blocks the client until it completes.
+/// Handles `ACL LOAD` and `ACL SAVE`. Starts the file operation and blocks the client until it
+/// completes.
 pub(crate) fn wait_for_file(
     cx: AclContext<'_>,
     call: &Call<'_>,
@@ -43,7 +44,7 @@ pub(crate) fn wait_for_file(
     Flow::Stop.into()
 }
 
-/// `ACL SETUSER name [rule …]`
+/// Handles `ACL SETUSER name [rule …]`.
 pub(crate) fn setuser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     let name = call.arg(2).unwrap_or_default();
     if !is_name(name) {
@@ -61,7 +62,7 @@ pub(crate) fn setuser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// `ACL DELUSER name [name …]`
+/// Handles `ACL DELUSER name [name …]`.
 pub(crate) fn deluser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     let names = call.args.slice(2..);
     if names.iter().any(|name| name == b"default") {
@@ -79,7 +80,7 @@ pub(crate) fn deluser(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(reply)
 }
 
-/// `ACL GETUSER name`
+/// Handles `ACL GETUSER name`.
 pub(crate) fn getuser(cx: AclContext<'_>, call: &Call<'_>) -> Flow {
     let (users, several) = (&cx.access.users, cx.settings.has_cluster_databases());
     let mut reply = cx.clients.reply(call.client);
@@ -90,26 +91,26 @@ pub(crate) fn getuser(cx: AclContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `ACL LIST`
+/// Handles `ACL LIST`.
 pub(crate) fn list(access: &mut Access, _: &Call<'_>) -> Outcome {
     let policy = access.users.policy();
     let lines = access.users.iter().map(|user| user.line(policy));
     Ok(Reply::Bulks(lines.collect()))
 }
 
-/// `ACL USERS`
+/// Handles `ACL USERS`.
 pub(crate) fn users(access: &mut Access, _: &Call<'_>) -> Outcome {
     let names = access.users.iter().map(|user| user.name().to_vec());
     Ok(Reply::Bulks(names.collect()))
 }
 
-/// `ACL WHOAMI`
+/// Handles `ACL WHOAMI`.
 pub(crate) fn whoami(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let name = clients.get(call.client).map(|it| it.user.name().to_vec());
     Ok(Reply::Bulk(name.unwrap_or_default()))
 }
 
-/// `ACL CAT [category]`
+/// Handles `ACL CAT [category]`.
 pub(crate) fn cat(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let names: Vec<&str> = match call.arg(2) {
         _ if call.args.len() > 3 => return Err(call.usage_error()),
@@ -130,7 +131,7 @@ pub(crate) fn cat(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     Flow::Next.into()
 }
 
-/// `ACL GENPASS [bits]`
+/// Handles `ACL GENPASS [bits]`.
 pub(crate) fn genpass(access: &mut Access, call: &Call<'_>) -> Outcome {
     if call.args.len() > 3 {
         return Err(call.usage_error());
@@ -144,7 +145,7 @@ pub(crate) fn genpass(access: &mut Access, call: &Call<'_>) -> Outcome {
     Ok(Reply::Bulk(access.tokens.draw(bits)))
 }
 
-/// `ACL LOG [count | RESET]`
+/// Handles `ACL LOG [count | RESET]`.
 pub(crate) fn log(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     if call.args.len() > 3 {
         return Err(call.usage_error());
@@ -164,7 +165,7 @@ pub(crate) fn log(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     Flow::Next.into()
 }
 
-/// `ACL DRYRUN user command [arg …]`
+/// Handles `ACL DRYRUN user command [arg …]`.
 pub(crate) fn dryrun(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     let (users, args) = (&cx.access.users, call.args.slice(3..));
     let user = users.get(call.arg(2).unwrap_or_default());

@@ -132,7 +132,9 @@ impl AclFile {
             .unwrap_or(ClientId::REPLAY);
         let replacement = |session: &Session| {
             let name = session.user.name();
-            // A closing client of a deleted user must not inherit a later user of the same name.
+            // Match sessions by user identity, not only by name. A client of a deleted user may
+            // still be closing, and must not get the permissions of a newer user with the same
+            // name.
             let is_current = name == b"default" || Arc::ptr_eq(old.get(name)?, &session.user);
             access.users.get(name).filter(|_| is_current)
         };

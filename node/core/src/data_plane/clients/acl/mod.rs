@@ -1,7 +1,8 @@
 //! Authentication and access control lists (ACL).
 //!
-//! Each session holds a reference to its user, which is replaced when the user's rules change.
-//! Permissions are checked only for sessions with `Flags::LIMITED`, whose user is restricted.
+//! Each session (client connection) holds a reference to its user, which is replaced when the
+//! user's rules change. Permissions are checked only if the user has restrictions, which
+//! `Flags::LIMITED` indicates.
 
 pub(crate) mod commands;
 mod file;
@@ -26,7 +27,7 @@ use crate::data_plane::persistence::files::path_of;
 pub(crate) use file::{AclFile, AclStep};
 pub(crate) use permissions::Permissions;
 
-const BOTH: &str = "Configuring Shoal with users defined in redis.conf and at the same setting an ACL file path is \
+const USERS_AND_ACLFILE_ERROR: &str = "Configuring Shoal with users defined in redis.conf and at the same setting an ACL file path is \
      invalid. This setup is very likely to lead to configuration errors and security holes, please define either an \
      ACL file or declare users directly in your redis.conf, but not both.";
 
@@ -35,7 +36,7 @@ const BOTH: &str = "Configuring Shoal with users defined in redis.conf and at th
 pub(crate) struct Access {
     users: Users,
     log: Log,
-    /// `acllog-max-len`
+    /// The maximum number of entries in the ACL log (`acllog-max-len`).
     log_len_max: usize,
     tokens: Tokens,
     denials: Denials,
@@ -105,7 +106,7 @@ impl Access {
         outbox: &mut Outbox,
     ) -> Result<(), String> {
         if path.is_some() && !lines.is_empty() {
-            return Err(BOTH.to_owned());
+            return Err(USERS_AND_ACLFILE_ERROR.to_owned());
         }
         let remarks = self.users.configure(lines);
         for remark in
@@ -149,7 +150,8 @@ impl Access {
         self.user_changed(&changed, ClientId::REPLAY, clients, outbox);
     }
 
-    /// Applies a changed user to its clients. Returns the same as [`Self::update_sessions`].
+    /// Applies a user's changed rules to the clients authenticated as that user. Returns `true` if
+    /// the caller must close `issuer` after its reply (see [`Self::update_sessions`]).
     fn user_changed(
         &self,
         changed: &Changed,
@@ -165,7 +167,8 @@ impl Access {
     /// Gives each session the user that `replacement` returns for it, and closes the sessions that
     /// lose access to a channel to which they are subscribed.
     ///
-    /// Returns whether `issuer` is one of those. The caller must then close it after its reply.
+    /// `issuer`, the client that made the change, is never closed here. Returns `true` if it has
+    /// lost access, in which case the caller must close it after its reply.
     fn update_sessions<'u>(
         &self,
         replacement: impl Fn(&Session) -> Option<&'u Arc<User>>,
@@ -218,11 +221,11 @@ impl Access {
         let object = call.arg(0).unwrap_or_default();
         let line = clients.line_of(call.client, call.now.instant, encoded_len(call.args));
         let entry = Entry::new(Reason::Auth, context, object, name, line, call.now.unix());
-        self.note_denied(entry);
+        self.record_denial(entry);
         Err("WRONGPASS invalid username-password pair or user is disabled.")
     }
 
-    fn note_denied(&mut self, entry: Entry) {
+    fn record_denial(&mut self, entry: Entry) {
         match entry.reason {
             Reason::Auth => self.denials.auth += 1,
             Reason::Command => self.denials.commands += 1,
@@ -241,8 +244,9 @@ fn policy(config: &Config) -> Policy {
     }
 }
 
-/// Closes the clients of deleted users. Returns whether `issuer` is one of them, in which case the
-/// caller must close it after its reply.
+/// Closes the clients of deleted users, except `issuer`, the client that deleted them. Returns
+/// `true` if `issuer`'s own user was deleted, in which case the caller must close it after its
+/// reply.
 fn users_removed(
     names: &[Vec<u8>],
     issuer: ClientId,
@@ -254,7 +258,8 @@ fn users_removed(
     };
     let to_close: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
     for id in &to_close {
-        // The rest of a running transaction still executes, so strip all permissions.
+        // If the client is in the middle of `EXEC`, its remaining commands still run after it is
+        // closed. Remove all its permissions so that they are denied.
         if let Some(session) = clients.get_mut(*id) {
             let without_rights = User::new(session.user.name(), Policy::default());
             session.become_user(&Arc::new(without_rights));
@@ -302,7 +307,8 @@ fn loses_channel(session: &Session, before: &User, after: &User) -> bool {
         })
 }
 
-/// Returns the ACL log context of a request that a client sent directly.
+/// Returns the `context` field of `ACL LOG` (`multi` or `toplevel`) for a command that does not
+/// come from a script.
 const fn context_of(flags: Flags) -> Context {
     if flags.contains(Flags::MULTI) {
         Context::Multi

@@ -39,7 +39,8 @@ impl<'a> Permissions<'a> {
         Databases { selected, count }
     }
 
-    /// Returns whether a client may execute a command in database `db`. Records nothing.
+    /// Returns whether a client may execute a command in database `db`. A denial is not added to
+    /// the ACL log.
     #[cold]
     pub(crate) fn permits(
         &self,
@@ -52,7 +53,8 @@ impl<'a> Permissions<'a> {
         user.is_none_or(|user| user.check_in(databases, spec, args).is_ok())
     }
 
-    /// Checks a command that a client sent directly. Returns the error reply if it is denied.
+    /// Checks the ACL permissions for a command that does not come from a script. Returns the error
+    /// reply if it is denied.
     pub(crate) fn refusal(
         &mut self,
         client: ClientId,
@@ -68,7 +70,8 @@ impl<'a> Permissions<'a> {
         Some(denied.reply(&user, spec, self.access.users.policy()))
     }
 
-    /// Checks a command. Adds a denial to the ACL log, and returns it with the user.
+    /// Checks the ACL permissions for a command. If it is denied, adds an entry to the ACL log and
+    /// returns the user and the reason.
     pub(crate) fn denied(
         &mut self,
         client: ClientId,
@@ -89,7 +92,7 @@ impl<'a> Permissions<'a> {
         let (reason, now) = (denied.reason, self.outbox.now);
         let line = self.clients.line_of(client, now.instant, encoded_len(args));
         let entry = Entry::new(reason, context, object, user.name(), line, now.unix());
-        self.access.note_denied(entry);
+        self.access.record_denial(entry);
         Some((Arc::clone(user), denied))
     }
 }

@@ -32,7 +32,8 @@ pub(crate) struct Waiter {
     deadline: Option<Instant>,
     awaited: Awaited,
     even_if_deleted: bool,
-    /// The keys that the command is queued on. Empty while it waits for the end of a pause.
+    /// The keys in whose wait queues the command is. Empty while a retry of the command is
+    /// postponed by a pause.
     keys: Vec<KeyName>,
     /// The memory used by `keys`, in bytes.
     key_bytes: usize,
@@ -66,7 +67,8 @@ impl Waiter {
 pub(crate) struct Attempt {
     /// Whether `ASKING` preceded the request.
     pub(crate) asking: bool,
-    /// `None` for the first attempt. For a retry, the optional deadline of the first attempt.
+    /// `None` on the first attempt. When a blocked command is retried, `Some` of its original
+    /// deadline, which is itself `None` if the command has no timeout.
     pub(crate) again: Option<Option<Instant>>,
 }
 
@@ -87,7 +89,8 @@ struct WaitQueue {
     even_if_deleted: usize,
 }
 
-/// The queue that is being served. `numbers` excludes clients that join it in the meantime.
+/// The wait queue of the ready key whose clients are currently being woken. `numbers` is the range
+/// of sequence numbers still to wake, which excludes clients that block on the key in the meantime.
 #[derive(Debug)]
 struct Served {
     name: KeyName,
@@ -178,12 +181,14 @@ impl BlockedClients {
         }
     }
 
-    /// Returns whether a queue is being served. Keys that become ready meanwhile are served later.
+    /// Returns whether the clients blocked on some key are currently being woken. Keys that become
+    /// ready meanwhile are handled afterward.
     const fn is_serving(&self) -> bool {
         self.served.is_some()
     }
 
-    /// Returns the next client to wake. [`Self::is_serving`] is `true` until this returns `None`.
+    /// Returns the next blocked client whose key is ready. [`Self::is_serving`] is `true` until
+    /// this returns `None`.
     fn next_to_wake(
         &mut self,
         clients: &Clients,
@@ -213,13 +218,15 @@ impl BlockedClients {
                 if as_7_0 && waiter.even_if_deleted && !holds {
                     return Some(Wake::StreamGone(client));
                 }
-                // Redis 7.0 wakes the client even for an expired key, which the retry deletes.
+                // When emulating Redis 7.0, wake the client even if the key has expired. The
+                // retried command then deletes the key.
                 if waiter.even_if_deleted || (as_7_0 || exists) && holds {
                     return Some(Wake::Retry(client));
                 }
             }
             if !exists && queue.even_if_deleted == 0 {
-                // The key has been consumed, so the remaining clients would find nothing.
+                // The key no longer exists, so waking the remaining clients in its queue is
+                // pointless.
                 self.served = None;
             }
         }

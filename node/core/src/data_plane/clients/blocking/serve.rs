@@ -1,9 +1,9 @@
 //! Executes a blocked command again when one of its keys becomes ready.
 //!
-//! Clients are served after each command or transaction, including those from the primary, and at
-//! the end of each call into the data plane. A woken command may make further keys ready, so
-//! serving repeats until none is. This terminates because a served client leaves its queues, and a
-//! client that blocks again is not retried for the same signal.
+//! Blocked clients are served after each command or transaction, including those from the primary,
+//! and at the end of each call into the data plane. A woken command may make further keys ready, so
+//! serving repeats until no key is ready. The loop terminates because a served client leaves its
+//! wait queues, and a client that blocks again is not retried until its key becomes ready again.
 
 use super::{Attempt, Unblocker, Waiter, Wake};
 use crate::data_plane::clients::blocked::Blocked;
@@ -14,7 +14,8 @@ use crate::data_plane::{ClientId, DataPlane, Inline, Notifier};
 const STREAM_GONE: &str = "UNBLOCKED the stream key no longer exists";
 
 impl DataPlane {
-    /// Runs `execute` as a command of `client`, deferring its pushes until after the reply.
+    /// Runs `execute` as a command of `client`. Push messages for that client, such as Pub/Sub
+    /// messages, are deferred until after the command's reply.
     pub(crate) fn execute_for<T>(
         &mut self,
         client: ClientId,
@@ -37,7 +38,8 @@ impl DataPlane {
     fn serve_ready_keys(&mut self) {
         Notifier::of(self).touched_keys(true, None);
         if self.inline != Inline::Off && self.keyspace.has_ready() {
-            // Stop inline execution: the blocked client must be served before the next command.
+            // A blocked client must be served before the next command runs, and only the data
+            // thread may do that. So stop executing commands on this I/O thread.
             self.inline = Inline::Stopped;
             return;
         }
@@ -78,7 +80,8 @@ impl DataPlane {
             plane.check_and_run(client, attempt, waiter.request.request())
         });
         if flow == Flow::Hold {
-            // Store the request, because it is no longer in the session's input buffer.
+            // The retry was postponed. Keep the command in the session, because it is no longer in
+            // the input buffer.
             if let Some(session) = self.clients.get_mut(client) {
                 session.waiter = Some(waiter);
             }

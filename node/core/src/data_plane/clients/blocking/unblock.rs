@@ -54,7 +54,8 @@ impl Unblocker<'_> {
             }
             (None, _) => {}
         }
-        // Count the command now, because no retry will count it.
+        // Add the blocked command to the statistics now. A command is normally counted when its
+        // retry completes, but this one will not be retried.
         if let Some(waiter) = waiter {
             self.stats.commands += 1;
             self.count_delayed(client);
@@ -66,8 +67,8 @@ impl Unblocker<'_> {
         }
     }
 
-    /// Ends the blocking commands because this node becomes a replica. Clients that follow
-    /// redirections receive `redirect`.
+    /// Ends all blocking commands because this node is becoming a replica. Clients that sent
+    /// `CLIENT CAPA redirect` receive the error `redirect`, and other blocked clients are closed.
     pub(crate) fn unblock_all(&mut self, redirect: &str) {
         let waits = |blocked: &Blocked| blocked.is_blocking_command();
         for client in self.clients.ids() {

@@ -45,14 +45,15 @@ impl Publisher<'_> {
     }
 }
 
-/// `PUBLISH channel message`, `SPUBLISH shardchannel message`.
+/// Handles `PUBLISH channel message` and `SPUBLISH shardchannel message`.
 pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> Outcome {
     let channel = call.arg(1).unwrap_or_default();
     let message = call.arg(2).unwrap_or_default();
     let receivers = cx.deliver(topic, channel, message);
     let shard = topic == Topic::Shard;
     if cx.settings.cluster_enabled {
-        // The cluster bus also reaches the replicas.
+        // The cluster bus delivers the message to the replicas too, so it need not be added to the
+        // replication stream.
         cx.outbox.send_to_control(ToControl::Publish {
             channel: Bytes::copy_from_slice(channel),
             message: Bytes::copy_from_slice(message),
@@ -74,7 +75,8 @@ context! {
 }
 
 impl SubscriptionContext<'_> {
-    /// Confirms a subscription change with a push, which `CLIENT REPLY OFF` does not suppress.
+    /// Sends the confirmation of a subscribe or unsubscribe. It counts as a push message, so
+    /// `CLIENT REPLY OFF` does not suppress it.
     fn confirm(&mut self, client: ClientId, kind: &[u8], name: Option<&[u8]>, count: usize) {
         if self.clients.flags_of(client).suppresses_reply() {
             self.clients.push(client, self.outbox, |it| {
@@ -86,7 +88,8 @@ impl SubscriptionContext<'_> {
     }
 }
 
-/// `SUBSCRIBE`, `PSUBSCRIBE`, `SSUBSCRIBE`. Routing has checked the slot of shard channels.
+/// Handles `SUBSCRIBE`, `PSUBSCRIBE` and `SSUBSCRIBE`. For shard channels, the caller has already
+/// checked that this node serves their slot.
 pub(crate) fn subscribe(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     for name in call.args.iter().skip(1) {
         let Some(session) = cx.clients.get_mut(call.client) else {
@@ -98,7 +101,7 @@ pub(crate) fn subscribe(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topic:
     Flow::Next
 }
 
-/// `UNSUBSCRIBE`, `PUNSUBSCRIBE`, `SUNSUBSCRIBE`.
+/// Handles `UNSUBSCRIBE`, `PUNSUBSCRIBE` and `SUNSUBSCRIBE`.
 pub(crate) fn unsubscribe(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     let session = cx.clients.get(call.client);
     let subscriptions = session.and_then(|session| session.subscriptions.as_deref());
@@ -121,7 +124,7 @@ pub(crate) fn unsubscribe(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topi
     Flow::Next
 }
 
-/// `PUBSUB CHANNELS [pattern]`, `PUBSUB SHARDCHANNELS [pattern]`.
+/// Handles `PUBSUB CHANNELS [pattern]` and `PUBSUB SHARDCHANNELS [pattern]`.
 pub(crate) fn channels(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     if call.args.len() > 3 {
         return cx.clients.wrong_arity(call);
@@ -132,7 +135,7 @@ pub(crate) fn channels(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topi
     Flow::Next
 }
 
-/// `PUBSUB NUMSUB [channel …]`, `PUBSUB SHARDNUMSUB [shardchannel …]`.
+/// Handles `PUBSUB NUMSUB [channel …]` and `PUBSUB SHARDNUMSUB [shardchannel …]`.
 pub(crate) fn numsub(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     let listeners = cx.pubsub.listeners(topic);
     let mut reply = cx.clients.reply(call.client);
@@ -144,7 +147,7 @@ pub(crate) fn numsub(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic)
     Flow::Next
 }
 
-/// `PUBSUB NUMPAT`.
+/// Handles `PUBSUB NUMPAT`.
 pub(crate) fn numpat(pubsub: &mut PubSub, _: &Call<'_>) -> Outcome {
     Ok(Reply::count(pubsub.listeners(Topic::Pattern).len()))
 }

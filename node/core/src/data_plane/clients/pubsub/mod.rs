@@ -26,11 +26,11 @@ pub(crate) use notifications::Notifications;
 /// The kind of a subscription.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Topic {
-    /// `SUBSCRIBE`
+    /// A channel, subscribed to with `SUBSCRIBE`.
     Channel,
-    /// `PSUBSCRIBE`
+    /// A glob-style pattern, subscribed to with `PSUBSCRIBE`.
     Pattern,
-    /// `SSUBSCRIBE`: a channel that belongs to a slot.
+    /// A shard channel, subscribed to with `SSUBSCRIBE`. It hashes to a slot like a key.
     Shard,
 }
 
@@ -225,7 +225,8 @@ pub(crate) struct Subscriptions {
     channels: BTreeMap<Vec<u8>, u64>,
     patterns: BTreeMap<Vec<u8>, u64>,
     shard: BTreeMap<Vec<u8>, u64>,
-    /// The memory usage in bytes, cached because every delivered message reads it.
+    /// The memory usage of these subscriptions in bytes. It is cached because the client's memory
+    /// is recounted for every delivered message.
     bytes: usize,
 }
 
@@ -262,7 +263,8 @@ impl Subscriptions {
         }
     }
 
-    /// Returns the subscription count for a confirmation. Shard channels are counted separately.
+    /// Returns the subscription count to include in a subscribe or unsubscribe reply. Channels and
+    /// patterns are counted together, and shard channels separately.
     fn count_for(&self, topic: Topic) -> usize {
         match topic {
             Topic::Channel | Topic::Pattern => self.channels.len() + self.patterns.len(),
@@ -283,7 +285,8 @@ impl Subscriptions {
 mod tests {
     use super::*;
 
-    /// Every delivery reads the memory usage. A `const fn` cannot iterate, which proves it is O(1).
+    /// The memory usage is read for every delivered message, so it must take constant time. A
+    /// `const fn` cannot iterate over the maps, so calling it from one proves that.
     #[test]
     fn subscription_memory_is_computed_in_constant_time() {
         const fn usage(all: &Subscriptions) -> usize {

@@ -10,9 +10,9 @@ use crate::data_plane::outbox::Outbox;
 /// The parsed value of `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Notifications {
-    /// `K`: channels named after keys, with the event as the message.
+    /// The `K` flag: publish the event name on `__keyspace@<db>__:<key>`.
     by_key: bool,
-    /// `E`: channels named after events, with the key as the message.
+    /// The `E` flag: publish the key on `__keyevent@<db>__:<event>`.
     by_event: bool,
     classes: EventClass,
 }
@@ -53,7 +53,8 @@ impl Notifications {
 }
 
 impl Notifications {
-    /// Publishes a key event to the subscribers on this node. As in Redis, it is not broadcast.
+    /// Publishes a keyspace notification to the subscribers on this node. As in Redis, it is not
+    /// broadcast to other cluster nodes.
     pub(crate) fn publish(
         self,
         event: &KeyEvent,

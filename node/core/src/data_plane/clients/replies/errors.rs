@@ -12,7 +12,8 @@ const CODE_MAX: usize = 30;
 pub(crate) struct ErrorCounts {
     all: u64,
     by_code: BTreeMap<String, u64>,
-    /// Whether the next reply is a script's error that has already been counted.
+    /// Whether to skip the next reply. A script that fails with a command's error returns that
+    /// error, which was already counted when the command failed.
     counted: bool,
 }
 
@@ -49,7 +50,8 @@ impl ErrorCounts {
         }
     }
 
-    /// Sets whether the next reply is a script's error that has already been counted.
+    /// Sets whether to skip the next reply, because it is a script's error that was already counted
+    /// when the command inside the script failed.
     pub(crate) const fn set_counted(&mut self, counted: bool) {
         self.counted = counted;
     }
@@ -75,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distinct_error_codes_are_capped() {
+    fn errorstats_tracks_at_most_128_distinct_codes() {
         let mut errors = ErrorCounts::default();
         for n in 0..1000 {
             errors.count(format!("CODE{n} text").as_bytes());

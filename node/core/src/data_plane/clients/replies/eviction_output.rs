@@ -1,8 +1,9 @@
 //! Memory accounting for the notifications that key eviction causes.
 //!
 //! Evicting a key sends tracking invalidations and keyspace notifications. If their memory counted
-//! toward `maxmemory`, it would cause more evictions until no key was left. It is therefore tracked
-//! separately, while the messages are unread and while a buffer that grew for them stays pooled.
+//! toward `maxmemory`, it would cause more evictions until no key was left. That memory is
+//! therefore excluded from the limit: first while the client has not read the messages, and then
+//! while the output buffer that grew for them stays in the buffer pool.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +14,11 @@ use crate::data_plane::clients::ClientId;
 pub(crate) struct EvictionOutput {
     unread: BTreeMap<ClientId, u64>,
     unread_sum: u64,
-    /// The part that is in pooled buffers.
+    /// Memory of output buffers that grew for eviction notifications and are now in the buffer
+    /// pool.
     kept: u64,
-    /// The fraction of new output that eviction causes, as numerator and denominator.
+    /// The fraction of the output now being produced that consists of eviction notifications, as
+    /// numerator and denominator. `None` outside of eviction.
     share: Option<(u64, u64)>,
 }
 
@@ -25,19 +28,20 @@ impl EvictionOutput {
         self.unread_sum + self.kept
     }
 
-    /// Sets the fraction of subsequent output that eviction causes, as numerator and denominator.
-    /// Returns the previous value.
+    /// Sets the fraction of subsequent client output that consists of eviction notifications, as
+    /// numerator and denominator. Returns the previous value.
     pub(crate) const fn set_share(&mut self, share: Option<(u64, u64)>) -> Option<(u64, u64)> {
         core::mem::replace(&mut self.share, share)
     }
 
-    /// Returns whether the current output is caused by eviction.
+    /// Returns whether the client output now being produced is caused by key eviction.
     pub(crate) const fn is_active(&self) -> bool {
         self.share.is_some()
     }
 
     /// Records that a client's memory grew by `grown` bytes, and that its output now uses `output`
-    /// bytes. Returns the bytes of notifications that the client has released.
+    /// bytes. Returns how many bytes of eviction notifications have left the client's output since
+    /// the last call.
     #[inline]
     pub(crate) fn update(&mut self, client: ClientId, grown: u64, output: u64) -> u64 {
         if self.share.is_none() && self.unread.is_empty() {
@@ -56,7 +60,9 @@ impl EvictionOutput {
         before.saturating_sub(unread)
     }
 
-    /// Adds `more` bytes of read notifications to the pooled part, capped at the pool size.
+    /// Keeps excluding `more` bytes from `maxmemory` after a client has read its eviction
+    /// notifications, because its grown buffer may now be in the pool. The total is capped at
+    /// `buffers`, the size of the pool in bytes.
     pub(crate) fn keep(&mut self, more: u64, buffers: u64) {
         self.kept = (self.kept + more).min(buffers);
     }
@@ -69,10 +75,14 @@ mod tests {
     const CLIENT: ClientId = ClientId::from_u64(7);
 
     #[test]
-    fn eviction_output_is_counted_until_read_and_buffer_freed() {
+    fn eviction_notifications_are_accounted_for_until_read_and_buffer_is_freed() {
         let mut eviction_output = EvictionOutput::default();
         assert_eq!(eviction_output.update(CLIENT, 1000, 1000), 0);
-        assert_eq!(eviction_output.memory(), 0, "an ordinary reply");
+        assert_eq!(
+            eviction_output.memory(),
+            0,
+            "an ordinary reply must not count"
+        );
         eviction_output.set_share(Some((1, 4)));
         eviction_output.update(CLIENT, 1000, 2000);
         assert_eq!(eviction_output.memory(), 250);
@@ -84,6 +94,10 @@ mod tests {
         eviction_output.keep(250, 10_000);
         assert_eq!(eviction_output.memory(), 250);
         eviction_output.keep(0, 100);
-        assert_eq!(eviction_output.memory(), 100, "other buffers are gone");
+        assert_eq!(
+            eviction_output.memory(),
+            100,
+            "the total must shrink with the buffer pool"
+        );
     }
 }

@@ -1,6 +1,8 @@
-//! Deferred pushes: Pub/Sub messages and invalidations for a client whose command is running.
+//! Deferred push messages: Pub/Sub messages and invalidations for a client whose own command is
+//! running.
 //!
-//! A push written immediately could split the reply, or be discarded with a suppressed reply.
+//! Written immediately, such a message could land in the middle of the command's reply, or be
+//! discarded together with a reply that `CLIENT REPLY` suppresses.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +11,11 @@ use shoal_resp::{ReplyWriter, Version};
 use crate::data_plane::clients::ClientId;
 use crate::data_plane::clients::session::{Flags, Session};
 
-/// The pushes that wait for the end of their client's current reply.
+/// Push messages that are deferred until their client's current reply is complete.
 #[derive(Debug, Default)]
 pub(crate) struct PendingPushes {
-    /// The executing client and its protocol version, which a script may change temporarily.
+    /// The client whose command is running, and its RESP version. The version is saved here because
+    /// a script may change the session's version temporarily.
     executing: Option<(ClientId, Version)>,
     waiting: BTreeMap<ClientId, Vec<u8>>,
 }
@@ -27,7 +30,8 @@ impl PendingPushes {
         self.executing = None;
     }
 
-    /// Returns the protocol version in which to encode a push, if the push must be deferred.
+    /// Returns `None` if a push message to this client can be written now. Otherwise returns the
+    /// RESP version in which to encode the deferred message.
     pub(crate) fn must_wait(&self, session: &Session) -> Option<Version> {
         match self.executing {
             Some((client, version)) if client == session.id => Some(version),

@@ -15,7 +15,8 @@ use crate::data_plane::{ClientId, Clients, Outbox, Settings};
 pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this client: request less \
      data, or raise client-output-buffer-limit or maxmemory-clients";
 
-/// The largest unsent output in bytes, indexed by `[is subscribed][is exempt from eviction]`.
+/// The maximum unsent output of a client in bytes, indexed by
+/// `[is a Pub/Sub subscriber][has CLIENT NO-EVICT on]`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReplyLimits([[usize; 2]; 2]);
 
@@ -39,16 +40,18 @@ impl ReplyLimits {
         self.0[has(Flags::SUBSCRIBED)][has(Flags::NO_EVICT)]
     }
 
-    /// Returns the largest length of a session's output buffer, including the part already sent.
+    /// Returns the maximum length in bytes that a client's output buffer may reach, including the
+    /// part that was already sent.
     #[inline]
     pub(crate) fn of_buffer(&self, session: &Session) -> usize {
         session.sent.saturating_add(self.of_reply(session.flags))
     }
 
-    /// Returns the size of the largest reply that a script may receive.
+    /// Returns the maximum size in bytes of a reply to `redis.call`.
     ///
-    /// A script may read more than its client could receive and return a summary, so the limit
-    /// leaves room for any reply that does not repeat data.
+    /// A script may read more than its client could receive, and return only a summary. The limit
+    /// therefore adds twice the size of the dataset, which is enough for any reply that does not
+    /// repeat data.
     pub(crate) fn of_script_call(&self, flags: Flags, keyspace: &Keyspace) -> usize {
         match self.of_reply(flags) {
             usize::MAX => usize::MAX,
@@ -58,7 +61,8 @@ impl ReplyLimits {
 }
 
 impl Clients {
-    /// Disconnects a client if the reply that begins at `start` may be incomplete.
+    /// Disconnects a client whose output has exceeded its limit, because the reply that begins at
+    /// offset `start` may have been truncated.
     ///
     /// A client that has switched replies off stays connected, and the reply is discarded.
     pub(crate) fn enforce_reply_limit(
@@ -78,7 +82,7 @@ impl Clients {
             session.output.shrink_to_fit();
             return;
         }
-        // Logs and counts the limit that was exceeded.
+        // Call `limit_output` first, because it logs and counts whichever limit was exceeded.
         self.limit_output(client, outbox);
         self.close_now(client, outbox);
     }

@@ -28,7 +28,8 @@ struct Options {
     no_loop: bool,
 }
 
-/// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
+/// Handles `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT]
+/// [NOLOOP]`.
 pub(crate) fn tracking(cx: TrackingContext<'_>, call: &Call<'_>) -> Outcome {
     let options = parse(cx.clients, call)?;
     let on = call.arg_choice(2, &[("ON", true), ("OFF", false)]);
@@ -112,7 +113,7 @@ fn check(options: &Options, old: Option<&ClientTracking>) -> Result<(), String> 
     check_prefixes(&options.prefixes, old)
 }
 
-/// Rejects overlapping prefixes, which would invalidate a key twice for one client.
+/// Rejects overlapping `BCAST` prefixes, which would send a client two invalidations for one key.
 fn check_prefixes(prefixes: &[Vec<u8>], old: Option<&ClientTracking>) -> Result<(), String> {
     let refuse = |prefix: &[u8], other: &[u8], whose: &str| {
         let (prefix, other) = (
@@ -173,7 +174,7 @@ fn start(
     tracking.start(session, wanted, prefixes, keyspace);
 }
 
-/// `CLIENT CACHING YES|NO`.
+/// Handles `CLIENT CACHING YES|NO`.
 pub(crate) fn caching(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let session = clients.get_mut(call.client);
     let tracking = session.and_then(|it| it.tracking.as_deref_mut()).ok_or(
@@ -194,7 +195,7 @@ pub(crate) fn caching(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     ))
 }
 
-/// `CLIENT GETREDIR`.
+/// Handles `CLIENT GETREDIR`.
 pub(crate) fn getredir(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let session = clients.get(call.client);
     let tracking = session.and_then(|session| session.tracking.as_deref());
@@ -202,7 +203,7 @@ pub(crate) fn getredir(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     Ok(Reply::Integer(redirect))
 }
 
-/// `CLIENT TRACKINGINFO`.
+/// Handles `CLIENT TRACKINGINFO`.
 pub(crate) fn trackinginfo(clients: &mut Clients, call: &Call<'_>) -> Flow {
     let session = clients.get(call.client);
     let tracking = session.and_then(|session| session.tracking.as_deref());

@@ -28,7 +28,8 @@ const CHANNEL: &[u8] = b"__redis__:invalidate";
 #[derive(Debug)]
 pub(crate) struct ClientTracking {
     mode: Mode,
-    /// The `REDIRECT` target, as its `CLIENT ID` and session ID.
+    /// The client that receives the invalidations (`REDIRECT`), as its `CLIENT ID` and its internal
+    /// ID.
     redirect: Option<(u64, ClientId)>,
     /// `NOLOOP`: suppress invalidations for the client's own writes.
     no_loop: bool,
@@ -85,16 +86,18 @@ impl ClientTracking {
     }
 }
 
-/// The tracking clients and broadcast prefixes. The keyspace stores the table of tracked keys.
+/// The clients that use `CLIENT TRACKING`, and their `BCAST` prefixes. The table of tracked keys is
+/// stored in the keyspace.
 #[derive(Debug, Default)]
 pub(crate) struct Tracking {
     /// Clients with tracking enabled, in any mode.
     clients: BTreeSet<ClientId>,
     /// Clients that may be in the table of tracked keys, even if they have disabled tracking.
     readers: BTreeSet<ClientId>,
-    /// Whether a reader has disconnected since the last cleanup step.
+    /// Whether a client that may have tracked keys has disconnected since the last cleanup step.
     reader_disconnected: bool,
-    /// Whether a cleanup scan of the tracked keys is in progress.
+    /// Whether a scan is in progress that removes disconnected clients from the table of tracked
+    /// keys.
     scanning: bool,
     prefixes: BTreeMap<Vec<u8>, Prefix>,
     /// The prefixes that have pending invalidations.
@@ -134,23 +137,24 @@ impl Tracking {
         !self.dirty_prefixes.is_empty()
     }
 
-    /// Enables tracking for a client or changes its settings. `prefixes` lists only the new ones.
+    /// Enables tracking for a client or changes its settings. `prefixes` lists only the `BCAST`
+    /// prefixes to add.
     fn start(
         &mut self,
         session: &mut Session,
-        wanted: ClientTracking,
+        settings: ClientTracking,
         prefixes: Vec<Vec<u8>>,
         keyspace: &mut Keyspace,
     ) {
         let client = session.id;
-        let remembered = matches!(wanted.mode, Mode::Read);
+        let remembered = matches!(settings.mode, Mode::Read);
         session.flags.insert(Flags::TRACKING);
         session.flags.set(Flags::TRACKS_READS, remembered);
-        if !wanted.broadcasts() {
+        if !settings.broadcasts() {
             self.readers.insert(client);
         }
         self.clients.insert(client);
-        session.tracking = Some(Box::new(wanted));
+        session.tracking = Some(Box::new(settings));
         for prefix in prefixes {
             let state = self.prefixes.entry(prefix).or_default();
             state.clients.insert(client);
@@ -189,7 +193,8 @@ impl Tracking {
 
     /// Runs one step of the scan that removes the tracked keys of disconnected clients.
     pub(crate) fn forget_gone_readers(&mut self, keyspace: &mut Keyspace) {
-        /// The number of table entries to scan per cron tick, which takes less than a millisecond.
+        /// The number of tracking table entries to scan per cron tick. This takes less than a
+        /// millisecond.
         const ENTRIES_PER_TICK: usize = 50_000;
         if core::mem::take(&mut self.reader_disconnected) || self.scanning {
             let is_connected = |reader| self.readers.contains(&ClientId::from_u64(reader));
@@ -267,7 +272,7 @@ impl Tracking {
 impl Session {
     /// Clears `CLIENT CACHING`, which applies to one command or one transaction.
     #[inline]
-    pub(crate) fn forget_caching(&mut self) {
+    pub(crate) fn clear_caching_flag(&mut self) {
         if let Some(tracking) = &mut self.tracking
             && !self.flags.contains(Flags::MULTI)
             && !self

@@ -3,7 +3,8 @@
 use core::ops::Bound::{Included, Unbounded};
 use std::collections::BTreeSet;
 
-/// A set in which no prefix starts with another, except that it may contain the empty prefix.
+/// One client's `BCAST` prefixes. No prefix starts with another, except that the set may also
+/// contain the empty prefix.
 #[derive(Debug, Default)]
 pub(super) struct Prefixes {
     names: BTreeSet<Vec<u8>>,
@@ -13,14 +14,15 @@ pub(super) struct Prefixes {
 impl Prefixes {
     pub(super) fn insert(&mut self, prefix: &[u8]) {
         if self.names.insert(prefix.to_vec()) {
-            // Count the copy in the global prefix table too.
+            // Count the prefix twice, because the node-wide prefix table holds a second copy.
             self.bytes += 2 * (size_of::<Vec<u8>>() + prefix.len());
         }
     }
 
     /// Returns a stored prefix that overlaps `prefix`, if any.
     pub(super) fn overlapping(&self, prefix: &[u8]) -> Option<&[u8]> {
-        // In sorted order, only the neighbors and the first (possibly empty) prefix need checking.
+        // The set is sorted and its prefixes do not overlap each other. So only the two neighbors
+        // of `prefix` can overlap it, or the empty prefix, which sorts first.
         let mut before = self.names.range::<[u8], _>((Unbounded, Included(prefix)));
         let mut after = self.names.range::<[u8], _>((Included(prefix), Unbounded));
         let candidates = [self.names.first(), before.next_back(), after.next()];

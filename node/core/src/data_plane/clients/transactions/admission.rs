@@ -1,4 +1,5 @@
-//! Commands that are not executed: queued for `EXEC`, rejected or redirected.
+//! Handling of commands that are not executed now: queued for `EXEC`, rejected with an error, or
+//! redirected to another node.
 
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
@@ -54,7 +55,8 @@ impl Admission<'_> {
         Some(Flow::Next)
     }
 
-    /// Rejects a command. An open transaction fails, or is discarded if the command is `EXEC`.
+    /// Rejects a command with the error `text`. Inside `MULTI`, this makes the later `EXEC` fail.
+    /// If the rejected command is `EXEC` itself, the transaction is discarded.
     pub(crate) fn reject(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
         self.timing.count_rejected(spec);
         if Transaction::is_exec(spec) {
@@ -64,7 +66,8 @@ impl Admission<'_> {
         self.clients.error(client, text)
     }
 
-    /// Like [`Self::reject`] for a routing error, which `EXEC` returns unchanged.
+    /// Rejects a command with a routing error such as `MOVED`. Unlike in [`Self::reject`], `EXEC`
+    /// returns the error as it is, without wrapping it in `EXECABORT`.
     pub(crate) fn redirect(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
         self.timing.count_rejected(spec);
         if Transaction::is_exec(spec) {

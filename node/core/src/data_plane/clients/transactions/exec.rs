@@ -1,8 +1,8 @@
 //! `EXEC`: executes the queued commands in order.
 //!
-//! A transaction runs atomically and is propagated as one unit. The exception is a command that
-//! waits for the control plane (such as `CLUSTER RESET`) or the driver, which suspends the
-//! transaction until the result arrives.
+//! A transaction runs atomically, and its writes reach the replicas and the AOF together as one
+//! *unit*. The exception is a command that waits for the control plane (such as `CLUSTER RESET`) or
+//! the driver, which suspends the transaction until the result arrives.
 
 use shoal_acl::Context;
 use shoal_keyspace::command::Handler;
@@ -22,7 +22,7 @@ use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::note_offset;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
-/// `EXEC`.
+/// Handles `EXEC`.
 pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let client = call.client;
     let Some(session) = plane.clients.get_mut(client) else {
@@ -60,7 +60,8 @@ impl DataPlane {
         while let Some(queued) = transaction.queue.pop_front() {
             let request = &queued.request;
             if self.migrations.holds_back(request.spec, request.args()) {
-                // A key started migrating while an earlier command was blocked.
+                // One of this command's keys began migrating while the transaction was suspended.
+                // Wait until that migration ends.
                 transaction.queue.push_front(queued);
                 self.clients.block(client, Blocked::Paused);
                 self.pause.hold(client);
@@ -74,7 +75,9 @@ impl DataPlane {
                 session.transaction = Some(transaction);
                 let in_script = session.blocked == Some(Blocked::Script);
                 session.flags.insert(Flags::EXECUTING);
-                // Nothing else runs while a script is suspended, so its writes join the same unit.
+                // Propagate the writes so far, because other clients run while the transaction is
+                // suspended. That is not the case for a suspended script, whose writes stay in the
+                // same `MULTI`/`EXEC` block.
                 if !in_script {
                     self.end_unit_of(client, offset);
                 }
@@ -90,8 +93,9 @@ impl DataPlane {
         }
     }
 
-    /// Propagates the buffered writes as one unit. If the replication offset has advanced past
-    /// `offset`, records it for the client's `WAIT`.
+    /// Propagates the buffered writes of a transaction or script to the replicas and the AOF as one
+    /// atomic block. If that moves the replication offset past `offset`, records the new offset for
+    /// the client's `WAIT`.
     pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
         Propagator::of(self).end_unit();
         if self.primary.offset() > offset {
@@ -112,8 +116,9 @@ impl DataPlane {
             self.clients.error(client, denied.reply_in_transaction());
             return self.clients.count_error_at(client, start);
         }
-        // A SELECT was denied because the ACL rules changed after it was queued, so EXEC routed
-        // this command by the keys of another database.
+        // This command runs in a different database than expected, because an earlier `SELECT` was
+        // denied by ACL rules that changed after it was queued. `EXEC` checked for migrated keys in
+        // the wrong database, so route the command again.
         if db != queued.db
             && let Some(text) = Router::of(self).reroute(client, request, asking)
         {

@@ -45,7 +45,7 @@ pub(crate) struct Transaction {
     queued_bytes: usize,
     /// The union of the flags of the queued commands.
     any: CommandFlags,
-    /// The flags that at least one queued command lacks.
+    /// The command flags that at least one queued command does not have.
     missing: CommandFlags,
     /// Whether a command could not be queued, which makes `EXEC` fail.
     failed: bool,
@@ -74,8 +74,8 @@ impl Session {
 }
 
 impl Transaction {
-    /// Queues a command and returns the memory of the queue, in bytes. `flags` differ from those in
-    /// the command table if a script declares its own.
+    /// Queues a command, and returns the memory usage of the queue in bytes. `flags` are the
+    /// command's effective flags, which a script may override with its own.
     fn add(&mut self, queued: Queued, flags: CommandFlags) -> usize {
         // Do not store commands of a transaction that will be aborted.
         if !self.failed && !self.touched {
@@ -138,7 +138,7 @@ impl Transaction {
     }
 }
 
-/// `MULTI`.
+/// Handles `MULTI`.
 pub(crate) fn multi(clients: &mut Clients, call: &Call<'_>) -> Flow {
     let Some(session) = clients.get_mut(call.client) else {
         return Flow::Stop;
@@ -151,7 +151,7 @@ pub(crate) fn multi(clients: &mut Clients, call: &Call<'_>) -> Flow {
     clients.ok(call.client)
 }
 
-/// `DISCARD`.
+/// Handles `DISCARD`.
 pub(crate) fn discard(clients: &mut Clients, call: &Call<'_>) -> Flow {
     if !clients.flags_of(call.client).contains(Flags::MULTI) {
         return clients.error(call.client, "ERR DISCARD without MULTI");

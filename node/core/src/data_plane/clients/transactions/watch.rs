@@ -123,7 +123,7 @@ context! {
     }
 }
 
-/// `WATCH key [key ...]`.
+/// Handles `WATCH key [key ...]`.
 pub(crate) fn watch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
     let Some(session) = cx.clients.get_mut(call.client) else {
         return Flow::Stop;
@@ -142,7 +142,7 @@ pub(crate) fn watch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
     cx.clients.ok(call.client)
 }
 
-/// `UNWATCH`.
+/// Handles `UNWATCH`.
 pub(crate) fn unwatch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
     if let Some(session) = cx.clients.get_mut(call.client)
         && let Some(transaction) = &mut session.transaction
@@ -150,7 +150,8 @@ pub(crate) fn unwatch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
         transaction.touched = false;
         cx.watched_keys
             .forget(call.client, transaction, cx.keyspace);
-        // Inside a transaction, EXEC has already unwatched all keys and owns the state.
+        // If `UNWATCH` was queued inside `MULTI`, the running `EXEC` has already unwatched all keys
+        // and cleans up the transaction state itself.
         if !session.flags.contains(Flags::MULTI) {
             session.transaction = None;
         }

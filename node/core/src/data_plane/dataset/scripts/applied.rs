@@ -15,12 +15,13 @@ use crate::data_plane::execution::call::{Call, parse_i64};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{ClientId, DataPlane, commands};
 
-/// Executes a scripting command of a primary or the AOF. The reply is in the sink, unless a script
-/// [is suspended](super::Scripting::is_suspended).
+/// Executes a scripting command from the primary or the AOF. The reply is left in the scratch
+/// buffer `Clients::sink`, unless the script [is suspended](super::Scripting::is_suspended).
 pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpec, args: Args<'_>) {
     plane.clients.sink.clear();
-    plane.scripts.applied_in = db;
-    // A client's rejected or queued EVAL may have left its SHA1 cached.
+    plane.scripts.replay_db = db;
+    // A client's `EVAL` that was rejected or queued may have left its script's SHA1 cached, which
+    // must not be used for this script.
     plane.scripts.clear_current_sha();
     let call = Call {
         now: plane.outbox.now,
@@ -32,7 +33,7 @@ pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpe
 }
 
 /// Logs the error, if any, of a replayed script that finished after being suspended.
-pub(super) fn applied_script_ended(outbox: &mut Outbox, reply: &[u8]) {
+pub(super) fn log_replay_error(outbox: &mut Outbox, reply: &[u8]) {
     if let Some(error) = reply.strip_prefix(b"-") {
         let error = error.trim_ascii_end().escape_ascii();
         let text = format!("A script of the append only file failed again: {error}");
@@ -41,8 +42,8 @@ pub(super) fn applied_script_ended(outbox: &mut Outbox, reply: &[u8]) {
 }
 
 impl Host<'_> {
-    /// Executes a non-keyspace command for a replayed script. There is no session, so `SELECT`
-    /// changes only the script's state.
+    /// Executes a command that does not operate on keys, for a script from the primary or the AOF.
+    /// There is no client session, so `SELECT` changes only the script's own database.
     pub(super) fn apply_on_node(
         &mut self,
         spec: &'static CommandSpec,

@@ -1,8 +1,9 @@
 //! Long-running scripts.
 //!
-//! A script runs in time slices. The event loop runs between slices, so timers fire and a client
-//! can kill the script, but no command may observe its partial effects. Commands wait, and fail
-//! with `BUSY` once the script has run for longer than `busy-reply-threshold`.
+//! A script runs in time slices, and is *suspended* between them. The event loop runs meanwhile, so
+//! timers fire and a client can kill the script, but no command may observe its partial effects.
+//! Other commands wait, and fail with `BUSY` once the script has run for longer than
+//! `busy-reply-threshold`.
 
 use core::time::Duration;
 
@@ -10,7 +11,7 @@ use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_script::{Execution, Finished, Outcome};
 use shoal_slots::{Instant, Now, ReplOffset};
 
-use super::applied::applied_script_ended;
+use super::applied::log_replay_error;
 use super::host::{Host, State};
 use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
 use crate::data_plane::DataPlane;
@@ -22,11 +23,13 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::settings::Settings;
 
-/// The delay between two time slices. A slice takes several times as long.
+/// The delay between two time slices of a long-running script. A slice itself takes several times
+/// as long.
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
 /// Session flags that a script may change, and that are restored when it ends.
 const RESTORED_FLAGS: Flags = Flags::READONLY.union(Flags::ASKING);
-/// The reply of a script that was paused on another thread.
+/// The error for a suspended script that cannot resume, because the data plane has moved to another
+/// thread and the Lua state cannot follow.
 const MOVED_THREADS: &[u8] =
     b"-ERR Script aborted because the server moved to another thread while it was running\r\n";
 
@@ -34,9 +37,10 @@ const MOVED_THREADS: &[u8] =
 #[derive(Debug)]
 pub(crate) struct Suspended {
     pub(super) state: State,
-    pub(super) kept_flags: Flags,
-    pub(super) kept_db: usize,
-    /// Whether the script is propagated as its own unit, rather than as part of a transaction.
+    pub(super) saved_flags: Flags,
+    pub(super) saved_db: usize,
+    /// Whether the script's writes are propagated as their own atomic block. `false` if they are
+    /// part of a transaction's block, or are replayed and not propagated.
     pub(super) opens_unit: bool,
     /// The replication offset before the script started.
     pub(super) offset: ReplOffset,
@@ -45,7 +49,8 @@ pub(crate) struct Suspended {
 }
 
 impl DataPlane {
-    /// Runs the first slice of a script.
+    /// Runs the first time slice of a script. If the script does not finish, suspends it and blocks
+    /// its client.
     pub(super) fn begin_script(&mut self, mut execution: Execution, mut script: Suspended) -> Flow {
         let client = script.state.client;
         if script.opens_unit {
@@ -83,12 +88,16 @@ impl DataPlane {
             self.resume_script(None);
         } else if self.scripts.running.as_ref().is_some_and(|it| it.killed) {
             self.resume_script(Some(b"-ERR Script killed by user with SCRIPT KILL...\r\n"));
-        } else if self.scripts.note_time(&self.settings, &mut self.outbox) {
+        } else if self
+            .scripts
+            .update_running_time(&self.settings, &mut self.outbox)
+        {
             self.pause.release(&mut self.clients, &self.outbox);
         }
     }
 
-    /// Runs the next slice. `answer` is the reply to the command that the script awaits, if any.
+    /// Runs the next time slice of the suspended script. If the script was waiting for the reply to
+    /// a command, `answer` is that reply.
     pub(crate) fn resume_script(&mut self, answer: Option<&[u8]>) {
         self.scripts.awaited = None;
         if let Some([b'-', error @ ..]) = answer {
@@ -112,7 +121,10 @@ impl DataPlane {
         self.outbox.now = now;
         let Some(finished) = finished else {
             self.scripts.suspended = execution.map(|execution| (execution.park(), script));
-            if self.scripts.note_time(&self.settings, &mut self.outbox) {
+            if self
+                .scripts
+                .update_running_time(&self.settings, &mut self.outbox)
+            {
                 self.pause.release(&mut self.clients, &self.outbox);
             }
             return;
@@ -121,7 +133,7 @@ impl DataPlane {
         self.end_script(execution, script, finished.outcome.error_counted);
         self.stats.commands += 1;
         if client.is_replay() {
-            applied_script_ended(&mut self.outbox, &finished.reply);
+            log_replay_error(&mut self.outbox, &finished.reply);
         } else {
             let start = self.clients.get(client).map_or(0, |it| it.output.len());
             self.clients
@@ -129,7 +141,8 @@ impl DataPlane {
             self.clients
                 .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
             self.clients.unblock(client, self.outbox.now.instant);
-            // Start a pending shutdown or snapshot now, or further scripts could starve it.
+            // Shutdowns and snapshots cannot start while a script runs. Start any pending one now,
+            // before the next script could delay it again.
             if !self.cron_paused
                 && let Some(request) = self.shutdown.take_wanted()
             {
@@ -153,11 +166,12 @@ impl DataPlane {
             self.end_unit_of(client, script.offset);
         }
         if let Some(session) = self.clients.get_mut(client) {
-            session.flags = (session.flags - RESTORED_FLAGS) | (script.kept_flags & RESTORED_FLAGS);
-            session.db = script.kept_db;
+            session.flags =
+                (session.flags - RESTORED_FLAGS) | (script.saved_flags & RESTORED_FLAGS);
+            session.db = script.saved_db;
         }
         self.slot_stats
-            .count_script_for(script.state.rights.only_slot());
+            .count_script_for(script.state.restrictions.only_slot());
         match execution {
             Some(execution) if is_eval => self.scripts.scripts.recycle(execution),
             Some(execution) => self.scripts.functions.libraries.recycle(execution),
@@ -177,21 +191,21 @@ pub(crate) enum Busy {
 }
 
 impl Scripting {
-    /// Returns the time of the next slice.
+    /// Returns when the suspended script should run its next time slice.
     pub(crate) fn due(&self) -> Option<Instant> {
         self.suspended.as_ref()?;
         let running = self.running.as_ref();
-        running.map(|running| running.seen + BETWEEN_SLICES)
+        running.map(|running| running.last_checked + BETWEEN_SLICES)
     }
 
     /// Updates the running time of the script. Returns `true` when it first exceeds
     /// `busy-reply-threshold`; postponed commands must then be retried to get their `BUSY` error.
-    fn note_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
+    fn update_running_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
         let now = outbox.now.instant;
         let Some(running) = &mut self.running else {
             return false;
         };
-        running.seen = now;
+        running.last_checked = now;
         if running.is_slow || now.since(running.started) < settings.busy_reply_threshold {
             return false;
         }
@@ -215,7 +229,8 @@ impl Scripting {
     pub(crate) fn is_busy_for(&self, spec: &CommandSpec, loading: bool) -> Option<Busy> {
         let running = self.running.as_ref()?;
         if loading && !spec.flags.contains(CommandFlags::LOADING) {
-            // The `LOADING` error takes precedence.
+            // Let the command continue to the loading check, because `LOADING` takes precedence
+            // over `BUSY`.
             return None;
         }
         if !running.is_slow {

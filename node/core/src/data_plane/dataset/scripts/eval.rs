@@ -7,7 +7,7 @@ use shoal_slots::Slot;
 use smallvec::SmallVec;
 
 use super::busy::Suspended;
-use super::host::{Rights, State};
+use super::host::{Restrictions, State};
 use super::{Running, Sha, sha_of};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::acl::Permissions;
@@ -18,19 +18,20 @@ use crate::data_plane::execution::refusals::Refusals;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
-/// `EVAL script numkeys [key ...] [arg ...]`, or `EVAL_RO`.
+/// Handles `EVAL script numkeys [key ...] [arg ...]` and `EVAL_RO`.
 pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text = call.arg(1).unwrap_or_default();
     let known = plane.scripts.current_sha.take();
-    let keys = match split_keys(call, "ERR value is not an integer or out of range") {
+    let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
     let sha = known.unwrap_or_else(|| sha1_hex(text));
     let scripts = &mut plane.scripts.scripts;
     let loaded = if call.client.is_replay() {
-        // Before version 7, Redis propagates EVALSHA for any script that it has sent once. Evicting
-        // the script would lose the writes of those calls.
+        // Exempt a script from the primary or the AOF from cache eviction. Before version 7, Redis
+        // propagates only `EVALSHA` for a script that it has sent once, so evicting the script
+        // would lose the writes of those calls.
         scripts.load(sha, text)
     } else {
         let evicted = scripts.load_evictable(sha, text);
@@ -44,19 +45,19 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     execute(plane, call, Code::Script(&sha), keys)
 }
 
-/// `EVALSHA sha1 numkeys [key ...] [arg ...]`, or `EVALSHA_RO`.
+/// Handles `EVALSHA sha1 numkeys [key ...] [arg ...]` and `EVALSHA_RO`.
 pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(sha) = call.arg(1).and_then(sha_of) else {
         return plane.clients.error(call.client, NO_SCRIPT);
     };
-    let keys = match split_keys(call, "ERR value is not an integer or out of range") {
+    let keys = match parse_numkeys(call, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
     execute(plane, call, Code::Script(&sha), keys)
 }
 
-/// `FCALL function numkeys [key ...] [arg ...]`, or `FCALL_RO`.
+/// Handles `FCALL function numkeys [key ...] [arg ...]` and `FCALL_RO`.
 pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(1).unwrap_or_default();
     let function = plane.scripts.functions.libraries.function(name);
@@ -64,7 +65,7 @@ pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     else {
         return plane.clients.error(call.client, "ERR Function not found");
     };
-    let keys = match split_keys(call, "ERR Bad number of keys provided") {
+    let keys = match parse_numkeys(call, "ERR Bad number of keys provided") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
@@ -72,7 +73,7 @@ pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// Parses and validates the `numkeys` argument.
-fn split_keys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'static str> {
+fn parse_numkeys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'static str> {
     let count = call.arg(2).and_then(parse_i64).ok_or(not_a_number)?;
     let given = call.args.len().saturating_sub(3);
     match usize::try_from(count) {
@@ -82,14 +83,15 @@ fn split_keys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'st
     }
 }
 
-/// The code that a command runs.
+/// The script or function that a command runs.
 #[derive(Clone, Copy)]
 enum Code<'a> {
     Script(&'a Sha),
     Function(&'a [u8], ScriptFlags),
 }
 
-/// Checks whether a script may start, and runs its first slice. `keys` is the number of keys.
+/// Checks whether a script may start, and runs its first time slice. `keys` is the `numkeys`
+/// argument.
 fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) -> Flow {
     let (name, flags) = match code {
         Code::Script(sha) => (&sha[..], plane.scripts.scripts.flags(sha)),
@@ -107,13 +109,13 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             return plane.clients.error(call.client, &text);
         }
     }
-    let (version, kept_flags, kept_db) = match plane.clients.get(call.client) {
+    let (version, saved_flags, saved_db) = match plane.clients.get(call.client) {
         Some(session) => (session.version, session.flags, session.db),
-        None => (Version::Resp2, Flags::empty(), plane.scripts.applied_in),
+        None => (Version::Resp2, Flags::empty(), plane.scripts.replay_db),
     };
     let args: SmallVec<[&[u8]; 8]> = call.args.iter().skip(3).collect();
     let (keys, argv) = args.split_at_checked(keys).unwrap_or((&args, &[]));
-    let mut rights = Rights {
+    let mut restrictions = Restrictions {
         read_only,
         flags: if plane.settings.cross_slot_keys {
             flags | ScriptFlags::ALLOW_CROSS_SLOT_KEYS
@@ -124,8 +126,8 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         asking: plane.scripts.asking,
         slot: None,
     };
-    if !rights.may_cross_slots() {
-        rights.slot = keys.first().map(|key| Slot::of_key(key));
+    if !restrictions.may_cross_slots() {
+        restrictions.slot = keys.first().map(|key| Slot::of_key(key));
     }
     let run = Run {
         keys,
@@ -141,13 +143,13 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         Some(Err(error)) => return plane.clients.error(call.client, &format!("ERR {error}")),
         None => return plane.clients.error(call.client, NO_SCRIPT),
     };
-    plane.scripts.running = Some(Running::new(call, kept_flags));
+    plane.scripts.running = Some(Running::new(call, saved_flags));
     let flow = plane.begin_script(
         execution,
         Suspended {
-            state: State::new(call.client, rights, kept_db),
-            kept_flags,
-            kept_db,
+            state: State::new(call.client, restrictions, saved_db),
+            saved_flags,
+            saved_db,
             opens_unit: !call.client.is_replay() && !plane.stream.is_open(),
             offset: plane.primary.offset(),
             now: call.now,

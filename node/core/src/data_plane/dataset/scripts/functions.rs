@@ -16,24 +16,25 @@ use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::note_offset;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
-/// The time limit for loading a library, in interpreter ticks. Redis allows 500 ms.
+/// The time limit for loading a library, in ticks of 100,000 Lua instructions. Redis allows 500 ms.
 const TICKS_MAX: u32 = 500;
 /// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
 const PROPAGATED_RDB_VERSION: u16 = 10;
 
-/// The reply to a subcommand that changes the libraries: the name of a library, `None` for `OK`, or
-/// an error with its code.
+/// The result of `FUNCTION LOAD`, `DELETE`, `FLUSH` or `RESTORE`: a library name to reply with,
+/// `None` for `OK`, or the text of an error reply including its code.
 type Changed = Result<Option<Vec<u8>>, Vec<u8>>;
 
-/// Executes a subcommand that changes the libraries, and propagates it unless it is replayed.
+/// Executes a `FUNCTION` subcommand that changes the libraries. Propagates it to the replicas and
+/// the AOF, unless it came from the primary or the AOF.
 pub(crate) fn change(
     plane: &mut DataPlane,
     call: &Call<'_>,
-    apply: fn(&mut Libraries, Args<'_>, &mut LibraryView<'_>) -> Changed,
+    apply: fn(&mut Libraries, Args<'_>, &mut LoadHost<'_>) -> Changed,
 ) -> Flow {
     let replayed = call.client.is_replay();
-    let mut view = LibraryView::new(&mut plane.outbox, replayed);
-    let changed = apply(&mut plane.scripts.functions.libraries, call.args, &mut view);
+    let mut host = LoadHost::new(&mut plane.outbox, replayed);
+    let changed = apply(&mut plane.scripts.functions.libraries, call.args, &mut host);
     if changed.is_ok() && !replayed {
         plane.dirty += 1;
         let mut args: Vec<&[u8]> = call.args.iter().collect();
@@ -42,7 +43,8 @@ pub(crate) fn change(
             && let Some(payload) = args.get_mut(2)
             && let Ok(body) = shoal_rdb::dump::open(payload)
         {
-            // Libraries are encoded alike in all RDB versions; only the footer differs.
+            // Rewrite the payload's footer with an older RDB version, so that older replicas accept
+            // it. Libraries are encoded identically in all RDB versions.
             portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
             *payload = &portable;
         }
@@ -60,20 +62,16 @@ pub(crate) fn change(
     Flow::Next
 }
 
-/// `FUNCTION DELETE library`.
-pub(crate) fn delete(
-    libraries: &mut Libraries,
-    args: Args<'_>,
-    _: &mut LibraryView<'_>,
-) -> Changed {
+/// Handles `FUNCTION DELETE library`.
+pub(crate) fn delete(libraries: &mut Libraries, args: Args<'_>, _: &mut LoadHost<'_>) -> Changed {
     if !libraries.delete(args.get(2).unwrap_or_default()) {
         return Err(b"ERR Library not found".to_vec());
     }
     Ok(None)
 }
 
-/// `FUNCTION FLUSH [ASYNC|SYNC]`.
-pub(crate) fn flush(libraries: &mut Libraries, args: Args<'_>, _: &mut LibraryView<'_>) -> Changed {
+/// Handles `FUNCTION FLUSH [ASYNC|SYNC]`.
+pub(crate) fn flush(libraries: &mut Libraries, args: Args<'_>, _: &mut LoadHost<'_>) -> Changed {
     if args.len() > 3 {
         return Err(wrong_usage("flush"));
     }
@@ -85,25 +83,22 @@ pub(crate) fn flush(libraries: &mut Libraries, args: Args<'_>, _: &mut LibraryVi
     Ok(None)
 }
 
-/// `FUNCTION LOAD [REPLACE] code`.
-pub(crate) fn load(
-    libraries: &mut Libraries,
-    args: Args<'_>,
-    view: &mut LibraryView<'_>,
-) -> Changed {
+/// Handles `FUNCTION LOAD [REPLACE] code`.
+pub(crate) fn load(libraries: &mut Libraries, args: Args<'_>, host: &mut LoadHost<'_>) -> Changed {
     let options = args.slice(2..args.len().saturating_sub(1));
     if let Some(option) = options.iter().find(|option| !is_word(option, "REPLACE")) {
         return Err([b"ERR Unknown option given: ", option].concat());
     }
-    let loaded = libraries.load(view, args.last().unwrap_or_default(), !options.is_empty());
+    let loaded = libraries.load(host, args.last().unwrap_or_default(), !options.is_empty());
     loaded.map(Some).map_err(|error| with_code(&error))
 }
 
-/// `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`. Loads all libraries of the payload, or none.
+/// Handles `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`. Loads all libraries of the payload,
+/// or none.
 pub(crate) fn restore(
     libraries: &mut Libraries,
     args: Args<'_>,
-    view: &mut LibraryView<'_>,
+    host: &mut LoadHost<'_>,
 ) -> Changed {
     let policy = args.get(3).unwrap_or(b"append");
     let (flush, replace) = (is_word(policy, "FLUSH"), is_word(policy, "REPLACE"));
@@ -121,7 +116,7 @@ pub(crate) fn restore(
         .map_err(|error| format!("ERR {error}").into_bytes())?;
     let mut restored = libraries.beside();
     for source in sources {
-        let loaded = restored.load(view, &source, false);
+        let loaded = restored.load(host, &source, false);
         loaded.map_err(|error| with_code(&error))?;
     }
     if flush {
@@ -208,7 +203,7 @@ fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
 }
 
 pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
-    let facts = cx.scripts.facts();
+    let stats = cx.scripts.facts();
     if cx.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
         return cx.clients.error(call.client, super::BUSY_SCRIPT);
     }
@@ -236,8 +231,8 @@ pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     reply.bulk(b"LUA");
     reply.map(2);
     for (name, count) in [
-        ("libraries_count", facts.libraries),
-        ("functions_count", facts.functions),
+        ("libraries_count", stats.libraries),
+        ("functions_count", stats.functions),
     ] {
         reply.bulk(name.as_bytes());
         reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
@@ -276,8 +271,8 @@ impl Functions {
         replace: bool,
         outbox: &mut Outbox,
     ) -> Result<(), String> {
-        let mut view = LibraryView::new(outbox, true);
-        let loaded = self.libraries.load(&mut view, source, replace);
+        let mut host = LoadHost::new(outbox, true);
+        let loaded = self.libraries.load(&mut host, source, replace);
         loaded.map(|_| ()).map_err(|error| printable(&error.0))
     }
 
@@ -288,7 +283,7 @@ impl Functions {
     pub(crate) fn try_all(&mut self, sources: &[Bytes], outbox: &mut Outbox) -> Result<(), String> {
         let mut beside = self.libraries.beside();
         for source in sources {
-            let loaded = beside.load(&mut LibraryView::new(outbox, true), source, false);
+            let loaded = beside.load(&mut LoadHost::new(outbox, true), source, false);
             loaded.map_err(|error| printable(&error.0))?;
         }
         Ok(())
@@ -300,15 +295,17 @@ impl Functions {
     }
 }
 
-/// The script host for loading a library, which may only register functions and log.
-pub(crate) struct LibraryView<'a> {
+/// The [`ScriptHost`] for the top-level code of a library that is being loaded. That code may
+/// register functions and log, but not call commands.
+pub(crate) struct LoadHost<'a> {
     outbox: &'a mut Outbox,
-    /// Whether the load is exempt from [`TICKS_MAX`].
+    /// Whether loading is exempt from the time limit [`TICKS_MAX`], as it is for libraries from a
+    /// snapshot, the AOF or the primary.
     no_time_limit: bool,
     ticks: u32,
 }
 
-impl<'a> LibraryView<'a> {
+impl<'a> LoadHost<'a> {
     const fn new(outbox: &'a mut Outbox, no_time_limit: bool) -> Self {
         Self {
             outbox,
@@ -318,7 +315,7 @@ impl<'a> LibraryView<'a> {
     }
 }
 
-impl ScriptHost for LibraryView<'_> {
+impl ScriptHost for LoadHost<'_> {
     fn call(&mut self, _: &HostCall<'_>, _: &mut Vec<u8>) -> Result<(), Refused> {
         Err(Refused::new(
             "This Redis command is not allowed from script",

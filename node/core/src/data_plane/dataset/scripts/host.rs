@@ -31,12 +31,12 @@ use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::stream::Destinations;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
-/// The length of a time slice in interpreter ticks, of 100,000 Lua instructions each.
+/// The length of a script's time slice, in ticks of 100,000 Lua instructions each.
 const TICKS_PER_SLICE: u32 = 10;
 
 /// The restrictions under which a script runs.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Rights {
+pub(crate) struct Restrictions {
     /// Whether the script was called with a read-only command, such as `EVAL_RO`.
     pub(crate) read_only: bool,
     pub(crate) flags: ScriptFlags,
@@ -48,7 +48,7 @@ pub(crate) struct Rights {
     pub(crate) slot: Option<Slot>,
 }
 
-impl Rights {
+impl Restrictions {
     fn may_only_read(&self) -> bool {
         let declared = !self.flags.contains(ScriptFlags::UNDECLARED);
         self.read_only || declared && self.flags.contains(ScriptFlags::NO_WRITES)
@@ -69,20 +69,20 @@ impl Rights {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct State {
     pub(crate) client: ClientId,
-    pub(crate) rights: Rights,
+    pub(crate) restrictions: Restrictions,
     /// The database that the script has selected.
     pub(crate) db: usize,
     /// Whether the script has called a write command, after which it must not be interrupted.
     wrote: bool,
-    /// The number of interpreter ticks so far.
+    /// The number of ticks (100,000 Lua instructions each) that the script has run so far.
     ticks: u32,
 }
 
 impl State {
-    pub(crate) const fn new(client: ClientId, rights: Rights, db: usize) -> Self {
+    pub(crate) const fn new(client: ClientId, restrictions: Restrictions, db: usize) -> Self {
         Self {
             client,
-            rights,
+            restrictions,
             db,
             wrote: false,
             ticks: 0,
@@ -133,13 +133,19 @@ impl<'a> Host<'a> {
             return Err("Can not execute the command on a stale replica".into());
         }
         self.check_write(spec)?;
-        // The script waited for its declared keys before starting, so this key is undeclared.
+        // One of the command's keys is being migrated. A script waits for its declared keys before
+        // it starts, so this key is undeclared. The script cannot wait now, so the command fails.
         if self.plane.migrations.holds_back(spec, args) {
             return Err("-TRYAGAIN A key is on its way to another server".into());
         }
-        let may_fill = self.state.rights.flags.contains(ScriptFlags::ALLOW_OOM) || self.state.wrote;
-        if self.state.rights.out_of_memory
-            && !may_fill
+        let may_allocate = self
+            .state
+            .restrictions
+            .flags
+            .contains(ScriptFlags::ALLOW_OOM)
+            || self.state.wrote;
+        if self.state.restrictions.out_of_memory
+            && !may_allocate
             && spec.flags.contains(CommandFlags::DENYOOM)
         {
             return Err("-OOM command not allowed when used memory > 'maxmemory'.".into());
@@ -155,7 +161,7 @@ impl<'a> Host<'a> {
 
     fn check_write(&self, spec: &CommandSpec) -> Result<(), Cow<'static, str>> {
         let may_change = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
-        if self.state.rights.may_only_read() && spec.flags.intersects(may_change) {
+        if self.state.restrictions.may_only_read() && spec.flags.intersects(may_change) {
             return Err("Write commands are not allowed from read-only scripts.".into());
         }
         if !spec.flags.contains(CommandFlags::WRITE) || self.state.wrote {
@@ -198,7 +204,7 @@ impl<'a> Host<'a> {
             let request = RouteRequest {
                 kind: kind_of(spec, spec.flags),
                 readonly_client: flags.contains(Flags::READONLY),
-                asking: self.state.rights.asking,
+                asking: self.state.restrictions.asking,
                 is_migrate: false,
             };
             let router = Router::of(plane);
@@ -209,8 +215,8 @@ impl<'a> Host<'a> {
             }
             slot = router.slot_of_all(keys());
         }
-        if let (Some(slot), false) = (slot, self.state.rights.may_cross_slots()) {
-            let first = *self.state.rights.slot.get_or_insert(slot);
+        if let (Some(slot), false) = (slot, self.state.restrictions.may_cross_slots()) {
+            let first = *self.state.restrictions.slot.get_or_insert(slot);
             if first != slot {
                 return Err("Script attempted to access keys that do not hash to the same slot");
             }
@@ -322,8 +328,9 @@ impl<'a> Host<'a> {
         self.wait_as_script(blocked, call.version);
     }
 
-    /// Suspends the script if its command has blocked on the control plane or the driver, and
-    /// restores the caller's previous blocked state.
+    /// Checks whether a command that the script called has blocked the client on the control plane
+    /// or the driver. If so, makes the script wait for the result instead, and restores the
+    /// client's previous blocked state (`before`).
     fn wait_as_script(&mut self, before: Option<Blocked>, version: Version) {
         let client = self.state.client;
         let session = self.plane.clients.get(client);
@@ -402,9 +409,10 @@ impl ScriptHost for Host<'_> {
         if let Some(nanos) = self.plane.timing.read() {
             return Duration::from_nanos(nanos);
         }
-        // Without a stopwatch, time advances only between the slices of a script.
+        // The driver has supplied no clock, so use the time at which the script was last suspended.
+        // It advances only between time slices.
         let running = self.plane.scripts.running.as_ref();
-        Duration::from_micros(running.map_or(0, |running| running.seen.as_micros()))
+        Duration::from_micros(running.map_or(0, |running| running.last_checked.as_micros()))
     }
 
     fn tick(&mut self) -> Tick {

@@ -7,7 +7,7 @@ use super::{ScriptsContext, sha_of};
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply};
 
-/// `SCRIPT LOAD script`.
+/// Handles `SCRIPT LOAD script`.
 pub(crate) fn load(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     let text = call.arg(2).unwrap_or_default();
     let sha = sha1_hex(text);
@@ -19,7 +19,7 @@ pub(crate) fn load(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `SCRIPT SHOW sha1`.
+/// Handles `SCRIPT SHOW sha1`.
 pub(crate) fn show(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     let sha = call.arg(2).and_then(sha_of);
     let text = sha.and_then(|sha| cx.scripts.scripts.text(&sha));
@@ -27,7 +27,7 @@ pub(crate) fn show(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Bulk(text.to_vec()))
 }
 
-/// `SCRIPT EXISTS sha1 [sha1 ...]`.
+/// Handles `SCRIPT EXISTS sha1 [sha1 ...]`.
 pub(crate) fn exists(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     let names = call.args.slice(2..);
     let mut reply = cx.clients.reply(call.client);
@@ -39,7 +39,7 @@ pub(crate) fn exists(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `SCRIPT FLUSH [ASYNC|SYNC]`.
+/// Handles `SCRIPT FLUSH [ASYNC|SYNC]`.
 pub(crate) fn flush(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     let has_mode = call.arg_is(2, "SYNC") || call.arg_is(2, "ASYNC");
     if call.args.len() > 2 + usize::from(has_mode) {
@@ -49,7 +49,7 @@ pub(crate) fn flush(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// `SCRIPT DEBUG YES|SYNC|NO`. Shoal has no Lua debugger, so only `NO` succeeds.
+/// Handles `SCRIPT DEBUG YES|SYNC|NO`. Shoal has no Lua debugger, so only `NO` succeeds.
 pub(crate) fn debug(_: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     match call.arg_choice(2, &[("NO", false), ("YES", true), ("SYNC", true)]) {
         Some(false) => Ok(Reply::Ok),
@@ -58,7 +58,7 @@ pub(crate) fn debug(_: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     }
 }
 
-/// `SCRIPT KILL`, `FUNCTION KILL`.
+/// Handles `SCRIPT KILL` and `FUNCTION KILL`.
 pub(crate) fn kill(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     let is_eval = !attributes(call.spec).contains(Attributes::MANAGES_FUNCTIONS);
     cx.scripts.kill(is_eval)?;

@@ -1,8 +1,8 @@
 //! Lua scripts and functions: their commands ([`eval`], [`manage`], [`functions`]), the host that
 //! executes their calls ([`host`]), and time slicing ([`busy`]).
 //!
-//! A script runs atomically. Like a transaction, its effects are propagated as one unit; the script
-//! itself is never propagated.
+//! A script runs atomically. As with a transaction, its writes are propagated to the replicas and
+//! the AOF as one block; the script itself is never propagated.
 
 mod applied;
 mod busy;
@@ -28,7 +28,8 @@ pub(crate) use applied::replay;
 pub(crate) use busy::Busy;
 pub(crate) use functions::Functions;
 
-/// The error for other clients while a script is slow, and for `FUNCTION KILL` during a script.
+/// The error for other clients once an `EVAL` script has exceeded `busy-reply-threshold`. Also
+/// returned for `FUNCTION KILL` while such a script runs.
 pub(crate) const BUSY_SCRIPT: &str = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN \
      NOSAVE.";
 /// Like [`BUSY_SCRIPT`], for a function.
@@ -38,8 +39,10 @@ pub(crate) const BUSY_FUNCTION: &str = "BUSY Redis is busy running a script. You
 /// The SHA1 of a script, in lowercase hexadecimal.
 pub(crate) type Sha = [u8; 40];
 
-/// The script cache, the function libraries and the running script. I/O threads never run scripts,
-/// because each change of thread rebuilds the Lua state.
+/// The script cache, the function libraries and the running script.
+///
+/// I/O threads never run scripts, because the Lua state would have to be rebuilt on each change of
+/// thread.
 #[derive(Debug)]
 pub(crate) struct Scripting {
     scripts: Scripts,
@@ -48,10 +51,11 @@ pub(crate) struct Scripting {
     current_sha: Option<Sha>,
     running: Option<Running>,
     suspended: Option<(ParkedExecution, busy::Suspended)>,
-    /// The ticket that the suspended script is blocked on, and the protocol version for the reply.
+    /// Set while the script waits for a command's result from the control plane or the driver: the
+    /// ticket of that request, and the RESP version for its reply.
     awaited: Option<(Ticket, Version)>,
-    /// The initial database of a replayed script.
-    applied_in: usize,
+    /// The database in which a script from the primary or the AOF starts.
+    replay_db: usize,
     /// Whether `ASKING` preceded the current request.
     asking: bool,
     /// Set by `DEBUG SET-DISABLE-DENY-SCRIPTS 1`.
@@ -74,7 +78,7 @@ impl Default for Scripting {
             running: None,
             suspended: None,
             awaited: None,
-            applied_in: 0,
+            replay_db: 0,
             asking: false,
             deny_nothing: false,
         }
@@ -84,14 +88,16 @@ impl Default for Scripting {
 /// The status of the running script.
 #[derive(Debug)]
 pub(crate) struct Running {
-    /// The SHA1 or function name. Set at the first suspension; no client can read it earlier.
+    /// The script's SHA1 or the function's name. Filled in only when the script is first suspended,
+    /// because no other client can query it before then.
     pub(crate) name: Vec<u8>,
     pub(crate) is_eval: bool,
-    /// The arguments of the calling command. Set at the first suspension.
+    /// The arguments of the `EVAL` or `FCALL` command. Filled in when the script is first
+    /// suspended.
     pub(crate) command: Vec<Vec<u8>>,
     pub(crate) started: Instant,
     /// The time at which the script's running time was last checked.
-    pub(crate) seen: Instant,
+    pub(crate) last_checked: Instant,
     /// Whether the script has exceeded `busy-reply-threshold`.
     pub(crate) is_slow: bool,
     /// Whether a client has requested that the script be killed.
@@ -100,8 +106,8 @@ pub(crate) struct Running {
     pub(crate) wrote: bool,
     /// Whether the script came from the AOF or a replication link, which makes it unkillable.
     pub(crate) from_replication: bool,
-    /// The caller's ACL user, kept in case the caller disconnects. Set at the first suspension, and
-    /// `None` for a replayed script.
+    /// The caller's ACL user, kept in case the caller disconnects. Filled in when the script is
+    /// first suspended, and `None` for a script from the primary or the AOF.
     user: Option<Arc<User>>,
 }
 
@@ -124,7 +130,7 @@ impl Running {
             is_eval: !attributes(call.spec).contains(Attributes::RUNS_FUNCTION),
             command: Vec::new(),
             started: call.now.instant,
-            seen: call.now.instant,
+            last_checked: call.now.instant,
             is_slow: false,
             killed: false,
             wrote: false,
@@ -133,7 +139,8 @@ impl Running {
         }
     }
 
-    /// Records the details that are needed once the script is suspended.
+    /// Copies the script's name, command and user when it is first suspended. Scripts that finish
+    /// in one time slice never need them.
     fn describe(&mut self, call: &Call<'_>, name: &[u8], user: Option<Arc<User>>) {
         self.user = user;
         self.name = name.to_vec();
@@ -141,16 +148,19 @@ impl Running {
     }
 
     pub(crate) fn elapsed_millis(&self) -> i64 {
-        i64::try_from(self.seen.since(self.started).as_millis()).unwrap_or(i64::MAX)
+        i64::try_from(self.last_checked.since(self.started).as_millis()).unwrap_or(i64::MAX)
     }
 }
 
 impl Scripting {
-    /// Returns the microseconds to add to the running script's clock. The clock is normally frozen
-    /// so that all commands agree, but it advances for a slow script, which may be polling it.
+    /// Returns the microseconds to add to the time that the running script sees.
+    ///
+    /// Time is normally frozen during a script, so that all its commands see the same time. It
+    /// advances again once the script exceeds `busy-reply-threshold`, because the script may be
+    /// waiting in a loop for the time to change.
     pub(crate) fn waited_micros(&self) -> u64 {
         let slow = self.running.as_ref().filter(|running| running.is_slow);
-        let waited = slow.map(|running| running.seen.since(running.started).as_micros());
+        let waited = slow.map(|running| running.last_checked.since(running.started).as_micros());
         waited.map_or(0, |micros| u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
@@ -168,7 +178,8 @@ impl Scripting {
         self.suspended.is_some()
     }
 
-    /// Returns the protocol version for the reply if the script is blocked on `ticket`.
+    /// If the script is waiting for the result with this `ticket`, returns the RESP version in
+    /// which that result must be encoded.
     pub(crate) fn awaits(&self, ticket: Ticket) -> Option<Version> {
         let (awaited, version) = self.awaited?;
         (awaited == ticket).then_some(version)
@@ -194,8 +205,9 @@ impl Scripting {
         self.deny_nothing = on;
     }
 
-    /// Returns the command flags implied by the flags that a script declares, or `None` if the
-    /// command runs no script that declares flags.
+    /// Returns the effective command flags of an `EVAL`, `EVALSHA` or `FCALL`, given the flags that
+    /// its script declares (such as `no-writes`). Returns `None` for other commands, and for
+    /// scripts that declare no flags.
     pub(crate) fn declared_flags(
         &mut self,
         spec: &CommandSpec,

@@ -36,8 +36,9 @@ context! {
 }
 
 impl HotKeysContext<'_> {
-    /// Closes an expired window or session, and returns the current totals.
-    fn catch_up(&mut self, call: &Call<'_>) -> Totals {
+    /// Ends the counting window or the `HOTKEYS START` session if its time is up. Returns the
+    /// node's current CPU and traffic totals.
+    fn refresh(&mut self, call: &Call<'_>) -> Totals {
         let totals = Totals::of(self.timing, self.stats, self.process);
         self.hot_keys.expire(call.now.instant, totals);
         totals
@@ -49,30 +50,30 @@ impl HotKeysContext<'_> {
     }
 }
 
-/// `HOTKEYS START`.
+/// Handles `HOTKEYS START`.
 pub(crate) fn start(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
-    let totals = cx.catch_up(call);
+    let totals = cx.refresh(call);
     if cx.active_session().is_some() {
         return Err("ERR hotkey tracking session already in progress".into());
     }
     cx.hot_keys.session = Some(Box::new(session(&cx, call, totals)?));
-    cx.hot_keys.draw_next();
+    cx.hot_keys.update_next_sample();
     Ok(Reply::Ok)
 }
 
-/// `HOTKEYS STOP`.
+/// Handles `HOTKEYS STOP`.
 pub(crate) fn stop(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
-    let totals = cx.catch_up(call);
+    let totals = cx.refresh(call);
     let session = cx.active_session();
     let session = session.ok_or("ERR no hotkey tracking session in progress")?;
     session.end = Some((call.now.instant, totals));
-    cx.hot_keys.draw_next();
+    cx.hot_keys.update_next_sample();
     Ok(Reply::Ok)
 }
 
-/// `HOTKEYS RESET`.
+/// Handles `HOTKEYS RESET`.
 pub(crate) fn reset(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
-    cx.catch_up(call);
+    cx.refresh(call);
     if cx.active_session().is_some() {
         return Err("ERR hotkey tracking session in progress, stop tracking first".into());
     }
@@ -82,8 +83,8 @@ pub(crate) fn reset(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// Parses `METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count
-/// slot...]`.
+/// Creates a tracking session from the arguments of `HOTKEYS START`: `METRICS count [CPU] [NET]
+/// [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot...]`.
 fn session(
     cx: &HotKeysContext<'_>,
     call: &Call<'_>,
@@ -178,9 +179,10 @@ fn selected(view: &ClusterView, call: &Call<'_>, args: Range<usize>) -> Result<S
     Ok(slots)
 }
 
-/// `HOTKEYS GET`: returns the session's results, or those of the last window if there is none.
+/// Handles `HOTKEYS GET`. Replies with the results of the `HOTKEYS START` session if there is one,
+/// and otherwise with those of the last complete window of continuous tracking.
 pub(crate) fn get(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Flow {
-    let totals = cx.catch_up(call);
+    let totals = cx.refresh(call);
     let all_slots = if cx.settings.cluster_enabled {
         cx.view.my_slots()
     } else {

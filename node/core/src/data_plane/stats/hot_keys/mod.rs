@@ -1,11 +1,11 @@
 //! Hot key detection (`HOTKEYS`).
 //!
 //! Redis 8.6 and Valkey 9.2 define this command differently. Redis measures the CPU time and
-//! traffic of keys during a session (`HOTKEYS START`), while Valkey continuously counts accesses
-//! (`hotkey-top-k`). `HOTKEYS GET` uses the Redis format while a session or its results exist, and
-//! the Valkey format otherwise.
+//! traffic of keys during a *session* (`HOTKEYS START`), while Valkey continuously counts accesses
+//! in fixed time *windows* (`hotkey-top-k`). `HOTKEYS GET` uses the Redis format while a session or
+//! its results exist, and the Valkey format otherwise.
 //!
-//! Commands are sampled. The execution loop checks once per group of parsed requests whether the
+//! Commands are sampled. The execution loop checks once per batch of pipelined requests whether the
 //! next sample is among them, so unsampled commands have no overhead.
 
 pub(crate) mod command;
@@ -23,7 +23,8 @@ use super::timing::Timing;
 use crate::data_plane::ProcessFacts;
 use top::Top;
 
-/// Counters per reported key. More counters make the lowest-ranked results more accurate.
+/// The number of candidate keys that are counted for each key that is reported. More candidates
+/// make the lowest-ranked results more accurate.
 const COUNTERS_PER_KEY: usize = 8;
 
 /// The `hotkey-*` options.
@@ -31,7 +32,7 @@ const COUNTERS_PER_KEY: usize = 8;
 pub(crate) struct HotKeyOptions {
     /// The number of keys to report. 0 disables continuous tracking.
     keys: usize,
-    /// The mean number of commands per sample.
+    /// One in this many commands is sampled, on average.
     every: u64,
     /// The duration of each counting window.
     window: Duration,
@@ -78,7 +79,8 @@ impl Totals {
     }
 }
 
-/// Selects commands to sample. Gaps are random, to avoid aliasing with a periodic workload.
+/// Selects the commands to sample. The gaps between samples are random, so that a periodic workload
+/// cannot make the same command be sampled every time.
 #[derive(Debug)]
 struct Sampler {
     every: u64,
@@ -91,9 +93,9 @@ impl Sampler {
         Self { every, next: 0 }
     }
 
-    /// Returns whether the command that brought the count to `executed` was due for this sampler.
-    /// If so, schedules the next sample.
-    fn takes(&mut self, executed: u64, rng: &mut impl Rng) -> bool {
+    /// Returns whether this sampler selects the command that just ran, given the total number of
+    /// `executed` commands including it. If so, schedules the next sample.
+    fn selects(&mut self, executed: u64, rng: &mut impl Rng) -> bool {
         let taken = self.next < executed;
         if taken {
             self.next = executed + rng.next_u64() % (2 * self.every - 1);
@@ -105,7 +107,7 @@ impl Sampler {
 /// Continuous hot key tracking over fixed time windows.
 #[derive(Debug)]
 struct Window {
-    wanted: HotKeyOptions,
+    options: HotKeyOptions,
     sampler: Sampler,
     since: Instant,
     top: Top,
@@ -121,12 +123,12 @@ struct HotKey {
 }
 
 impl Window {
-    fn new(wanted: HotKeyOptions, now: Instant) -> Self {
+    fn new(options: HotKeyOptions, now: Instant) -> Self {
         Self {
-            wanted,
-            sampler: Sampler::new(wanted.every),
+            options,
+            sampler: Sampler::new(options.every),
             since: now,
-            top: Top::new(wanted.keys.saturating_mul(COUNTERS_PER_KEY)),
+            top: Top::new(options.keys.saturating_mul(COUNTERS_PER_KEY)),
             last: Vec::new(),
         }
     }
@@ -134,15 +136,15 @@ impl Window {
     /// Starts the next window if the current one has expired.
     fn expire(&mut self, now: Instant) {
         let length = now.since(self.since);
-        if length < self.wanted.window {
+        if length < self.options.window {
             return;
         }
         let micros = u64::try_from(length.as_micros()).unwrap_or(u64::MAX).max(1);
-        let scale = self.wanted.every.saturating_mul(1_000_000);
+        let scale = self.options.every.saturating_mul(1_000_000);
         let hot = self
             .top
             .iter()
-            .take(self.wanted.keys)
+            .take(self.options.keys)
             .map(|counter| HotKey {
                 db: counter.db,
                 key: counter.key.clone(),
@@ -151,7 +153,7 @@ impl Window {
         let last = hot.collect();
         *self = Self {
             last,
-            ..Self::new(self.wanted, now)
+            ..Self::new(self.options, now)
         };
     }
 }
@@ -162,7 +164,8 @@ struct HotKeySession {
     began: Now,
     /// The deadline set by `DURATION`.
     until: Option<Instant>,
-    /// The time and totals at which the session ended.
+    /// Set once the session has ended: the time, and the node's CPU and traffic totals at that
+    /// time.
     end: Option<(Instant, Totals)>,
     sampler: Sampler,
     /// The number of keys to report.
@@ -171,7 +174,7 @@ struct HotKeySession {
     slots: Option<SlotSet>,
     by_nanos: Option<Top>,
     by_bytes: Option<Top>,
-    /// The totals at the start of the session.
+    /// The node's CPU and traffic totals at the start of the session.
     before: Totals,
     /// The cost of the sampled commands in the tracked slots.
     sampled: Totals,
@@ -203,7 +206,7 @@ impl HotKeySession {
     }
 }
 
-/// The state of both tracking modes.
+/// The state of hot key detection: continuous tracking (`window`) and `HOTKEYS START` (`session`).
 #[derive(Debug)]
 pub(crate) struct HotKeys {
     /// The value of the executed-commands counter at which the next sample is due.
@@ -213,27 +216,28 @@ pub(crate) struct HotKeys {
 }
 
 impl HotKeys {
-    pub(crate) fn new(wanted: HotKeyOptions, now: Instant) -> Self {
+    pub(crate) fn new(options: HotKeyOptions, now: Instant) -> Self {
         let mut hot_keys = Self {
             next: u64::MAX,
             window: None,
             session: None,
         };
-        hot_keys.follow(wanted, now);
+        hot_keys.follow(options, now);
         hot_keys
     }
 
-    /// Applies the options, and restarts the window if they have changed.
-    pub(crate) fn follow(&mut self, wanted: HotKeyOptions, now: Instant) {
-        let known = self.window.as_ref().map(|window| window.wanted);
-        if known != Some(wanted) {
-            let counts = wanted.keys > 0;
-            self.window = counts.then(|| Box::new(Window::new(wanted, now)));
-            self.draw_next();
+    /// Applies the `hotkey-*` options. If they have changed, continuous tracking starts over.
+    pub(crate) fn follow(&mut self, options: HotKeyOptions, now: Instant) {
+        let known = self.window.as_ref().map(|window| window.options);
+        if known != Some(options) {
+            let counts = options.keys > 0;
+            self.window = counts.then(|| Box::new(Window::new(options, now)));
+            self.update_next_sample();
         }
     }
 
-    /// Returns whether the next command must be sampled, after `executed` commands.
+    /// Returns whether the next command must be sampled, given the total number of commands
+    /// `executed` so far.
     #[inline]
     pub(crate) const fn wants(&self, executed: u64) -> bool {
         self.next <= executed
@@ -253,7 +257,7 @@ impl HotKeys {
         rng: &mut impl Rng,
     ) {
         if let Some(window) = &mut self.window
-            && window.sampler.takes(executed, rng)
+            && window.sampler.selects(executed, rng)
         {
             for (db, key) in &sample.keys {
                 let hash = hash(keyspace, *db, key);
@@ -261,11 +265,11 @@ impl HotKeys {
             }
         }
         if let Some(session) = self.session.as_mut().filter(|it| it.end.is_none())
-            && session.sampler.takes(executed, rng)
+            && session.sampler.selects(executed, rng)
         {
             session.add(sample, keyspace);
         }
-        self.draw_next();
+        self.update_next_sample();
     }
 
     /// Restarts the sampling schedule after the command counter has been reset.
@@ -276,10 +280,11 @@ impl HotKeys {
         if let Some(session) = &mut self.session {
             session.sampler.next = 0;
         }
-        self.draw_next();
+        self.update_next_sample();
     }
 
-    /// Closes an expired window or session. Called on each cron tick and before reporting.
+    /// Ends the counting window or the `HOTKEYS START` session if its time is up. Called on each
+    /// cron tick and before reporting.
     pub(crate) fn expire(&mut self, now: Instant, totals: Totals) {
         if let Some(window) = &mut self.window {
             window.expire(now);
@@ -290,10 +295,10 @@ impl HotKeys {
         {
             session.end = Some((now, totals));
         }
-        self.draw_next();
+        self.update_next_sample();
     }
 
-    fn draw_next(&mut self) {
+    fn update_next_sample(&mut self) {
         let window = self.window.as_ref().map(|window| window.sampler.next);
         let session = self.session.as_ref().filter(|it| it.end.is_none());
         let session = session.map(|session| session.sampler.next);

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum length of a tracked key in bytes, which bounds memory usage.
 const KEY_LEN_MAX: usize = 4096;
 
-/// A key and its accumulated weight.
+/// A key and its accumulated weight, such as its access count or CPU time.
 #[derive(Debug)]
 pub(super) struct Counter {
     pub(super) db: usize,
     pub(super) key: Vec<u8>,
     weight: u64,
-    /// The maximum overestimate in `weight`.
+    /// The maximum amount by which `weight` overestimates the key's true weight. It equals the
+    /// weight inherited from the key that this one replaced.
     error: u64,
 }
 
@@ -22,13 +23,14 @@ impl Counter {
     }
 }
 
-/// The heaviest keys. A new key replaces the lightest counter and inherits its weight, so a
-/// sufficiently heavy key is never missed.
+/// A bounded table of the keys with the highest weights. When it is full, a new key replaces the
+/// key with the lowest weight and inherits that weight. A key with a high enough weight is
+/// therefore never missed.
 #[derive(Debug)]
 pub(super) struct Top {
     /// The counters by key hash.
     counters: BTreeMap<u64, Counter>,
-    /// `(weight, hash)` of each counter.
+    /// `(weight, key hash)` of each counter, to find the lowest and highest weights.
     order: BTreeSet<(u64, u64)>,
     len_max: usize,
 }
@@ -83,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heavy_keys_are_found_among_many_light_keys() {
+    fn frequent_keys_are_found_among_many_rare_keys() {
         let mut top = Top::new(8);
         let add = |top: &mut Top, key: u64| top.add(key, 0, &key.to_le_bytes(), 1);
         for light in 100..2000 {

@@ -27,7 +27,7 @@ context! {
     }
 }
 
-/// `CLUSTER SLOT-STATS`: reports the slots of this node's shard.
+/// Handles `CLUSTER SLOT-STATS`. Reports the slots of this node's shard.
 pub(crate) fn slot_stats(cx: SlotStatsContext<'_>, call: &Call<'_>) -> Outcome {
     // Only the key count is available without `cluster-slot-stats-enabled`.
     let known = if cx.settings.slot_stats { 4 } else { 1 };
@@ -52,9 +52,12 @@ pub(crate) fn slot_stats(cx: SlotStatsContext<'_>, call: &Call<'_>) -> Outcome {
     Flow::Next.into()
 }
 
-type Row = (Slot, Metrics);
+type SlotMetrics = (Slot, Metrics);
 
-fn in_range(all: impl Iterator<Item = Row>, call: &Call<'_>) -> Result<Vec<Row>, String> {
+fn in_range(
+    all: impl Iterator<Item = SlotMetrics>,
+    call: &Call<'_>,
+) -> Result<Vec<SlotMetrics>, String> {
     let (first, last) = call.arg_slot(3).zip(call.arg_slot(4)).ok_or(INVALID_SLOT)?;
     if first > last {
         let (first, last) = (first.get(), last.get());
@@ -66,12 +69,13 @@ fn in_range(all: impl Iterator<Item = Row>, call: &Call<'_>) -> Result<Vec<Row>,
     Ok(slots.collect())
 }
 
-/// Sorts by one of the first `known` metrics.
+/// Handles `ORDERBY`: sorts the slots by the requested metric. Only the first `known` metrics are
+/// available.
 fn ordered(
-    all: impl Iterator<Item = Row>,
+    all: impl Iterator<Item = SlotMetrics>,
     known: usize,
     call: &Call<'_>,
-) -> Result<Vec<Row>, String> {
+) -> Result<Vec<SlotMetrics>, String> {
     let names = metrics(0, Usage::default()).map(|(name, _)| name);
     let metric = names[..known].iter().position(|name| call.arg_is(3, name));
     let metric = metric.ok_or("ERR Unrecognized sort metric for ORDERBY.")?;

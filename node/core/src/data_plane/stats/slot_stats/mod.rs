@@ -1,8 +1,9 @@
 //! Per-slot usage for `CLUSTER SLOT-STATS` (`cluster-slot-stats-enabled`), as in Valkey 8.
 //!
-//! When enabled, every command takes the slow path and is timed individually. Its duration and the
-//! bytes of its request, reply and replication output are charged to the slot of its keys. When
-//! disabled it costs nothing, because its flag is among those that every command already checks.
+//! When enabled, every command runs through the full checks and is timed individually. Its duration
+//! and the bytes of its request, reply and replication output are charged to the slot of its keys.
+//! When disabled, the feature costs nothing, because its flag is part of a bit set that every
+//! command tests anyway.
 
 mod command;
 
@@ -13,7 +14,8 @@ use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::execution::Request;
 pub(crate) use command::slot_stats;
 
-/// The size of a `MULTI` request in bytes. It is charged at `EXEC`, when the slot is known.
+/// The size of a `MULTI` request in bytes. It is added to a slot's input bytes only at `EXEC`, when
+/// the transaction's slot is known.
 const MULTI_LEN: u64 = 15;
 
 /// The accumulated usage of one slot.
@@ -27,30 +29,32 @@ pub(crate) struct Usage {
 /// The usage of all slots.
 #[derive(Debug, Default)]
 pub(crate) struct SlotStats {
-    /// Indexed by slot, or empty if statistics are disabled.
-    accounts: Vec<Usage>,
+    /// The usage of each slot, indexed by slot number. Empty if statistics are disabled.
+    by_slot: Vec<Usage>,
     /// The slot of the command that is being executed.
     current_slot: Option<Slot>,
 }
 
-/// The state captured at the start of a command.
+/// The measurements taken at the start of a command, for computing its network traffic when it
+/// ends.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Counted {
+pub(crate) struct CommandStart {
     bytes_in: u64,
-    /// Bytes of earlier replies that were still pending.
+    /// The client's unsent output before the command, in bytes. The growth from this value is the
+    /// size of the reply.
     unsent: u64,
 }
 
 impl SlotStats {
     /// Clears all usage, for `CONFIG RESETSTAT`.
     pub(crate) fn reset(&mut self) {
-        self.accounts.fill(Usage::default());
+        self.by_slot.fill(Usage::default());
     }
 
     /// Applies `cluster-slot-stats-enabled`.
     pub(crate) fn switch(&mut self, on: bool) {
         if on {
-            self.accounts
+            self.by_slot
                 .resize(usize::from(SLOT_COUNT), Usage::default());
         } else {
             *self = Self::default();
@@ -58,20 +62,20 @@ impl SlotStats {
     }
 
     pub(crate) const fn is_on(&self) -> bool {
-        !self.accounts.is_empty()
+        !self.by_slot.is_empty()
     }
 
     fn usage(&self, slot: Slot) -> Usage {
-        let account = self.accounts.get(slot.index());
-        account.copied().unwrap_or_default()
+        let total = self.by_slot.get(slot.index());
+        total.copied().unwrap_or_default()
     }
 
     fn add(&mut self, slot: Option<Slot>, more: Usage) {
-        let account = slot.and_then(|slot| self.accounts.get_mut(slot.index()));
-        if let Some(account) = account {
-            account.cpu_micros += more.cpu_micros;
-            account.bytes_in += more.bytes_in;
-            account.bytes_out += more.bytes_out;
+        let total = slot.and_then(|slot| self.by_slot.get_mut(slot.index()));
+        if let Some(total) = total {
+            total.cpu_micros += more.cpu_micros;
+            total.bytes_in += more.bytes_in;
+            total.bytes_out += more.bytes_out;
         }
     }
 
@@ -81,16 +85,23 @@ impl SlotStats {
         slot: Option<Slot>,
         request: Request<'_>,
         unsent: usize,
-    ) -> Counted {
+    ) -> CommandStart {
         self.current_slot = slot;
-        Counted {
+        CommandStart {
             bytes_in: request_len(request),
             unsent: unsent as u64,
         }
     }
 
-    /// Charges a finished command. `unsent` is the client's pending output, including the reply.
-    pub(crate) fn end(&mut self, spec: &CommandSpec, begun: Counted, nanos: u64, unsent: usize) {
+    /// Adds a finished command's CPU time and traffic to its slot. `unsent` is the client's pending
+    /// output in bytes, including the reply.
+    pub(crate) fn end(
+        &mut self,
+        spec: &CommandSpec,
+        begun: CommandStart,
+        nanos: u64,
+        unsent: usize,
+    ) {
         let slot = self.current_slot.take();
         let multi = if Transaction::is_exec(spec) {
             MULTI_LEN
@@ -105,12 +116,12 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// Cancels the measurement of a command that blocked. It is charged when it runs again.
+    /// Cancels the measurement of a command that blocked. It is measured when it runs again.
     pub(crate) const fn cancel(&mut self) {
         self.current_slot = None;
     }
 
-    /// Charges the request bytes of a command that was queued in a transaction.
+    /// Adds the request size of a command that was queued in `MULTI` to the input bytes of `slot`.
     pub(crate) fn count_queued(&mut self, slot: Option<Slot>, request: Request<'_>) {
         let usage = Usage {
             bytes_in: request_len(request),
@@ -119,12 +130,14 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// Sets the slot to charge for a finished script. `None` is for cross-slot scripts.
+    /// Sets the slot to which a finished script's cost is added. With `None`, as for a cross-slot
+    /// script, it is added to no slot.
     pub(crate) const fn count_script_for(&mut self, slot: Option<Slot>) {
         self.current_slot = slot;
     }
 
-    /// Charges `len` bytes sent to other connections to `slot`, or to the current command's slot.
+    /// Adds `len` bytes that were sent to replicas or subscribers to the output bytes of `slot`.
+    /// With `None`, uses the slot of the current command.
     pub(crate) fn count_sent(&mut self, slot: Option<Slot>, len: u64) {
         let slot = slot.or(self.current_slot);
         let usage = Usage {
@@ -134,7 +147,7 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// Charges a command from the replication stream.
+    /// Adds the CPU time and size of a command received from the primary to `slot`.
     pub(crate) fn count_applied(&mut self, slot: Option<Slot>, len: usize, nanos: u64) {
         let usage = Usage {
             cpu_micros: nanos.div_ceil(1000),
@@ -146,15 +159,16 @@ impl SlotStats {
 
     /// Clears the usage of slots that this node's shard no longer owns.
     pub(crate) fn forget_lost(&mut self, view: &ClusterView) {
-        for (slot, account) in Slot::all().zip(&mut self.accounts) {
+        for (slot, total) in Slot::all().zip(&mut self.by_slot) {
             if !view.is_mine(slot) && !view.is_my_primarys(slot) {
-                *account = Usage::default();
+                *total = Usage::default();
             }
         }
     }
 }
 
-/// Returns a request's size in bytes. For an inline command, estimates it from the arguments.
+/// Returns a request's size in bytes. For a request in the inline (plain text) protocol, estimates
+/// it from the arguments.
 fn request_len(request: Request<'_>) -> u64 {
     let len = match request.raw {
         Some(raw) => raw.len(),

@@ -22,7 +22,8 @@ pub(crate) enum LogKind {
 }
 
 impl LogKind {
-    /// Parses argument `index` of `COMMANDLOG`. `SLOWLOG` has no such argument.
+    /// Parses the log type in argument `index` of `COMMANDLOG`. `SLOWLOG` has no such argument, and
+    /// always means the slow log.
     fn parse(call: &Call<'_>, index: usize) -> Result<Self, &'static str> {
         if call.args.len() <= index {
             return Ok(Self::Slow);
@@ -41,7 +42,8 @@ impl LogKind {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) unix_seconds: i64,
-    /// The duration in microseconds, or the size in bytes.
+    /// The duration in microseconds for the slow log, or the size in bytes for the logs of large
+    /// requests and replies.
     pub(super) amount: u64,
     pub(super) args: Vec<Vec<u8>>,
     pub(super) address: String,
@@ -94,21 +96,23 @@ fn shorten(arg: &[u8]) -> Vec<u8> {
     }
 }
 
-/// `SLOWLOG LEN`, `COMMANDLOG LEN type`.
+/// Handles `SLOWLOG LEN` and `COMMANDLOG LEN type`.
 pub(crate) fn len(timing: &mut Timing, call: &Call<'_>) -> Outcome {
     let log = timing.log(LogKind::parse(call, 2)?);
     Ok(Reply::count(log.entries.len()))
 }
 
-/// `SLOWLOG RESET`, `COMMANDLOG RESET type`.
+/// Handles `SLOWLOG RESET` and `COMMANDLOG RESET type`.
 pub(crate) fn reset(timing: &mut Timing, call: &Call<'_>) -> Outcome {
     timing.log(LogKind::parse(call, 2)?).entries.clear();
     Ok(Reply::Ok)
 }
 
-/// `SLOWLOG GET [count]`, `COMMANDLOG GET count type`. A count of -1 returns all entries.
+/// Handles `SLOWLOG GET [count]` and `COMMANDLOG GET count type`. A count of -1 returns all
+/// entries.
 pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
-    // SLOWLOG takes no type; its arity only sets a minimum.
+    // Only `COMMANDLOG GET` takes a type. `SLOWLOG GET` has a variable arity, so an extra argument
+    // has to be rejected here.
     if call.args.len() > 3 && call.spec.arity < 0 {
         return cx.clients.wrong_arity(call).into();
     }
@@ -140,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_commands_are_shortened() {
+    fn logged_command_is_truncated_to_32_arguments_of_128_bytes() {
         let many: Vec<&[u8]> = vec![b"x"; 33];
         let kept = shortened(many.into_iter());
         assert_eq!(kept.len(), 32);

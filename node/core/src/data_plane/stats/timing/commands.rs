@@ -1,4 +1,4 @@
-//! Per-command call counts and durations.
+//! Per-command call counts and durations, for `INFO commandstats` and `INFO latencystats`.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +13,19 @@ pub(crate) struct CommandStat {
     pub(crate) rejected: u64,
     pub(crate) failed: u64,
     pub(crate) nanos: u64,
-    /// The number of calls that have not been assigned a duration yet.
-    undivided: u64,
-    /// The number of estimated calls since the last measured one.
-    guesses: u8,
+    /// The number of calls that were not timed individually, and have not yet received their share
+    /// of a joint measurement.
+    untimed: u64,
+    /// The number of calls from scripts whose duration was estimated since the last one that was
+    /// timed.
+    estimates: u8,
     pub(crate) durations: Option<Box<Durations>>,
 }
 
 impl CommandStat {
-    /// Records `calls` calls of `nanos` each. Returns the bytes allocated for a new histogram.
-    fn took(&mut self, nanos: u64, calls: u64, distributions: bool) -> u64 {
+    /// Records `calls` calls of `nanos` each, in a latency histogram too if `distributions` is set.
+    /// Returns the bytes allocated if that histogram had to be created.
+    fn add_duration(&mut self, nanos: u64, calls: u64, distributions: bool) -> u64 {
         self.nanos = self.nanos.saturating_add(nanos.saturating_mul(calls));
         if !distributions {
             return 0;
@@ -39,21 +42,26 @@ impl CommandStat {
     }
 }
 
-/// Number of calls after which a command's mean duration is used for most calls from scripts.
+/// Once a command has been called this many times, most of its calls from scripts are no longer
+/// timed. They are assumed to take the command's mean duration.
 const ESTIMATE_AFTER: u64 = 100;
-/// One in this many calls is still timed. It is prime, to avoid aliasing with a script's loop.
+/// While the durations of a script's commands are estimated, one in this many calls is still timed.
+/// The number is prime, so that a loop in the script is unlikely to have the same call timed every
+/// time.
 const TIMED_ONE_IN: u8 = 7;
 
-/// Size of the hash table: a power of two, several times the number of commands and subcommands.
+/// The capacity of the per-command statistics table: a power of two, several times the number of
+/// commands and subcommands.
 const TABLE_LEN: usize = 2048;
 
-/// A hash table of statistics, keyed by the address of the command's spec. Output is sorted by
-/// name, so addresses do not affect it.
+/// Statistics for each command, in a hash table keyed by the address of its [`CommandSpec`]. Output
+/// is sorted by name, so it does not depend on those addresses.
 #[derive(Debug)]
 pub(crate) struct CommandStats {
     table: Vec<Option<(&'static CommandSpec, CommandStat)>>,
-    /// The indices of entries with calls that have not been assigned a duration yet.
-    undivided: Vec<usize>,
+    /// The table indices of the commands with calls that have not yet received their share of a
+    /// joint time measurement.
+    untimed: Vec<usize>,
     /// Bytes used by histograms, which are allocated on a command's first call.
     memory: u64,
 }
@@ -62,7 +70,7 @@ impl Default for CommandStats {
     fn default() -> Self {
         Self {
             table: vec![None; TABLE_LEN],
-            undivided: Vec::new(),
+            untimed: Vec::new(),
             memory: 0,
         }
     }
@@ -80,7 +88,7 @@ impl CommandStats {
         if let Some(stat) = self.stat(spec) {
             stat.calls += 1;
             stat.failed += u64::from(failed);
-            let grown = stat.took(nanos, 1, distributions);
+            let grown = stat.add_duration(nanos, 1, distributions);
             self.memory += grown;
         }
     }
@@ -88,8 +96,8 @@ impl CommandStats {
     /// Returns a command's mean duration in nanoseconds, or `None` if this call must be timed.
     pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
         let stat = self.stat(spec)?;
-        stat.guesses = (stat.guesses + 1) % TIMED_ONE_IN;
-        (stat.calls >= ESTIMATE_AFTER && stat.guesses > 0).then(|| stat.nanos / stat.calls)
+        stat.estimates = (stat.estimates + 1) % TIMED_ONE_IN;
+        (stat.calls >= ESTIMATE_AFTER && stat.estimates > 0).then(|| stat.nanos / stat.calls)
     }
 
     /// Returns the bytes used by histograms.
@@ -97,7 +105,8 @@ impl CommandStats {
         self.memory
     }
 
-    /// Records an untimed call. [`Self::divide`] assigns its duration later.
+    /// Counts a call that was not timed individually. [`Self::divide`] later gives it a share of
+    /// the time measured for a whole group of calls.
     #[inline]
     pub(crate) fn count_quick(&mut self, spec: &'static CommandSpec, failed: bool) {
         let index = self.index(spec);
@@ -107,31 +116,32 @@ impl CommandStats {
         let (_, stat) = entry.get_or_insert_with(|| (spec, CommandStat::default()));
         stat.calls += 1;
         stat.failed += u64::from(failed);
-        stat.undivided += 1;
-        if stat.undivided == 1 {
-            self.undivided.push(index);
+        stat.untimed += 1;
+        if stat.untimed == 1 {
+            self.untimed.push(index);
         }
     }
 
-    /// Returns whether any call has not been assigned a duration yet.
+    /// Returns whether any call is still waiting for its share of a joint time measurement.
     #[inline]
-    pub(crate) const fn has_undivided(&self) -> bool {
-        !self.undivided.is_empty()
+    pub(crate) const fn has_untimed(&self) -> bool {
+        !self.untimed.is_empty()
     }
 
-    /// Divides `nanos` equally among the calls that have no duration yet.
+    /// Divides `nanos`, the time measured for a group of fast commands, equally among the calls in
+    /// that group.
     pub(crate) fn divide(&mut self, nanos: u64, distributions: bool) {
         let table = &self.table;
-        let undivided = |index: &usize| {
+        let untimed = |index: &usize| {
             let entry = table.get(*index).and_then(Option::as_ref);
-            entry.map_or(0, |(_, stat)| stat.undivided)
+            entry.map_or(0, |(_, stat)| stat.untimed)
         };
-        let calls: u64 = self.undivided.iter().map(undivided).sum();
+        let calls: u64 = self.untimed.iter().map(untimed).sum();
         let each = nanos / calls.max(1);
-        for index in self.undivided.drain(..) {
+        for index in self.untimed.drain(..) {
             if let Some(Some((_, stat))) = self.table.get_mut(index) {
-                let calls = core::mem::take(&mut stat.undivided);
-                self.memory += stat.took(each, calls, distributions);
+                let calls = core::mem::take(&mut stat.untimed);
+                self.memory += stat.add_duration(each, calls, distributions);
             }
         }
     }
@@ -192,9 +202,9 @@ mod tests {
             stats.count_quick(spec, false);
         }
         stats.count(set, true, 500, true);
-        assert!(stats.has_undivided());
+        assert!(stats.has_untimed());
         stats.divide(3000, true);
-        assert!(!stats.has_undivided());
+        assert!(!stats.has_untimed());
         let all = stats.by_name();
         assert_eq!((all["get"].calls, all["get"].nanos), (2, 2000));
         assert_eq!(
@@ -206,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn frequent_command_duration_is_mostly_estimated() {
+    fn duration_is_estimated_for_six_of_seven_calls_after_first_100() {
         let get = shoal_keyspace::command::lookup(b"get").unwrap();
         let mut stats = CommandStats::default();
         for _ in 0..ESTIMATE_AFTER {
             assert_eq!(stats.guess(get), None);
             stats.count(get, false, 300, false);
         }
-        let guesses = (0..10 * TIMED_ONE_IN).filter_map(|_| stats.guess(get));
-        assert_eq!(guesses.collect::<Vec<_>>(), [300; 60]);
+        let estimates = (0..10 * TIMED_ONE_IN).filter_map(|_| stats.guess(get));
+        assert_eq!(estimates.collect::<Vec<_>>(), [300; 60]);
     }
 }

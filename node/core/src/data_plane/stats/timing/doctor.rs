@@ -9,7 +9,7 @@ const DISABLED: &str = "Latency monitoring is disabled on this node, so there is
      CONFIG SET latency-monitor-threshold <milliseconds> enables it.\n";
 const HEALTHY: &str = "No latency spike was observed since the monitoring began.\n";
 
-const LOOK_AT_SLOWLOG: &str = "- See SLOWLOG GET for the commands that are too slow.\n";
+const CHECK_SLOWLOG: &str = "- See SLOWLOG GET for the commands that are too slow.\n";
 const LARGE_VALUES: &str = "- Deleting, expiring or copying very large values takes long: split them into smaller ones, \
      and remove them with UNLINK.\n";
 const SCHEDULING: &str = "- Commands that take constant time were slow, so the process did not get the CPU, or its memory \
@@ -66,7 +66,7 @@ fn advise(text: &mut String, thresholds: &Thresholds, kind: &str) {
                     wanted / 1000
                 );
             }
-            text.push_str(LOOK_AT_SLOWLOG);
+            text.push_str(CHECK_SLOWLOG);
             text.push_str(LARGE_VALUES);
         }
         "fast-command" => text.push_str(SCHEDULING),

@@ -6,23 +6,24 @@ use std::collections::{BTreeMap, VecDeque};
 
 const SAMPLES_MAX: usize = 160;
 
-/// The worst spike within one second.
+/// The highest latency of one event type within one second.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Sample {
     pub(super) unix_seconds: i64,
     pub(super) millis: u64,
 }
 
-/// The history of one event type.
+/// The latency spikes of one event type, such as `command` or `expire-cycle`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Series {
-    /// Oldest first.
+    /// The most recent spikes, oldest first.
     pub(super) samples: VecDeque<Sample>,
     /// The all-time maximum, in milliseconds.
     pub(super) worst: u64,
 }
 
-/// Statistics of a series. `period` is in seconds, and the other fields are in milliseconds.
+/// Statistics of one event type's latency spikes. `period` is the time since the oldest spike in
+/// seconds, and the other fields are in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct Summary {
     pub(super) average: u64,
@@ -114,7 +115,7 @@ mod tests {
         for (second, millis) in [(1, 300), (1, 200), (2, 400)] {
             events.add("command", second, millis);
         }
-        let (_, series) = events.get(b"command").expect("there are some");
+        let (_, series) = events.get(b"command").expect("the event type has samples");
         assert_eq!((series.samples.len(), series.worst), (2, 400));
         let summary = series.summary(11);
         assert_eq!(

@@ -65,7 +65,7 @@ fn draw(columns: &[Column], text: &mut String) {
     text.push('\n');
     let longest = columns.iter().map(|column| column.label.len()).max();
     for at in 0..longest.unwrap_or(0) {
-        // Labels are read from top to bottom.
+        // Each column's age label is printed vertically, one character per line.
         let letter = |column: &Column| column.label.chars().nth(at).unwrap_or(' ');
         text.extend(columns.iter().map(letter));
         text.push('\n');

@@ -2,9 +2,10 @@
 
 use hdrhistogram::Histogram;
 
-/// Longer durations are clamped to this value.
+/// The longest duration that the histogram records, in nanoseconds. Longer durations are clamped to
+/// it.
 const NANOS_MAX: u64 = 1_000_000_000;
-/// Significant digits.
+/// The precision of the histogram, in significant decimal digits.
 const DIGITS: u8 = 2;
 /// The upper bound of the first bucket, in nanoseconds. Each later bucket doubles it.
 const FIRST_BOUND: u64 = 1024;
@@ -41,16 +42,16 @@ impl Durations {
 
     /// Returns `(upper bound in microseconds, cumulative calls)` for each non-empty bucket.
     pub(crate) fn cumulative(&self) -> Vec<(u64, u64)> {
-        let mut rows: Vec<(u64, u64)> = Vec::new();
+        let mut buckets: Vec<(u64, u64)> = Vec::new();
         let mut bound = FIRST_BOUND;
         loop {
             let highest = self.0.highest_equivalent(bound);
             let count = self.0.count_between(0, highest);
-            if count > rows.last().map_or(0, |(_, count)| *count) {
-                rows.push((highest / 1000, count));
+            if count > buckets.last().map_or(0, |(_, count)| *count) {
+                buckets.push((highest / 1000, count));
             }
             if count >= self.0.len() || bound > 2 * NANOS_MAX {
-                return rows;
+                return buckets;
             }
             bound *= 2;
         }
@@ -62,15 +63,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounds_double_and_counts_add_up() {
-        let mut durations = Durations::new().expect("sound bounds");
+    fn cumulative_histogram_has_power_of_two_bounds_and_running_totals() {
+        let mut durations = Durations::new().expect("the histogram bounds are valid");
         durations.add(500, 3);
         durations.add(30_000, 1);
         durations.add(u64::MAX, 1);
-        let rows = durations.cumulative();
-        assert_eq!(rows.first(), Some(&(1, 3)));
-        assert_eq!(rows.get(1), Some(&(33, 4)));
-        assert_eq!(rows.last().map(|(_, count)| *count), Some(5));
+        let buckets = durations.cumulative();
+        assert_eq!(buckets.first(), Some(&(1, 3)));
+        assert_eq!(buckets.get(1), Some(&(33, 4)));
+        assert_eq!(buckets.last().map(|(_, count)| *count), Some(5));
         assert_eq!(durations.calls(), 5);
         assert!(durations.percentile(50.0) < 1.0 && durations.percentile(100.0) > 900_000.0);
     }

@@ -7,14 +7,14 @@ use super::{Timing, TimingContext, doctor, graph};
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 
-/// `LATENCY DOCTOR`.
+/// Handles `LATENCY DOCTOR`.
 pub(crate) fn doctor(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
     let now = call.now.unix().0.div_euclid(1000);
     let report = doctor::report(cx.timing, &cx.settings.thresholds, now);
     Ok(Reply::Text(report))
 }
 
-/// `LATENCY GRAPH event`
+/// Handles `LATENCY GRAPH event`.
 pub(crate) fn graph(timing: &mut Timing, call: &Call<'_>) -> Outcome {
     let Some((kind, series)) = timing.events.get(call.arg(2).unwrap_or_default()) else {
         let kind = call.arg_lossy(2);
@@ -24,7 +24,7 @@ pub(crate) fn graph(timing: &mut Timing, call: &Call<'_>) -> Outcome {
     Ok(Reply::Text(graph::graph(kind, series, now)))
 }
 
-/// `LATENCY HISTORY event`
+/// Handles `LATENCY HISTORY event`.
 pub(crate) fn history(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     let found = cx.timing.events.get(call.arg(2).unwrap_or_default());
     let samples: Vec<_> = found.iter().flat_map(|(_, it)| &it.samples).collect();
@@ -38,7 +38,7 @@ pub(crate) fn history(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `LATENCY LATEST`
+/// Handles `LATENCY LATEST`.
 pub(crate) fn latest(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     let events = cx.timing.events.iter();
     let latest = events.filter_map(|(kind, it)| Some((kind, it.samples.back()?, it.worst)));
@@ -55,14 +55,14 @@ pub(crate) fn latest(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `LATENCY RESET [event …]`
+/// Handles `LATENCY RESET [event …]`.
 pub(crate) fn reset(timing: &mut Timing, call: &Call<'_>) -> Outcome {
     let kinds = call.args.slice(2..);
     let count = timing.events.reset(kinds.iter(), kinds.is_empty());
     Ok(Reply::count(count))
 }
 
-/// `LATENCY HISTOGRAM [command …]`
+/// Handles `LATENCY HISTOGRAM [command …]`.
 pub(crate) fn histogram(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     let (named, all) = (call.args.slice(2..), cx.timing.commands().by_name());
     let names: Vec<&str> = if named.is_empty() {

@@ -1,9 +1,9 @@
 //! Timing of commands and event-loop iterations.
 //!
 //! The data plane has no clock, so the driver supplies a [`Stopwatch`]. Reading it costs a tenth of
-//! a GET, so consecutive fast commands share one measurement, divided equally among them. A command
-//! is timed individually if it is not fast, its request is large, the slow log threshold is low, or
-//! a group of fast commands has recently been slow.
+//! a `GET`, so consecutive fast commands form a *group* that is measured once, and the time is
+//! divided equally among them. A command is timed individually if it is not fast, its request is
+//! large, the slow log threshold is low, or a group has recently exceeded that threshold.
 
 pub(crate) mod command_log;
 mod commands;
@@ -42,11 +42,13 @@ context! {
 /// A monotonic clock that the driver supplies. Returns nanoseconds since an arbitrary origin.
 pub type Stopwatch = Box<dyn FnMut() -> u64 + Send>;
 
-/// A slow log threshold below this many nanoseconds makes every command be timed individually.
+/// If `slowlog-log-slower-than` is below this many nanoseconds, every command is timed individually
+/// instead of in groups.
 const FINE_THRESHOLD: u64 = 1_000_000;
 /// Requests of at least this many bytes are timed individually.
 const LARGE_REQUEST: usize = 16 * 1024;
-/// The duration for which all commands are timed after a group of fast commands was slow.
+/// How long every command is timed individually after a group of fast commands, measured together,
+/// has exceeded the slow log threshold.
 const DETAILED_TIMING_PERIOD: Duration = Duration::from_secs(1);
 
 /// The stopwatch, thresholds and collected timing statistics.
@@ -58,17 +60,21 @@ pub(crate) struct Timing {
     time_each: bool,
     /// The duration of the last individually timed command.
     last_nanos: u64,
-    /// The pending `DEBUG SLEEP` time, which is added to stopwatch readings.
+    /// The duration of a `DEBUG SLEEP` that the driver has not performed yet. It is added to
+    /// stopwatch readings, so that the command appears to take that long.
     slept: Duration,
-    /// The stopwatch reading and the command count at the start of the current iteration.
+    /// The stopwatch reading and the total command count at the start of the current event-loop
+    /// iteration.
     iteration: Option<(u64, u64)>,
-    /// The stopwatch reading at the start of the current group of fast commands.
-    quick_since: Option<u64>,
-    /// The time at which a group of fast commands last exceeded the slow log threshold.
+    /// The stopwatch reading at the start of the current group of fast commands, which are timed
+    /// together.
+    group_start: Option<u64>,
+    /// The time at which a group of fast commands, timed together, last exceeded the slow log
+    /// threshold.
     slow_group_at: Option<Instant>,
     commands: CommandStats,
     iterations: Iterations,
-    /// Indexed by [`LogKind`].
+    /// The logs of slow commands, large requests and large replies, indexed by [`LogKind`].
     logs: [CommandLog; 3],
     events: events::Events,
 }
@@ -93,7 +99,7 @@ pub(crate) struct Iterations {
 }
 
 impl Iterations {
-    /// Records an iteration.
+    /// Records an event-loop iteration that took `nanos` and executed `commands` commands.
     fn add(&mut self, nanos: u64, commands: u64) {
         self.count += 1;
         self.nanos = self.nanos.saturating_add(nanos);
@@ -123,7 +129,7 @@ pub(crate) struct Thresholds {
     log_lens: [usize; 3],
     /// `latency-monitor-threshold`, in milliseconds.
     spike: Option<u64>,
-    /// `latency-tracking`
+    /// Whether to keep a latency histogram for each command (`latency-tracking`).
     pub(crate) distributions: bool,
 }
 
@@ -131,7 +137,7 @@ impl Thresholds {
     pub(crate) fn of(config: &shoal_config::Config) -> Self {
         use shoal_config::options;
         let micros = u64::try_from(config.read(options::SLOWLOG_LOG_SLOWER_THAN)).ok();
-        // -1 disables the log.
+        // A threshold of -1 disables that command log, so it maps to `usize::MAX`.
         let bytes =
             |key: options::Key<i64>| usize::try_from(config.read(key)).unwrap_or(usize::MAX);
         let logs = [
@@ -170,7 +176,7 @@ impl Timing {
     /// `commands` is the total number of commands executed so far.
     pub(crate) fn begin_iteration(&mut self, commands: u64) {
         let now = self.read();
-        self.quick_since = now;
+        self.group_start = now;
         self.iteration = Some((now.unwrap_or(0), commands));
     }
 
@@ -186,10 +192,11 @@ impl Timing {
             .add(nanos, commands.saturating_sub(commands_before));
     }
 
-    /// Starts timing a command, or adds it to the current group of fast commands.
+    /// Starts timing a command. A fast command is usually not timed on its own, and instead shares
+    /// one measurement with the fast commands around it.
     #[inline]
     pub(crate) fn begin(&mut self, at: Instant, spec: &CommandSpec, request_len: usize) -> Began {
-        if !self.time_each && is_quick(spec) && request_len < LARGE_REQUEST {
+        if !self.time_each && is_always_fast(spec) && request_len < LARGE_REQUEST {
             return Began(None);
         }
         self.begin_alone(at)
@@ -215,10 +222,10 @@ impl Timing {
             self.commands.count_quick(spec, failed);
             return None;
         };
-        self.end_alone(at, spec, began, failed)
+        self.end_individual(at, spec, began, failed)
     }
 
-    fn end_alone(
+    fn end_individual(
         &mut self,
         at: Now,
         spec: &'static CommandSpec,
@@ -226,7 +233,8 @@ impl Timing {
         failed: bool,
     ) -> Option<Slow> {
         let now = self.read();
-        // Account for the fast commands that ran inside this one, as with EXEC.
+        // If this command ran fast commands itself, as `EXEC` does, assign them their durations
+        // now.
         self.end_fast_group(at.instant, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
         self.count(at, spec, nanos, failed)
@@ -254,25 +262,28 @@ impl Timing {
         (self.is_slow(nanos) && logged).then_some(Slow(nanos))
     }
 
-    /// Returns an estimate in nanoseconds for a script's command, or `None` if it must be timed.
-    /// Fast commands in a script cannot share a measurement, because Lua runs between them.
+    /// Returns the estimated duration in nanoseconds of a command that a script calls, or `None` if
+    /// this call must be timed. Such commands cannot be timed as a group like a client's, because
+    /// Lua code runs between them.
     pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
-        (!self.time_each && is_quick(spec)).then(|| self.commands.guess(spec))?
+        (!self.time_each && is_always_fast(spec)).then(|| self.commands.guess(spec))?
     }
 
-    /// Records a command with the duration that [`Self::guess`] returned.
+    /// Records a command that a script called, with the estimated duration from [`Self::guess`].
     pub(crate) fn count_guessed(&mut self, spec: &'static CommandSpec, nanos: u64, failed: bool) {
         self.iterations.command_nanos += nanos;
         self.commands
             .count(spec, failed, nanos, self.thresholds.distributions);
     }
 
-    /// Counts a command that was not timed, outside of a client's session.
+    /// Counts a command that has no client and was not timed individually. It later gets a share of
+    /// the time measured for its group of commands.
     pub(crate) fn count_quick(&mut self, spec: &'static CommandSpec, failed: bool) {
         self.commands.count_quick(spec, failed);
     }
 
-    /// Counts a command that was not executed.
+    /// Counts a command that was rejected before execution (`rejected_calls` in
+    /// `INFO commandstats`).
     pub(crate) fn count_rejected(&mut self, spec: &'static CommandSpec) {
         self.commands.reject(spec);
     }
@@ -343,7 +354,8 @@ impl Timing {
             .map_or(0, |(now, began)| now.saturating_sub(began))
     }
 
-    /// Reads the stopwatch and adds the pending `DEBUG SLEEP` time.
+    /// Returns the stopwatch reading in nanoseconds, or `None` without a stopwatch. Includes the
+    /// duration of any `DEBUG SLEEP` that the driver has yet to perform.
     pub(crate) fn read(&mut self) -> Option<u64> {
         let slept = u64::try_from(self.slept.as_nanos()).unwrap_or(u64::MAX);
         let now = self.stopwatch.as_mut().map(|read| read());
@@ -360,11 +372,12 @@ impl Timing {
         core::mem::replace(&mut self.slept, Duration::ZERO)
     }
 
-    /// Divides the time since the last reading among the untimed commands. If it exceeds the slow
-    /// log threshold, one of them may have been slow, so later commands are timed individually.
+    /// Ends the current group of fast commands, and divides the time since it began equally among
+    /// them. If that time exceeds the slow log threshold, one of them may have been slow, so later
+    /// commands are timed individually.
     fn end_fast_group(&mut self, at: Instant, now: Option<u64>) {
-        let since = core::mem::replace(&mut self.quick_since, now);
-        if !self.commands.has_undivided() {
+        let since = core::mem::replace(&mut self.group_start, now);
+        if !self.commands.has_untimed() {
             return;
         }
         let nanos = now
@@ -378,7 +391,8 @@ impl Timing {
         }
     }
 
-    /// Resumes shared measurements after [`DETAILED_TIMING_PERIOD`]. Called on each cron tick.
+    /// Goes back to timing fast commands in groups, once [`DETAILED_TIMING_PERIOD`] has passed
+    /// since a group was slow. Called on each cron tick.
     pub(crate) fn resume_grouping(&mut self, at: Instant, settings: &Settings) {
         let has_expired = |since: Instant| at.since(since) >= DETAILED_TIMING_PERIOD;
         if self.slow_group_at.is_some_and(has_expired) {
@@ -395,7 +409,7 @@ impl Timing {
         }
     }
 
-    /// `CONFIG RESETSTAT`.
+    /// Resets the command and event-loop statistics, for `CONFIG RESETSTAT`.
     pub(crate) fn reset(&mut self) {
         self.commands.reset();
         self.iterations = Iterations::default();
@@ -419,9 +433,10 @@ impl Timing {
     }
 }
 
-/// Returns whether a command is reliably fast enough to share a measurement.
+/// Returns whether a command is reliably fast, so that it can be timed together with other commands
+/// instead of individually.
 #[inline]
-fn is_quick(spec: &CommandSpec) -> bool {
+fn is_always_fast(spec: &CommandSpec) -> bool {
     spec.flags.contains(CommandFlags::FAST) && !spec.flags.contains(CommandFlags::BLOCKING)
         || attributes(spec).contains(Attributes::QUICK)
 }

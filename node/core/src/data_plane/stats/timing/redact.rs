@@ -8,7 +8,8 @@ use crate::data_plane::execution::call::is_word;
 
 const HIDDEN: &[u8] = b"(redacted)";
 
-/// An option's name, its number of arguments, and whether they are secret.
+/// An option of `HELLO` or `MIGRATE`: its keyword, its number of arguments, and whether those are
+/// secret.
 type OptionSpec = (&'static str, usize, bool);
 
 const HELLO_OPTIONS: &[OptionSpec] = &[("AUTH", 2, true), ("SETNAME", 1, false)];
@@ -56,8 +57,9 @@ fn hide_secrets(spec: &CommandSpec, args: Args<'_>, shown: &mut [&[u8]]) {
     }
 }
 
-/// Redacts the values of sensitive options in `CONFIG SET`. If a value is missing, any argument may
-/// be an option name.
+/// Redacts the values of sensitive options in `CONFIG SET`. If the argument count is odd, a value
+/// is missing and names cannot be told from values. Every argument is then treated as a possible
+/// option name.
 fn hide_values(args: &mut [&[u8]]) {
     let from = 2;
     let step = if args.len().is_multiple_of(2) { 2 } else { 1 };
@@ -70,8 +72,11 @@ fn hide_values(args: &mut [&[u8]]) {
     }
 }
 
-/// Redacts credentials in the options that start at index `from`. Parses them as the command does,
-/// because a name may equal an option. On a syntax error, redacts after every credential keyword.
+/// Redacts the credentials in the options of `HELLO` or `MIGRATE`, which start at index `from`.
+///
+/// The options are parsed as the command itself parses them, because a user or client name may
+/// equal a keyword such as `AUTH`. On a syntax error, the arguments after every such keyword are
+/// redacted.
 fn hide_credentials(args: Args<'_>, from: usize, options: &[OptionSpec], shown: &mut [&[u8]]) {
     let option = |at| {
         let word = args.get(at)?;
@@ -149,7 +154,7 @@ mod tests {
                 "COMMAND GETKEYS MIGRATE h 1 k 0 5 AUTH secret",
                 "COMMAND GETKEYS MIGRATE h 1 k 0 5 AUTH (redacted)",
             ),
-            // A name may equal an option keyword.
+            // A user or client name may equal an option keyword such as `AUTH`.
             (
                 "HELLO 2 SETNAME auth AUTH bob secret",
                 "HELLO 2 SETNAME auth AUTH (redacted) (redacted)",

@@ -1,7 +1,9 @@
-//! The reply barrier: withholds a client's output until the writes that it may reveal are durable.
+//! The reply barrier for `appendfsync always`: withholds a client's output until the writes that it
+//! may reveal are durable.
 //!
-//! The barrier only compares [`Position`]s, which are reported as [`Progress`]. New output is
-//! *marked* with the position required at that time, and released when that position is reached.
+//! The barrier only compares [`Position`]s in the sequence of writes, which the AOF reports as
+//! [`Progress`]. New output is first *submitted* to the barrier. It then gets a [`Mark`] with the
+//! position of the latest write, and is *released* when that position is durable.
 //!
 //! [`Clients::output`] is the only way for output to leave a session. While the barrier is active
 //! it returns released bytes only, so code that fails to submit its output cannot leak it.
@@ -16,54 +18,59 @@ use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{ClientId, DataEvent};
 
-/// The maximum number of marks per client. Further output extends the last mark.
+/// The maximum number of [`Mark`]s (separately released ranges of withheld output) per client.
+/// Further output is added to the last range.
 const MARKS_MAX: usize = 8;
 
-/// A point in the history of writes.
+/// A position in the sequence of all writes, used to measure how much of the AOF is durable.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Position(pub(crate) u64);
 
 impl Position {
-    /// Returns `true` if reaching `self` implies reaching `other`.
+    /// Returns `true` if `self` is at or after `other`, so that `other` is durable whenever `self`
+    /// is.
     const fn covers(self, other: Self) -> bool {
         self.0 >= other.0
     }
 }
 
-/// The durability progress that the barrier compares marks with.
+/// How far the AOF has been written and synced, which determines the replies that may be sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
-    /// The position that output produced now has to wait for.
+    /// The position that must be durable before a reply produced now may be sent.
     pub(crate) required: Position,
-    /// The position that the operations in flight will reach. Later positions are reached together.
+    /// The position that will be durable when the disk operations now running complete. All later
+    /// positions become durable together, in the next fsync.
     pub(crate) in_flight: Position,
-    /// The position that has been reached.
+    /// The position up to which writes are durable.
     pub(crate) reached: Position,
 }
 
-/// The part of the barrier that all clients share.
+/// The node-wide state of the reply barrier, which withholds replies until the AOF is synced.
 #[derive(Debug, Default)]
 pub(crate) struct Barrier {
     enabled: bool,
-    /// Whether the barrier is enabled, or still holds output from when it was.
+    /// Whether the barrier is enabled, or was disabled but still withholds earlier output.
     active: bool,
-    /// The last reported [`Progress::reached`].
+    /// The durable position as last reported ([`Progress::reached`]).
     reached: Position,
-    /// Clients with output that has no mark yet.
+    /// Clients with new output for which the AOF position to wait for has not been recorded yet.
     submitted: Vec<ClientId>,
-    /// Clients that have marks.
+    /// Clients with output that is waiting for the AOF to be synced.
     holding: Vec<ClientId>,
 }
 
 impl Barrier {
-    /// Returns `true` if output has to pass the barrier. Marks are offsets into a session's own
-    /// buffer, so output must not move to shared chunks meanwhile.
+    /// Returns `true` if client output may be sent only once the barrier releases it.
+    ///
+    /// The barrier records offsets into each session's own output buffer, so while it is active,
+    /// output must not be moved to reference-counted chunks.
     #[inline]
     pub(crate) const fn is_active(&self) -> bool {
         self.active
     }
 
-    /// Returns the number of clients whose output is held.
+    /// Returns the number of clients with output that is waiting for the AOF to be synced.
     pub(crate) const fn holding(&self) -> usize {
         self.holding.len()
     }
@@ -79,27 +86,31 @@ impl Barrier {
     }
 }
 
-/// Output up to the offset `end` waits for `position`.
+/// A range of withheld output: the bytes of the output buffer up to offset `end` may be sent once
+/// `position` is durable.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     end: usize,
     position: Position,
 }
 
-/// The part of the barrier that belongs to one session.
+/// Records which parts of one client's output buffer are waiting for the AOF to be synced.
 #[derive(Debug, Default)]
 pub(crate) struct HeldOutput {
     /// The offset up to which the output may be sent.
     released: usize,
     marks: VecDeque<Mark>,
-    /// Whether the client is in [`Barrier::submitted`].
+    /// Whether the client is already listed in [`Barrier::submitted`], so that it is not added
+    /// twice.
     submitted: bool,
-    /// Whether [`DataEvent::Close`] is due when the last mark is released.
+    /// Whether the client is closing, and [`DataEvent::Close`] must be emitted once all its
+    /// withheld output is released.
     defers_close: bool,
 }
 
 impl HeldOutput {
-    /// Marks the output up to `end`, or releases it if it has nothing to wait for.
+    /// Withholds the output up to offset `end` until `progress.required` is durable. Releases it at
+    /// once if that is already the case and no earlier output is waiting.
     fn mark(&mut self, end: usize, progress: Progress) {
         let (position, is_full) = (progress.required, self.marks.len() == MARKS_MAX);
         match self.marks.back_mut() {
@@ -107,7 +118,9 @@ impl HeldOutput {
                 self.released = end;
             }
             Some(last) if end <= last.end || last.position.covers(position) => last.end = end,
-            // Extending a mark that is about to be released would delay its output.
+            // Merge the new output into the last range, unless the running fsync will release that
+            // range: merging would make it wait for the next fsync. Merge anyway if there is no
+            // room for another range.
             Some(last) if is_full || !progress.in_flight.covers(last.position) => {
                 *last = Mark { end, position };
             }
@@ -115,7 +128,8 @@ impl HeldOutput {
         }
     }
 
-    /// Releases the marks that `reached` covers. Returns `true` if there were any.
+    /// Releases the output whose writes are durable at position `reached`. Returns `true` if there
+    /// was any.
     fn release(&mut self, reached: Position) -> bool {
         let before = self.marks.len();
         while let Some(mark) = self.marks.pop_front_if(|it| reached.covers(it.position)) {
@@ -129,14 +143,16 @@ impl HeldOutput {
         self.released = 0;
     }
 
-    /// Returns `true` if the session is closing and the driver has not been notified yet.
+    /// Returns `true` if the client is closing, but the driver has not been told to close it
+    /// because its output is still withheld.
     pub(crate) const fn defers_close(&self) -> bool {
         self.defers_close
     }
 }
 
 impl Clients {
-    /// Enables or disables the barrier. Output that is already held keeps waiting.
+    /// Enables or disables withholding replies until the AOF is synced. Output that is already
+    /// withheld keeps waiting.
     pub(crate) fn enable_barrier(&mut self, enabled: bool) {
         self.barrier.enabled = enabled;
         if enabled && !self.barrier.active {
@@ -163,13 +179,15 @@ impl Clients {
         }
     }
 
-    /// Makes the data plane report its progress when it next reconciles the clients.
+    /// Makes the next `reconcile_clients` call check the AOF's sync progress, and release the
+    /// replies that have become durable.
     #[inline]
     pub(crate) const fn recheck_barrier(&mut self) {
         self.changed |= self.barrier.active;
     }
 
-    /// Releases the output whose position has been reached, and marks all submitted output.
+    /// Releases the withheld output whose writes are now durable. Then records, for all newly
+    /// submitted output, the AOF position that it must wait for.
     pub(crate) fn advance_barrier(&mut self, progress: Progress, outbox: &mut Outbox) {
         if core::mem::replace(&mut self.barrier.reached, progress.reached) != progress.reached {
             let mut holding = core::mem::take(&mut self.barrier.holding);
@@ -209,8 +227,9 @@ impl Clients {
         holds
     }
 
-    /// Asks the driver to close the clients that have received their last reply. For a client with
-    /// held output, the request is deferred until that output is released.
+    /// Asks the driver to close the clients whose last reply has been produced. If a client's
+    /// output is still waiting for an AOF sync, the request is deferred until that output is
+    /// released.
     pub(crate) fn finish_closing(&mut self, outbox: &mut Outbox) {
         while let Some(client) = self.closing.pop_front() {
             let Some(session) = self.sessions.get_mut(client) else {

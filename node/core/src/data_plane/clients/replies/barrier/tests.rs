@@ -8,7 +8,7 @@ use shoal_slots::Now;
 use super::*;
 use crate::data_plane::PeerInfo;
 
-/// One client with the reply barrier enabled.
+/// One client whose replies are withheld until the AOF is synced.
 struct Fixture {
     clients: Clients,
     client: ClientId,
@@ -28,7 +28,8 @@ impl Fixture {
         }
     }
 
-    /// Writes `bytes` to the client, and reports the positions `[required, in_flight, reached]`.
+    /// Adds `bytes` to the client's output, and then reports the AOF's [`Progress`] as
+    /// `[required, in_flight, reached]`.
     fn step(&mut self, bytes: &[u8], positions: [u64; 3]) {
         let [required, in_flight, reached] = positions.map(Position);
         let progress = Progress {
@@ -59,7 +60,7 @@ impl Fixture {
 }
 
 #[test]
-fn output_without_submission_is_withheld() {
+fn output_not_yet_submitted_to_barrier_is_never_sent() {
     let mut it = Fixture::new();
     it.step(b"a", [0, 0, 0]);
     it.clients.reply(it.client).raw(b"b");
@@ -68,7 +69,7 @@ fn output_without_submission_is_withheld() {
 }
 
 #[test]
-fn later_output_does_not_delay_output_in_flight() {
+fn reply_covered_by_running_fsync_is_not_delayed_by_later_replies() {
     let mut it = Fixture::new();
     it.step(b"a", [100, 0, 0]);
     it.step(b"b", [150, 100, 0]);
@@ -83,7 +84,7 @@ fn later_output_does_not_delay_output_in_flight() {
 }
 
 #[test]
-fn disabled_barrier_holds_earlier_output_then_becomes_inactive() {
+fn disabling_barrier_keeps_withholding_output_until_earlier_writes_are_durable() {
     let mut it = Fixture::new();
     it.step(b"a", [1, 1, 0]);
     it.clients.enable_barrier(false);
@@ -95,31 +96,33 @@ fn disabled_barrier_holds_earlier_output_then_becomes_inactive() {
 }
 
 #[test]
-fn closing_client_is_closed_once_after_release_or_cut_off() {
-    for cut_off in [false, true] {
+fn closing_client_with_withheld_output_gets_exactly_one_close_event() {
+    for force_close in [false, true] {
         let mut it = Fixture::new();
         it.clients.close_after_reply(it.client);
         it.step(b"a", [1, 1, 0]);
         assert_eq!(it.closes(), 0);
-        if cut_off {
+        if force_close {
             it.clients.close_now(it.client, &mut it.outbox);
         }
         it.step(b"", [1, 1, 1]);
         assert_eq!(it.closes(), 1);
-        assert_eq!(it.read(9).is_empty(), cut_off);
+        assert_eq!(it.read(9).is_empty(), force_close);
     }
 }
 
 #[test]
-fn random_progress_releases_all_output_in_order_and_never_early() {
+fn random_fsync_progress_releases_all_output_in_order_and_only_when_durable() {
     for seed in 0..200 {
         let (mut it, mut rng) = (Fixture::new(), Pcg64Mcg::seed_from_u64(seed));
         let mut up_to = |max: u64| rng.next_u64() % (max + 1);
-        // Each byte of output with the position that it has to wait for.
+        // Each byte of output that has not been read yet, with the AOF position that must be
+        // durable before it may be sent.
         let mut expected = VecDeque::new();
         let [mut required, mut in_flight, mut reached] = [0; 3];
         for round in 0..=255 {
-            // The higher the seed, the more marks are in flight at once.
+            // With a higher seed the durable position advances less often, so more output is
+            // withheld at once.
             required += up_to(2);
             in_flight += up_to(required - in_flight);
             if up_to(seed / 4) == 0 {
