@@ -76,7 +76,7 @@ fn parse(name: &str, args: Args<'_>) -> Parsed {
         | "getkeysinslot"
         | "keyslot"
         | "migrateslots"
-        | "slot-stats" => Err("ERR this subcommand does not concern the membership".into()),
+        | "slot-stats" => Err("ERR this subcommand is handled by the data plane".into()),
         _ => Err(format!(
             "ERR unknown subcommand '{name}'. Try CLUSTER HELP."
         )),

@@ -34,10 +34,10 @@ pub(super) enum ImportError {
     #[error("Slots are already being imported by a different migration")]
     Busy,
     /// A slot is already in the importing state (`CLUSTER SETSLOT IMPORTING`).
-    #[error("Slots are being manually imported: slot {0} is open on the target")]
+    #[error("Slots are being manually imported: slot {0} is in the importing state on the target")]
     Open(Slot),
     /// The commit came so late that the source node may have timed out and resumed writes.
-    #[error("The commit arrived too late")]
+    #[error("The commit arrived too late: the source node may have resumed writes")]
     Late,
     /// The import does not exist or has ended.
     #[error("No such slot migration")]
@@ -111,7 +111,10 @@ impl ControlPlane {
             return Err(ImportError::Busy);
         }
         for (name, _) in earlier {
-            self.undo_import(&name, "The source began again");
+            self.undo_import(
+                &name,
+                "The source node started a new migration of these slots",
+            );
         }
         let order = Order::BeginImport {
             slots: &slots,
@@ -134,7 +137,7 @@ impl ControlPlane {
             state: "receiving-snapshot",
             message: String::new(),
         };
-        self.notice(format!("Slot import {name} from {source} begins"));
+        self.notice(format!("Slot import {name} from {source} started"));
         let last_alive = self.now.instant;
         self.imports
             .running
@@ -192,9 +195,9 @@ impl ControlPlane {
         let failure_of = |import: &Import| {
             let status = &import.status;
             if now.since(import.last_alive) >= IMPORT_TIMEOUT {
-                Some("The source fell silent")
+                Some("Timed out waiting for the source node")
             } else if !self.gossip().can_import(&status.slots, &status.source) {
-                Some("The slots or this node changed their role")
+                Some("The source no longer owns the slots, or this node is no longer a primary")
             } else {
                 None
             }
@@ -218,7 +221,7 @@ impl ControlPlane {
         let slots = import.status.slots.clone();
         self.log(
             LogLevel::Warning,
-            format!("Slot import {name} is given up: {why}"),
+            format!("Slot import {name} aborted: {why}"),
         );
         // `EndImport` cannot fail.
         let _ = self.coordinator.execute(self.now, Order::EndImport(&slots));

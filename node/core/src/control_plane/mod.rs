@@ -351,14 +351,14 @@ impl ControlPlane {
         let taken = ours.difference(&before);
         if !taken.is_empty() {
             self.notice(format!(
-                "There are keys of the slots {taken}, which belonged to no node: this node serves them from now on"
+                "Found keys in slots {taken}, which belonged to no node. Assigning these slots to this node"
             ));
         }
         let foreign = loaded.difference(&ours);
         if !foreign.is_empty() && self.gossip().myself().is_primary() {
             let text = format!(
-                "There are keys of the slots {foreign}, which belong to other nodes: they are marked as importing, and clients \
-                 do not see these keys. redis-cli --cluster fix moves them to the owners"
+                "Found keys in slots {foreign}, which belong to other nodes. The slots are now marked as importing, and \
+                 clients cannot see these keys. Run redis-cli --cluster fix to move the keys to their owners"
             );
             self.log(LogLevel::Warning, text);
         }
@@ -396,8 +396,8 @@ impl ControlPlane {
         let secrets = &self.gossip().config().auth.secrets;
         let enabled = self.gossip().config().auth.mode != ClusterAuth::Off;
         if enabled && secrets.iter().any(|secret| secret.len() < SECRET_LEN_MIN) {
-            let text = "WARNING: a secret of cluster-auth has less than 16 bytes. A machine that overhears one packet can find \
-                        it by trying. `openssl rand -hex 32` makes a good one.";
+            let text = "WARNING: a cluster-auth secret is shorter than 16 bytes, so it could be brute-forced from one \
+                        captured packet. Generate a strong secret with `openssl rand -hex 32`.";
             self.log(LogLevel::Warning, text.into());
         }
     }

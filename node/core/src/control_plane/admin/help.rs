@@ -8,19 +8,19 @@ use super::CommandResult;
 const LINES: &[(&str, &str)] = &[
     (
         "ADDSLOTS <slot> [<slot> ...]",
-        "Make this node the owner of slots.",
+        "Assign unowned slots to this node.",
     ),
     (
         "ADDSLOTSRANGE <first> <last> [<first> <last> ...]",
-        "The same for ranges of slots.",
+        "Assign ranges of unowned slots to this node.",
     ),
     (
         "BUMPEPOCH",
-        "Take a new configuration epoch, unless ours is the greatest.",
+        "Give this node a new config epoch, unless it already has the greatest.",
     ),
     (
         "CANCELSLOTMIGRATIONS",
-        "End the migrations that this node began with MIGRATESLOTS.",
+        "Cancel the migrations that MIGRATESLOTS started on this node.",
     ),
     (
         "COUNT-FAILURE-REPORTS <node-id>",
@@ -30,73 +30,91 @@ const LINES: &[(&str, &str)] = &[
         "COUNTKEYSINSLOT <slot>",
         "Count the keys of a slot on this node.",
     ),
-    ("DELSLOTS <slot> [<slot> ...]", "Forget who owns slots."),
+    (
+        "DELSLOTS <slot> [<slot> ...]",
+        "Mark slots as unowned in this node's slot map.",
+    ),
     (
         "DELSLOTSRANGE <first> <last> [<first> <last> ...]",
-        "The same for ranges of slots.",
+        "Mark ranges of slots as unowned in this node's slot map.",
     ),
     (
         "EVENTS [<id>]",
-        "List what this node saw and did when others failed, after an event.",
+        "List recent failure and failover events, optionally only those after <id>.",
     ),
     (
         "FAILOVER [FORCE|TAKEOVER]",
-        "Make this replica the primary of its shard.",
+        "Promote this replica to primary of its shard.",
     ),
-    ("FORGET <node-id>", "Remove a node from the table."),
+    (
+        "FORGET <node-id>",
+        "Remove a node from this node's list of cluster members.",
+    ),
     (
         "GETKEYSINSLOT <slot> <count>",
-        "List keys of a slot on this node.",
+        "List up to <count> keys of a slot on this node.",
     ),
     (
         "GETSLOTMIGRATIONS",
-        "List migrations that were begun with MIGRATESLOTS.",
+        "List running and recent atomic slot migrations to and from this node.",
     ),
     (
         "FLUSHSLOT <slot> [ASYNC|SYNC]",
         "Delete all keys of a slot.",
     ),
-    ("FLUSHSLOTS", "Give up all slots of this node."),
+    (
+        "FLUSHSLOTS",
+        "Unassign all slots of this node, which must have no keys.",
+    ),
     (
         "INFO",
-        "Show the state of the cluster and counters of packets.",
+        "Show the cluster state and cluster bus message counters.",
     ),
-    ("KEYSLOT <key>", "Show the slot of a key."),
-    ("MEET <ip> <port> [<bus-port>]", "Ask a node to join."),
+    ("KEYSLOT <key>", "Show the hash slot of a key."),
+    (
+        "MEET <ip> <port> [<bus-port>]",
+        "Connect to another node and join its cluster.",
+    ),
     (
         "MIGRATESLOTS (SLOTSRANGE <first> <last> [<first> <last> ...] NODE <node-id>) ...",
-        "Move slots to other nodes, with their keys and as one.",
+        "Migrate slots and their keys to other nodes atomically.",
     ),
-    ("MYID", "Show the id of this node."),
-    ("MYSHARDID", "Show the id of this node's shard."),
-    ("NODES", "List the nodes, one a line:"),
+    ("MYID", "Show the ID of this node."),
+    ("MYSHARDID", "Show the ID of this node's shard."),
+    (
+        "NODES",
+        "List the known nodes, one per line, in this format:",
+    ),
     (
         "",
         "<id> <ip:port@bus-port> <flags> <primary> <ping> <pong> <epoch> <link> <slot> ...",
     ),
     (
         "REPLICATE <node-id>",
-        "Make this node a replica of another.",
+        "Make this node a replica of the given primary.",
     ),
-    ("RESET [HARD|SOFT]", "Leave the cluster (default: soft)."),
+    (
+        "RESET [HARD|SOFT]",
+        "Forget all other nodes and slots. HARD also changes the node ID (default: SOFT).",
+    ),
     (
         "SET-CONFIG-EPOCH <epoch>",
-        "Set the configuration epoch of a node that is alone.",
+        "Set the config epoch of a new node that knows no other nodes.",
     ),
     (
         "SETSLOT <slot> (IMPORTING <node-id>|MIGRATING <node-id>|STABLE|NODE <node-id>)",
-        "Move a slot.",
+        "Set a slot's migration state, or assign the slot to a node.",
     ),
     ("REPLICAS <node-id>", "List the replicas of a primary."),
-    ("SAVECONFIG", "Bring nodes.conf to disk."),
+    ("SAVECONFIG", "Write nodes.conf and sync it to disk."),
     (
         "SLOT-STATS (SLOTSRANGE <first> <last>|ORDERBY <metric> [LIMIT <count>] [ASC|DESC])",
-        "Show what slots of this node hold and cost.",
+        "Show the key count, CPU time and network traffic of this shard's slots.",
     ),
-    ("SLOTS", "List ranges of slots and who serves them."),
-    ("SHARDS", "List shards, their slots and nodes."),
-    ("LINKS", "List the connections of the bus."),
-    ("HELP", "Show this."),
+    ("SLOTS", "List slot ranges with their primary and replicas."),
+    ("SHARDS", "List the shards with their slots and nodes."),
+    ("LINKS", "List this node's cluster bus connections."),
+    ("HELP", "Show this help."),
 ];
 
 /// Writes the help text as an array of simple strings.

@@ -306,7 +306,7 @@ impl ControlPlane {
         let port = meet.port;
         let met = match found {
             Err(reason) => {
-                let text = format!("The host {host} of CLUSTER MEET was not found: {reason}");
+                let text = format!("CLUSTER MEET could not resolve the hostname {host}: {reason}");
                 self.log(LogLevel::Warning, text);
                 Err(format!("Invalid node address specified: {host}:{port}"))
             }

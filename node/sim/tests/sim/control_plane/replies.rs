@@ -351,7 +351,7 @@ fn short_cluster_auth_secret_logs_warning() {
             assert_eq!(world.cmd(A, set), OK);
             world.advance_ms(10);
         }
-        world.logged(A, "a secret of cluster-auth has less than 16 bytes")
+        world.logged(A, "a cluster-auth secret is shorter than 16 bytes")
     };
     let asks = "cluster-auth prefer\ncluster-auth-secret ";
     let (long, short) = (format!("{asks}0123456789abcdef\n"), format!("{asks}x\n"));
@@ -387,7 +387,7 @@ fn loaded_keys_in_unowned_slots_are_logged() {
         world.with_planes(n, |control, _, now| control.handle_data(now, message));
         world.advance_ms(100);
         let mut line = world.trace(n).unwrap().log.iter();
-        let line = line.find(|line| line.starts_with("There are keys of the slots 5-6, which"));
+        let line = line.find(|line| line.starts_with("Found keys in slots 5-6, which"));
         line.cloned().unwrap_or_default()
     };
     let mut whole = cluster(&[A]);

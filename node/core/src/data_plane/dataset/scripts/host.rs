@@ -136,7 +136,7 @@ impl<'a> Host<'a> {
         // One of the command's keys is being migrated. A script waits for its declared keys before
         // it starts, so this key is undeclared. The script cannot wait now, so the command fails.
         if self.plane.migrations.holds_back(spec, args) {
-            return Err("-TRYAGAIN A key is on its way to another server".into());
+            return Err("-TRYAGAIN A key that the script did not declare is being migrated".into());
         }
         let may_allocate = self
             .state

@@ -6,17 +6,17 @@ use super::events::Series;
 use super::{Thresholds, Timing};
 
 const DISABLED: &str = "Latency monitoring is disabled on this node, so there is nothing to report. \
-     CONFIG SET latency-monitor-threshold <milliseconds> enables it.\n";
-const HEALTHY: &str = "No latency spike was observed since the monitoring began.\n";
+    Enable it with CONFIG SET latency-monitor-threshold <milliseconds>.\n";
+const HEALTHY: &str = "No latency spikes have been recorded.\n";
 
-const CHECK_SLOWLOG: &str = "- See SLOWLOG GET for the commands that are too slow.\n";
-const LARGE_VALUES: &str = "- Deleting, expiring or copying very large values takes long: split them into smaller ones, \
-     and remove them with UNLINK.\n";
-const SCHEDULING: &str = "- Commands that take constant time were slow, so the process did not get the CPU, or its memory \
-     was not there: look for other load on this machine, for swapping, and for noisy neighbours of a virtual \
-     machine (redis-cli --intrinsic-latency 100 measures it).\n";
+const CHECK_SLOWLOG: &str = "- Run SLOWLOG GET to find the slow commands.\n";
+const LARGE_VALUES: &str = "- Deleting, expiring or copying very large values is slow. Split them into smaller values, \
+    and delete them with UNLINK.\n";
+const SCHEDULING: &str = "- Constant-time commands were slow, which suggests that the process was waiting for the CPU or \
+    for memory. Check for other load on this machine, for swapping, and for noisy neighbors if this is a virtual \
+    machine. Measure the system's own latency with redis-cli --intrinsic-latency 100.\n";
 const EXPIRY: &str =
-    "- Many keys expire at the same time: spread their times, or lower active-expire-effort.\n";
+    "- Many keys expire at the same time. Spread out their TTLs, or lower active-expire-effort.\n";
 
 /// Returns the report at Unix time `now`, in seconds.
 pub(super) fn report(timing: &Timing, thresholds: &Thresholds, now: i64) -> String {
@@ -28,11 +28,11 @@ pub(super) fn report(timing: &Timing, thresholds: &Thresholds, now: i64) -> Stri
         }
         .to_owned();
     }
-    let mut text = "I have observed latency spikes on this node.\n\n".to_owned();
+    let mut text = "Latency spikes were recorded on this node.\n\n".to_owned();
     for (index, (kind, series)) in events.iter().enumerate() {
         describe(&mut text, index + 1, kind, series, now);
     }
-    text.push_str("\nWhat you may do about them:\n\n");
+    text.push_str("\nRecommendations:\n\n");
     for (kind, _) in events.iter() {
         advise(&mut text, thresholds, kind);
     }
@@ -61,8 +61,8 @@ fn advise(text: &mut String, thresholds: &Thresholds, kind: &str) {
             if thresholds.slow.is_none_or(|slow| slow > wanted) {
                 let _ = writeln!(
                     text,
-                    "- The slow log does not keep all of these commands: CONFIG SET slowlog-log-slower-than {} makes \
-                     it.",
+                    "- The slow log threshold is too high to record all of these commands. Lower it with \
+                     CONFIG SET slowlog-log-slower-than {}.",
                     wanted / 1000
                 );
             }
