@@ -3,7 +3,7 @@
 use shoal_gossip::LinkId;
 use shoal_gossip::nodes_conf::NodesConfText;
 
-use super::names::Lookup;
+use super::lookup::Lookup;
 use crate::data_plane::LogLevel;
 
 /// The sequence number of a save of nodes.conf. Saves run in order, so confirming one also confirms

@@ -14,7 +14,7 @@ mod barrier;
 mod event;
 mod history;
 mod imports;
-mod names;
+mod lookup;
 mod options;
 mod primary_probe;
 mod views;
@@ -37,7 +37,7 @@ use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl, ToData};
 use barrier::Barrier;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 use history::EventHistory;
-pub use names::Lookup;
+pub use lookup::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
 
 /// Initial capacity for a log line, in bytes. Few lines are longer.

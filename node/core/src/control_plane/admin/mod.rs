@@ -18,7 +18,7 @@ use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, Slot};
 
 use super::event::Generation;
-use super::names::{PendingMeet, is_hostname};
+use super::lookup::{PendingMeet, is_hostname};
 use super::{ControlEvent, ControlPlane, Lookup};
 use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::LogLevel;

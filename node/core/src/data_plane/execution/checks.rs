@@ -11,9 +11,9 @@ use shoal_resp::is_cross_protocol;
 
 use super::call::Flow;
 use super::holds::Holds;
-use super::refusals::Refusals;
 use super::routing::Router;
 use super::slow_path::SlowPath;
+use super::state_checks::Refusals;
 use super::{KnownKeys, MAY_WRITE, Request};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;

@@ -3,23 +3,23 @@
 //! `input.rs` parses requests and passes each to [`DataPlane::execute_request`]. A command on keys
 //! takes the *fast path* in this file, which skips most checks, if neither the client nor the node
 //! is in a special state. All other commands take the *slow path* through the checks in
-//! `checks.rs`, which use `routing.rs`, `refusals.rs` and `holds.rs`. Both paths end in `run.rs`,
-//! which calls the handler and propagates its effects.
+//! `checks.rs`, which use `routing.rs`, `state_checks.rs` and `holds.rs`. Both paths end in
+//! `run.rs`, which calls the handler and propagates its effects.
 
 pub(crate) mod call;
 mod checks;
 mod holds;
 pub(crate) mod input;
+pub(crate) mod internal_queries;
 pub(crate) mod names;
-pub(crate) mod own_queries;
 pub(crate) mod owned_request;
 pub(crate) mod prefetch;
 pub(crate) mod recorder;
-pub(crate) mod refusals;
 pub(crate) mod reply;
 pub(crate) mod routing;
 pub(crate) mod run;
 pub(crate) mod slow_path;
+pub(crate) mod state_checks;
 
 use shoal_keyspace::command::{
     Attributes, BeginSearch, CommandFlags, CommandSpec, FindKeys, Handler, KeyspaceHandler,
@@ -36,8 +36,8 @@ use super::{ClientId, DataPlane, Inline, Notifier};
 use call::Flow;
 use names::Names;
 use owned_request::encoded_len;
-use refusals::Refusals;
 use slow_path::SlowPath;
+use state_checks::Refusals;
 
 /// The flags of the commands that a write pause postpones.
 pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);

@@ -8,7 +8,7 @@
 
 use bitflags::bitflags;
 
-use super::refusals::Refusals;
+use super::state_checks::Refusals;
 use crate::data_plane::DataPlane;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::Propagator;

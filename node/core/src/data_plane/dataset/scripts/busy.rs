@@ -11,8 +11,8 @@ use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_script::{Execution, Finished, Outcome};
 use shoal_slots::{Instant, Now, ReplOffset};
 
-use super::applied::log_replay_error;
 use super::host::{Host, State};
+use super::replay::log_replay_error;
 use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::blocked::Blocked;

@@ -14,7 +14,7 @@ use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
 use crate::data_plane::execution::call::{Call, Flow, parse_i64};
-use crate::data_plane::execution::refusals::Refusals;
+use crate::data_plane::execution::state_checks::Refusals;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 

@@ -4,12 +4,12 @@
 //! A script runs atomically. As with a transaction, its writes are propagated to the replicas and
 //! the AOF as one block; the script itself is never propagated.
 
-mod applied;
 mod busy;
 pub(crate) mod eval;
 pub(crate) mod functions;
 mod host;
 pub(crate) mod manage;
+mod replay;
 
 use std::sync::Arc;
 
@@ -24,9 +24,9 @@ use crate::data_plane::execution::call::Call;
 use crate::data_plane::{Clients, DataPlane, REDIS_VERSION};
 use crate::messages::Ticket;
 
-pub(crate) use applied::replay;
 pub(crate) use busy::Busy;
 pub(crate) use functions::Functions;
+pub(crate) use replay::replay;
 
 /// The error for other clients once an `EVAL` script has exceeded `busy-reply-threshold`. Also
 /// returned for `FUNCTION KILL` while such a script runs.

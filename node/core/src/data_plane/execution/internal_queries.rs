@@ -8,7 +8,7 @@ use shoal_keyspace::command::{Attributes, attributes, resolve};
 use shoal_resp::Args;
 
 use super::call::{Call, Flow};
-use super::refusals::Refusals;
+use super::state_checks::Refusals;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::{ClientId, DataPlane, commands};
