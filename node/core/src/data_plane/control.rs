@@ -31,7 +31,7 @@ impl DataPlane {
                     .unsubscribe_lost_slots(&self.view, &mut self.clients, &mut self.outbox);
                 self.migrations.view_changed(&self.view, self.outbox.now);
                 self.advance_migrations();
-                self.slot_stats.forget_lost(&self.view);
+                self.slot_stats.clear_lost_slots(&self.view);
                 if self.loading.role_known() {
                     self.aof.find(&mut self.outbox);
                 }

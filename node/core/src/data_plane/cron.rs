@@ -144,10 +144,10 @@ impl DataPlane {
         self.keyspace
             .compact(COMPACTION_BYTES_PER_SECOND / ticks_per_second);
         Notifier::of(self).limit_tracking_table();
-        self.tracking.forget_gone_readers(&mut self.keyspace);
-        LargePayloads::end_offers(&mut self.keyspace);
+        self.tracking.clean_up_disconnected(&mut self.keyspace);
+        LargePayloads::discard_unused_results(&mut self.keyspace);
         let usage = MemoryUsers::of(self).usage();
-        self.memory.note_peak(&usage);
+        self.memory.update_peak(&usage);
         self.migrations.close_idle_links(&mut self.outbox);
         let aof_context = AofContext::new(&self.snapshots, self.is_replica());
         self.aof

@@ -27,7 +27,7 @@ impl DataPlane {
                     self.slot_changes.note_answered(ticket);
                     if self.scripts.awaits(ticket).is_some() {
                         self.resume_script(Some(&reply));
-                    } else if let Some(client) = self.clients.waiting().holder(ticket) {
+                    } else if let Some(client) = self.clients.waiting().client_for(ticket) {
                         self.clients.unblock(client, self.outbox.now.instant);
                         self.clients
                             .reply_late(client, &mut self.outbox, |writer| writer.raw(&reply));
@@ -95,7 +95,7 @@ impl DataPlane {
                     if loaded {
                         self.dirty = 0;
                     }
-                    self.watch_memory();
+                    self.check_maxmemory();
                 }
                 Followup::ContinueShutdown => self.run_shutdown_step(ShutdownStep::SaveSnapshot),
             }

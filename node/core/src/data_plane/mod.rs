@@ -337,9 +337,9 @@ impl DataPlane {
             replica_ttl_keys: replica_ttl_keys::ReplicaTtlKeys::default(),
         };
         plane.effects.wanted_events = plane.settings.notifications.classes();
-        plane.timing.follow(&plane.settings);
+        plane.timing.reconfigure(&plane.settings);
         plane.clients.reconfigure(&plane.settings);
-        plane.slot_stats.switch(plane.settings.slot_stats);
+        plane.slot_stats.set_enabled(plane.settings.slot_stats);
         let in_cluster = plane.settings.cluster_enabled;
         if from_disk {
             plane.loading.begin_start(in_cluster);
@@ -409,7 +409,7 @@ impl DataPlane {
         let user = Arc::new(User::default_user(Policy::default()));
         let client = self.clients.connect(peer, &user, now);
         if let Some(session) = self.clients.get_mut(client) {
-            session.flags.insert(Flags::OWN);
+            session.flags.insert(Flags::INTERNAL);
         }
         Ok(client)
     }
@@ -566,7 +566,9 @@ impl DataPlane {
     /// [`DataEvent::Close`], instead of waiting for the client to read it.
     #[must_use]
     pub fn is_cut_off(&self, client: ClientId) -> bool {
-        self.clients.flags_of(client).contains(Flags::CUT_OFF)
+        self.clients
+            .flags_of(client)
+            .contains(Flags::DISCARD_OUTPUT)
     }
 
     /// Reports that the first `n` bytes of [`Self::output`] were written.
@@ -589,7 +591,7 @@ impl DataPlane {
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
         self.run_call(now, |plane| {
             if let Some(session) = plane.clients.disconnect(client) {
-                plane.tracking.forget_reader(client);
+                plane.tracking.schedule_cleanup(client);
                 if plane
                     .large_payloads
                     .forget(Some(client), &mut plane.keyspace)

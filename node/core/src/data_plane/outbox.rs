@@ -200,7 +200,7 @@ impl Outbox {
     }
 
     /// Returns the size in bytes of the Pub/Sub messages queued for the control plane.
-    pub(crate) fn published(&self) -> u64 {
+    pub(crate) fn queued_publish_bytes(&self) -> u64 {
         let bytes = |message: &ToControl| match message {
             ToControl::Publish {
                 channel, message, ..

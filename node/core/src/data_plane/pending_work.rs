@@ -206,10 +206,10 @@ impl DataPlane {
     fn run_resumed_clients(&mut self) {
         while let Some(client) = self.clients.next_resumed() {
             self.update_slow_path();
-            let executed = self.stats.executed_at_once();
+            let executed = self.stats.undelayed_commands();
             self.run_pending(client);
             self.clients.count_memory_of(client);
-            let executed = self.stats.executed_at_once().saturating_sub(executed);
+            let executed = self.stats.undelayed_commands().saturating_sub(executed);
             if let Some(session) = self.clients.get_mut(client) {
                 session.traffic.commands += executed;
                 if session.unsent() > 0 {

@@ -58,7 +58,7 @@ pub(crate) struct Settings {
     pub(crate) lazy_eviction: bool,
     pub(crate) lazy_expire: bool,
     pub(crate) notifications: Notifications,
-    pub(crate) saving: Saving,
+    pub(crate) saving: PersistenceSettings,
     pub(crate) thresholds: Thresholds,
     /// The `hotkey-*` options.
     pub(crate) hot_keys: hot_keys::HotKeyOptions,
@@ -121,7 +121,7 @@ impl Settings {
             lazy_eviction: config.read(options::LAZYFREE_LAZY_EVICTION),
             lazy_expire: config.read(options::LAZYFREE_LAZY_EXPIRE),
             notifications: Notifications::of(config),
-            saving: Saving::of(config),
+            saving: PersistenceSettings::of(config),
             thresholds: Thresholds::of(config),
             hot_keys: hot_keys::HotKeyOptions::of(config),
             percentiles: config.percentiles(),
@@ -132,7 +132,7 @@ impl Settings {
 
 /// The persistence options.
 #[derive(Clone, Debug)]
-pub(crate) struct Saving {
+pub(crate) struct PersistenceSettings {
     /// The `save` points, as pairs of seconds and changes.
     pub(crate) points: Vec<(u64, u64)>,
     pub(crate) stop_writes_on_error: bool,
@@ -151,7 +151,7 @@ pub(crate) struct Saving {
     pub(crate) shutdown_timeout: Duration,
 }
 
-impl Saving {
+impl PersistenceSettings {
     fn of(config: &Config) -> Self {
         Self {
             points: config.save_points(),

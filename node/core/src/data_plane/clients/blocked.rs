@@ -113,7 +113,7 @@ impl Waiting {
     }
 
     /// Returns the client that is blocked on `ticket`.
-    pub(crate) fn holder(&self, ticket: Ticket) -> Option<ClientId> {
+    pub(crate) fn client_for(&self, ticket: Ticket) -> Option<ClientId> {
         self.tickets.get(&ticket).copied()
     }
 

@@ -53,12 +53,12 @@ enum Attribute {
 
 impl Attribute {
     fn matches(&self, session: &Session, now: Instant) -> bool {
-        let about = &session.about;
+        let info = &session.info;
         // A client without a name never matches, even if the filter asks for the empty string.
         let has_name = |name: &[u8], wanted: &[u8]| !name.is_empty() && name == wanted;
         match self {
-            Self::Address(address) => *address == about.peer.addr,
-            Self::Age(seconds) => now.since(about.created).as_secs() >= *seconds,
+            Self::Address(address) => *address == info.peer.addr,
+            Self::Age(seconds) => now.since(info.created).as_secs() >= *seconds,
             Self::Capabilities(letters) => {
                 letters.is_empty() || session.flags.contains(Flags::CAPA_REDIRECT)
             }
@@ -69,11 +69,11 @@ impl Attribute {
             }
             Self::Ids(ids) => ids.contains(&session.number),
             Self::Idle(seconds) => now.since(session.last_active).as_secs() >= *seconds,
-            Self::Ip(ip) => ip == about.peer.ip(),
-            Self::LibName(name) => has_name(&about.lib_name, name),
-            Self::LibVersion(version) => has_name(&about.lib_version, version),
-            Self::LocalAddress(address) => *address == about.peer.local_addr,
-            Self::Name(name) => has_name(&about.name, name),
+            Self::Ip(ip) => ip == info.peer.ip(),
+            Self::LibName(name) => has_name(&info.lib_name, name),
+            Self::LibVersion(version) => has_name(&info.lib_version, version),
+            Self::LocalAddress(address) => *address == info.peer.local_addr,
+            Self::Name(name) => has_name(&info.name, name),
             Self::Type(kind) => ClientType::of(session) == *kind,
             Self::User(name) => name == session.user.name(),
         }
@@ -164,7 +164,7 @@ impl ClientFilter {
     }
 
     /// Returns whether the filter has a condition on this peer address.
-    pub(crate) fn names_address(&self, wanted: &str) -> bool {
+    pub(crate) fn has_address(&self, wanted: &str) -> bool {
         let mut conditions = self.conditions.iter();
         conditions
             .any(|it| matches!(&it.attribute, Attribute::Address(address) if address == wanted))

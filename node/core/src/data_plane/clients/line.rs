@@ -46,9 +46,9 @@ impl ClientType {
 /// Returns a client's line of `CLIENT LIST`, without a trailing newline. `request_len` is the
 /// length in bytes of the request being executed, which counts toward `qbuf`.
 pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -> String {
-    let about = &session.about;
+    let info = &session.info;
     let lossy = String::from_utf8_lossy;
-    let output = session.untaken();
+    let output = session.limited_output_len();
     let (unparsed, free, parsed) = session.pending.as_ref().map_or((0, 0, 0), |pending| {
         let free = pending.buffer.capacity() - pending.rest().len();
         (pending.unparsed(), free, pending.len() - pending.unparsed())
@@ -58,11 +58,11 @@ pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -
         line,
         "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={}{} db={} sub={} psub={} ssub={} multi={} watch={} ",
         session.number,
-        about.peer.addr,
-        about.peer.local_addr,
+        info.peer.addr,
+        info.peer.local_addr,
         descriptor(session),
-        lossy(&about.name),
-        now.since(about.created).as_secs(),
+        lossy(&info.name),
+        now.since(info.created).as_secs(),
         now.since(session.last_active).as_secs(),
         flag_letters(session),
         if session.flags.contains(Flags::CAPA_REDIRECT) {
@@ -100,8 +100,8 @@ pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -
         } else {
             2
         },
-        lossy(&about.lib_name),
-        lossy(&about.lib_version),
+        lossy(&info.lib_name),
+        lossy(&info.lib_version),
         session.traffic.input,
         session.traffic.output,
         session.traffic.commands,
@@ -147,7 +147,7 @@ pub(super) fn flag_letters(session: &Session) -> String {
         (tracking.is_some_and(ClientTracking::broadcasts), 'B'),
         (session.is_closing(), 'c'),
         (session.flags.contains(Flags::READONLY), 'r'),
-        (session.about.peer.unix, 'U'),
+        (session.info.peer.unix, 'U'),
         (session.flags.contains(Flags::NO_EVICT), 'e'),
         (session.flags.contains(Flags::NO_TOUCH), 'T'),
     ] {

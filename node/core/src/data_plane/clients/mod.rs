@@ -201,14 +201,19 @@ impl Clients {
     }
 
     /// Returns the peer address of a client, or an empty string if it has disconnected.
-    pub(crate) fn peer_of(&self, client: ClientId) -> &str {
+    pub(crate) fn peer_addr(&self, client: ClientId) -> &str {
         let session = self.get(client);
-        session.map_or("", |session| session.about.peer.addr.as_str())
+        session.map_or("", |session| session.info.peer.addr.as_str())
     }
 
     /// Returns a client's line of `CLIENT LIST`. `request_len` is the length in bytes of the
     /// request being executed.
-    pub(crate) fn line_of(&self, client: ClientId, now: Instant, request_len: usize) -> String {
+    pub(crate) fn client_list_line(
+        &self,
+        client: ClientId,
+        now: Instant,
+        request_len: usize,
+    ) -> String {
         let session = self.get(client);
         session.map_or_else(String::new, |session| {
             client_line(session, now, request_len)
@@ -258,7 +263,7 @@ impl Clients {
         let text = format!("ERR {error}");
         self.errors.count(text.as_bytes());
         self.reply(client).error(&text);
-        let peer = self.peer_of(client);
+        let peer = self.peer_addr(client);
         let warning = format!("{error} from client: addr={peer}");
         self.warn_rate_limited(&warning, outbox);
         self.close_after_reply(client);
@@ -275,7 +280,7 @@ impl Clients {
 
     /// Closes a client that sent HTTP, which may be a cross-protocol attack through a browser.
     pub(crate) fn refuse_cross_protocol(&mut self, client: ClientId, outbox: &mut Outbox) {
-        let peer = self.peer_of(client);
+        let peer = self.peer_addr(client);
         let warning = format!(
             "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or Host: commands to Shoal. \
              This is likely due to an attacker attempting to use Cross Protocol Scripting to compromise your \
@@ -464,7 +469,7 @@ impl Clients {
         if session.unsent() == 0 && session.is_replica() {
             return None;
         }
-        if session.flags.contains(Flags::CUT_OFF) {
+        if session.flags.contains(Flags::DISCARD_OUTPUT) {
             // This client's unsent output was discarded, but its transaction may have added replies
             // since. Do not send them, because the client would match them to the wrong commands.
             return Some(&[]);
@@ -539,7 +544,7 @@ impl Clients {
     /// Records that the driver is buffering `len` bytes of output, and enforces the limits.
     pub(crate) fn output_waits(&mut self, client: ClientId, len: usize, outbox: &mut Outbox) {
         let session = self.sessions.get_mut(client);
-        if let Some(session) = session.filter(|it| !it.flags.contains(Flags::CUT_OFF)) {
+        if let Some(session) = session.filter(|it| !it.flags.contains(Flags::DISCARD_OUTPUT)) {
             session.in_driver = len;
             self.limit_output(client, outbox);
         }
@@ -564,7 +569,7 @@ impl Clients {
 
     /// Unblocks a client. Its pending input is processed before the current call returns.
     pub(crate) fn unblock(&mut self, client: ClientId, now: Instant) -> Option<Blocked> {
-        let blocked = self.forget_block(client)?;
+        let blocked = self.clear_blocked(client)?;
         if let Some(session) = self.sessions.get_mut(client) {
             // Time spent blocked does not count as idle time.
             session.last_active = now;
@@ -574,7 +579,7 @@ impl Clients {
     }
 
     /// Like [`Self::unblock`], but does not resume the client's pending input.
-    pub(crate) fn forget_block(&mut self, client: ClientId) -> Option<Blocked> {
+    pub(crate) fn clear_blocked(&mut self, client: ClientId) -> Option<Blocked> {
         let blocked = self.sessions.get_mut(client)?.blocked.take()?;
         self.waiting.remove(client, &blocked);
         Some(blocked)
@@ -669,7 +674,7 @@ impl Clients {
     }
 
     /// Returns the total capacity of the pooled output buffers in bytes.
-    pub(crate) fn spare_memory(&self) -> u64 {
+    pub(crate) fn pooled_memory(&self) -> u64 {
         self.buffers.memory()
     }
 
@@ -707,7 +712,7 @@ impl Clients {
             return false;
         }
         let now = outbox.now.instant;
-        let unsent = session.untaken() + self.pushes.len(client);
+        let unsent = session.limited_output_len() + self.pushes.len(client);
         let [normal, _, subscriber] = self.output_limits;
         let limit = if session.flags.contains(Flags::SUBSCRIBED) {
             subscriber
@@ -728,7 +733,7 @@ impl Clients {
         }
         let text = format!(
             "Client addr={} closed for overcoming of output buffer limits.",
-            session.about.peer.addr
+            session.info.peer.addr
         );
         self.closes.by_output_limit += 1;
         outbox.log(LogLevel::Warning, text);
@@ -821,7 +826,7 @@ impl Clients {
             session.in_driver = 0;
             was_deferred = session.held.take().is_some_and(|held| held.defers_close());
             session.shared = SharedOutput::default();
-            session.flags.insert(Flags::CUT_OFF);
+            session.flags.insert(Flags::DISCARD_OUTPUT);
             self.buffers.give_back(core::mem::take(&mut session.output));
         }
         self.pushes.take(client);
@@ -845,7 +850,7 @@ impl Clients {
 
     /// Cancels a client's blocked command, transaction, subscriptions, tracking and `MONITOR`.
     pub(crate) fn deregister(&mut self, client: ClientId) {
-        self.forget_block(client);
+        self.clear_blocked(client);
         let Some(session) = self.sessions.get_mut(client) else {
             return;
         };

@@ -19,7 +19,7 @@ use crate::data_plane::{ClientId, DataPlane, PrimaryLink, SlowPath};
 
 /// The sender of a command, as shown by `MONITOR`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Actor {
+pub(crate) enum CommandSource {
     Client(ClientId),
     /// A script called by this client.
     Script(ClientId),
@@ -27,12 +27,15 @@ pub(crate) enum Actor {
     Primary(usize),
 }
 
-impl Actor {
+impl CommandSource {
     /// Returns the database and the client address that `MONITOR` shows for this source.
     #[cold]
     fn origin(self, clients: &Clients, upstream: Option<&PrimaryLink>) -> Option<(usize, String)> {
         Some(match self {
-            Self::Client(client) => (clients.get(client)?.db, clients.peer_of(client).to_owned()),
+            Self::Client(client) => (
+                clients.get(client)?.db,
+                clients.peer_addr(client).to_owned(),
+            ),
             Self::Script(client) => (clients.get(client)?.db, "lua".to_owned()),
             Self::Primary(db) => (db, upstream.map(|it| format!("{}:{}", it.host, it.port))?),
         })
@@ -93,9 +96,9 @@ impl DataPlane {
     /// Sends a command to the monitors. Call this both before and after execution: a command that
     /// calls other commands is shown before it runs, and any other command afterward.
     #[inline]
-    pub(crate) fn show_command(
+    pub(crate) fn feed_monitors(
         &mut self,
-        actor: Actor,
+        source: CommandSource,
         executed: bool,
         spec: &CommandSpec,
         args: Args<'_>,
@@ -107,7 +110,7 @@ impl DataPlane {
             && !self.is_loading()
         {
             let upstream = self.upstream.as_deref();
-            if let Some(origin) = actor.origin(&self.clients, upstream) {
+            if let Some(origin) = source.origin(&self.clients, upstream) {
                 self.monitors
                     .show(origin, spec, args, &mut self.clients, &mut self.outbox);
             }

@@ -5,7 +5,7 @@ use shoal_keyspace::{KeyEvent, Keyspace};
 use shoal_resp::Args;
 
 use super::pubsub::PubSub;
-use super::tracking::{Tracking, limit_remembered_keys, remember_keys};
+use super::tracking::{Tracking, limit_tracked_keys, track_keys};
 use super::transactions::WatchedKeys;
 use crate::data_plane::replication::migration::Migrations;
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings};
@@ -72,9 +72,9 @@ impl Notifier<'_> {
         args: Args<'_>,
     ) {
         let session = self.clients.get(client);
-        if let Some(session) = session.filter(|session| session.remembers_keys_of(spec)) {
+        if let Some(session) = session.filter(|session| session.tracks_keys_of(spec)) {
             let db = selected.unwrap_or(session.db);
-            remember_keys(client, db, spec, args, self.keyspace);
+            track_keys(client, db, spec, args, self.keyspace);
             self.limit_tracking_table();
         }
     }
@@ -82,6 +82,6 @@ impl Notifier<'_> {
     /// Invalidates tracked keys in excess of `tracking-table-max-keys`.
     pub(crate) fn limit_tracking_table(self) {
         let max = self.settings.tracking_keys_max;
-        limit_remembered_keys(max, self.clients, self.keyspace, self.outbox);
+        limit_tracked_keys(max, self.clients, self.keyspace, self.outbox);
     }
 }

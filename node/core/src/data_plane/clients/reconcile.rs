@@ -81,6 +81,6 @@ impl DataPlane {
             self.clients.changed = false;
         }
         // Client buffers count toward `maxmemory`.
-        self.watch_memory();
+        self.check_maxmemory();
     }
 }

@@ -64,21 +64,21 @@ bitflags! {
         /// The client is in `MONITOR` mode.
         const MONITOR = 1 << 16;
         /// The client's ACL user is restricted, so its commands need permission checks.
-        const LIMITED = 1 << 17;
+        const ACL_RESTRICTED = 1 << 17;
         /// `CLIENT TRACKING` is on in the default mode, which records every key that the client
         /// reads.
         const TRACKS_READS = 1 << 18;
         /// The client has sent `SELECT` or read the `cluster-databases` option, which shows that it
         /// is aware of multiple databases. Other clients may not list a migrating slot's keys if
         /// some are in another database.
-        const KNOWS_DATABASES = 1 << 19;
+        const MULTI_DB_AWARE = 1 << 19;
         /// `CLIENT CAPA redirect`: the client follows a `REDIRECT` from a replica to its primary.
         const CAPA_REDIRECT = 1 << 20;
         /// The client is being closed, and its unsent output is discarded.
-        const CUT_OFF = 1 << 21;
+        const DISCARD_OUTPUT = 1 << 21;
         /// An internal connection that the node opened for metrics or a health probe
         /// (`internal_queries.rs`).
-        const OWN = 1 << 31;
+        const INTERNAL = 1 << 31;
     }
 }
 
@@ -96,7 +96,7 @@ impl Flags {
     /// Client states in which at least some commands need the full checks (the slow path).
     pub(crate) const SPECIAL: Self = Self::SLOW_PATH
         .union(Self::TRACKING)
-        .union(Self::LIMITED)
+        .union(Self::ACL_RESTRICTED)
         .union(Self::CAPA_REDIRECT);
 
     /// Flags that mean that another component (Pub/Sub, tracking or `MONITOR`) lists this client.
@@ -173,7 +173,7 @@ pub(crate) struct Session {
     pub(super) soft_limit_since: Option<Instant>,
     /// The ID that `CLIENT ID` returns.
     pub(crate) number: u64,
-    pub(crate) about: Box<ClientInfo>,
+    pub(crate) info: Box<ClientInfo>,
 }
 
 impl Session {
@@ -188,7 +188,7 @@ impl Session {
         now: Now,
     ) -> Self {
         let mut flags = Flags::default();
-        flags.set(Flags::LIMITED, !user.is_unrestricted());
+        flags.set(Flags::ACL_RESTRICTED, !user.is_unrestricted());
         Self {
             id,
             flags,
@@ -214,7 +214,7 @@ impl Session {
             counted: ClientUsage::default(),
             soft_limit_since: None,
             number,
-            about: Box::new(ClientInfo {
+            info: Box::new(ClientInfo {
                 peer,
                 name: Vec::new(),
                 lib_name: Vec::new(),
@@ -232,7 +232,7 @@ impl Session {
     /// Returns the output in bytes that counts toward `client-output-buffer-limit`:
     /// [`Self::unsent`] plus the bytes that the driver has buffered. A replica's buffered bytes are
     /// excluded, because the replication stream has its own limit.
-    pub(crate) fn untaken(&self) -> usize {
+    pub(crate) fn limited_output_len(&self) -> usize {
         self.unsent() + if self.is_replica() { 0 } else { self.in_driver }
     }
 
@@ -272,7 +272,8 @@ impl Session {
     }
 
     pub(crate) fn become_user(&mut self, user: &Arc<User>) {
-        self.flags.set(Flags::LIMITED, !user.is_unrestricted());
+        self.flags
+            .set(Flags::ACL_RESTRICTED, !user.is_unrestricted());
         self.user = Arc::clone(user);
     }
 
@@ -316,7 +317,7 @@ impl Session {
 
     /// Restores the flags, protocol, database and name of a new connection, for `RESET`.
     pub(crate) fn reset(&mut self) {
-        let kept = Flags::LIMITED
+        let kept = Flags::ACL_RESTRICTED
             | Flags::CLOSING
             | Flags::ANNOUNCED
             | Flags::RESUMING
@@ -325,7 +326,7 @@ impl Session {
         self.flags &= kept | Flags::REPLY_SKIP;
         self.version = Version::Resp2;
         self.db = 0;
-        self.about.name.clear();
+        self.info.name.clear();
     }
 
     /// Returns whether the client has a postponed blocking command or a suspended `EXEC`, which

@@ -22,7 +22,7 @@ pub(crate) fn id(clients: &mut Clients, call: &Call<'_>) -> Outcome {
 
 /// Handles `CLIENT INFO`.
 pub(crate) fn info(clients: &mut Clients, call: &Call<'_>) -> Outcome {
-    let line = clients.line_of(call.client, call.now.instant, encoded_len(call.args));
+    let line = clients.client_list_line(call.client, call.now.instant, encoded_len(call.args));
     Ok(Reply::Text(line + "\n"))
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn setname(clients: &mut Clients, call: &Call<'_>) -> Outcome {
 pub(super) fn set_name(clients: &mut Clients, call: &Call<'_>, name: &[u8]) -> Outcome {
     check_label("Client names", name)?;
     if let Some(session) = clients.get_mut(call.client) {
-        session.about.name = name.to_vec();
+        session.info.name = name.to_vec();
     }
     Ok(Reply::Ok)
 }
@@ -86,7 +86,7 @@ fn check_label(subject: &str, text: &[u8]) -> Result<(), String> {
 
 /// Handles `CLIENT GETNAME`.
 pub(crate) fn getname(clients: &mut Clients, call: &Call<'_>) -> Outcome {
-    let name = clients.get(call.client).map(|it| it.about.name.clone());
+    let name = clients.get(call.client).map(|it| it.info.name.clone());
     let name = name.filter(|name| !name.is_empty());
     Ok(name.map_or(Reply::Null, Reply::Bulk))
 }
@@ -100,8 +100,8 @@ pub(crate) fn setinfo(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let value = call.arg(3).unwrap_or_default();
     check_label(if is_name { "lib-name" } else { "lib-ver" }, value)?;
     match clients.get_mut(call.client) {
-        Some(session) if is_name => session.about.lib_name = value.to_vec(),
-        Some(session) => session.about.lib_version = value.to_vec(),
+        Some(session) if is_name => session.info.lib_name = value.to_vec(),
+        Some(session) => session.info.lib_version = value.to_vec(),
         None => {}
     }
     Ok(Reply::Ok)

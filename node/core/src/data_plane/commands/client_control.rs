@@ -54,8 +54,8 @@ fn includes_primary(filter: &ClientFilter, primary: &PrimaryLink, now: Instant) 
         return false;
     };
     let address = primary.address();
-    if filter.names_address(&address) {
-        session.about.peer.addr = address;
+    if filter.has_address(&address) {
+        session.info.peer.addr = address;
     }
     filter.includes(&session, now)
 }

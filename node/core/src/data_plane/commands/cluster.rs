@@ -94,7 +94,7 @@ pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     // slot to the target, which would delete the keys that remain in the other databases.
     if cx.settings.has_cluster_databases()
         && cx.view.migrating(slot).is_some()
-        && !flags.contains(Flags::KNOWS_DATABASES)
+        && !flags.contains(Flags::MULTI_DB_AWARE)
         && cx.keyspace.count_keys_in_slot(slot) > cx.keyspace.count_keys_of(db, slot)
     {
         return Err(OTHER_DATABASES.into());
@@ -176,7 +176,7 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
     let Some(session) = plane.clients.get(call.client) else {
         return Flow::Stop;
     };
-    let (version, peer) = (session.version, &session.about.peer);
+    let (version, peer) = (session.version, &session.info.peer);
     let (tls, outside) = (peer.tls, peer.outside);
     let ticket = plane.outbox.new_ticket();
     if let Some(slot) = slot_to_set(&request) {

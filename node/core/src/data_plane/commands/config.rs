@@ -32,7 +32,7 @@ pub(crate) fn get(cx: ConfigContext<'_>, call: &Call<'_>) -> Flow {
     let found = cx.config.get(&patterns);
     if found.iter().any(|(name, _)| name == b"cluster-databases") {
         cx.clients
-            .set_flag(call.client, Flags::KNOWS_DATABASES, true);
+            .set_flag(call.client, Flags::MULTI_DB_AWARE, true);
     }
     let mut reply = cx.clients.reply(call.client);
     reply.map(found.len());
@@ -100,7 +100,7 @@ pub(crate) fn rewrite(cx: ConfigContext<'_>, call: &Call<'_>) -> Outcome {
 /// Returns whether the calling client is allowed by an option such as `enable-debug-command`, whose
 /// value is `no`, `yes` or `local`.
 pub(super) fn is_allowed(allowed: Allowed, clients: &Clients, call: &Call<'_>) -> bool {
-    let peer = clients.get(call.client).map(|session| &session.about.peer);
+    let peer = clients.get(call.client).map(|session| &session.info.peer);
     match allowed {
         Allowed::No => false,
         Allowed::Yes => true,
@@ -157,9 +157,9 @@ impl DataPlane {
         }
         resolve_dir(&mut self.config, changes);
         self.settings = Settings::of(&self.config);
-        self.timing.follow(&self.settings);
+        self.timing.reconfigure(&self.settings);
         self.hot_keys
-            .follow(self.settings.hot_keys, self.outbox.now.instant);
+            .reconfigure(self.settings.hot_keys, self.outbox.now.instant);
         self.clients.reconfigure(&self.settings);
         self.access.reconfigure(&self.config);
         self.effects.wanted_events = self.settings.notifications.classes();
@@ -170,8 +170,8 @@ impl DataPlane {
             upstream.set_config(config);
         }
         settings::tune_keyspace(&self.config, self.keyspace.options_mut());
-        self.slot_stats.switch(self.settings.slot_stats);
-        self.watch_memory();
+        self.slot_stats.set_enabled(self.settings.slot_stats);
+        self.check_maxmemory();
         Notifier::of(self).limit_tracking_table();
         let aof_context = AofContext::new(&self.snapshots, self.is_replica());
         let (options, dir) = (self.config.append_only(), self.config.dir());

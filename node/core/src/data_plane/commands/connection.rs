@@ -66,7 +66,7 @@ pub(crate) fn select(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     let index = parse_database(cx.settings, call.args)?;
     if let Some(session) = cx.clients.get_mut(call.client) {
         session.db = index;
-        session.flags.insert(Flags::KNOWS_DATABASES);
+        session.flags.insert(Flags::MULTI_DB_AWARE);
     }
     Ok(Reply::Ok)
 }

@@ -51,7 +51,7 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.arg_is(1, "no") && call.arg_is(2, "one") {
         if plane.is_replica() {
             plane.become_primary();
-            let peer = plane.clients.peer_of(call.client);
+            let peer = plane.clients.peer_addr(call.client);
             let text = format!("MASTER MODE enabled (user request from '{peer}')");
             plane.outbox.log(LogLevel::Notice, text);
         }
@@ -183,7 +183,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let text = format!("Failover request received for replid {replid}.");
         plane.outbox.log(LogLevel::Notice, text);
         plane.become_primary();
-        let peer = plane.clients.peer_of(call.client);
+        let peer = plane.clients.peer_addr(call.client);
         let text = format!("MASTER MODE enabled (failover request from '{peer}')");
         plane.outbox.log(LogLevel::Notice, text);
         let request = PsyncRequest {

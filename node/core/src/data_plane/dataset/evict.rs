@@ -68,7 +68,7 @@ impl Evictor {
     pub(crate) fn note(&mut self, over: bool, may_evict: bool, now: Instant) -> bool {
         if !over {
             self.at = None;
-            self.over_for += self.over(now);
+            self.over_for += self.time_over_limit(now);
             self.over_since = None;
         } else if self.at.is_none() && may_evict {
             self.at = Some(now + STEP_INTERVAL);
@@ -119,14 +119,14 @@ impl Evictor {
     }
 
     /// Returns for how long memory usage has been over `maxmemory`, or zero if it is not.
-    pub(crate) fn over(&self, now: Instant) -> Duration {
+    pub(crate) fn time_over_limit(&self, now: Instant) -> Duration {
         self.over_since
             .map_or(Duration::ZERO, |since| now.since(since))
     }
 
     /// Returns the total time for which memory usage has been over `maxmemory`.
     pub(crate) fn total_time_over_limit(&self, now: Instant) -> Duration {
-        self.over_for + self.over(now)
+        self.over_for + self.time_over_limit(now)
     }
 }
 

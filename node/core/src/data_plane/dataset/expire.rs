@@ -49,10 +49,10 @@ pub(crate) struct Expiry {
     /// The number of keys checked since the last cron tick.
     checked: usize,
     expired: usize,
-    stale: f64,
-    capped: u64,
+    stale_fraction: f64,
+    time_cap_count: u64,
     spent: Duration,
-    /// Whether any key or field has expired since the last call to [`Self::took`].
+    /// Whether any key or field has expired since the last call to [`Self::record_duration`].
     busy: bool,
 }
 
@@ -147,14 +147,14 @@ impl Expiry {
         } else {
             self.expired as f64 / self.checked as f64
         };
-        self.stale = current * 0.05 + self.stale * 0.95;
-        self.capped += u64::from(self.fast_cycle_at.is_some());
+        self.stale_fraction = current * 0.05 + self.stale_fraction * 0.95;
+        self.time_cap_count += u64::from(self.fast_cycle_at.is_some());
         (self.checked, self.expired) = (0, 0);
     }
 
     /// Records that the last `handle_timeout` call took `time`. If that call expired anything,
     /// counts the time as spent on active expiry and returns `true`.
-    pub(crate) fn took(&mut self, time: Duration) -> bool {
+    pub(crate) fn record_duration(&mut self, time: Duration) -> bool {
         let busy = core::mem::take(&mut self.busy);
         if busy {
             self.spent += time;
@@ -163,13 +163,13 @@ impl Expiry {
     }
 
     /// Returns the estimated fraction of keys that have expired but are not deleted yet.
-    pub(crate) const fn stale(&self) -> f64 {
-        self.stale
+    pub(crate) const fn stale_fraction(&self) -> f64 {
+        self.stale_fraction
     }
 
     /// Returns the number of cron periods in which expiry used its whole CPU budget.
-    pub(crate) const fn capped(&self) -> u64 {
-        self.capped
+    pub(crate) const fn time_cap_count(&self) -> u64 {
+        self.time_cap_count
     }
 
     /// Returns the time spent on active expiry, measured as the total duration of the
@@ -179,8 +179,8 @@ impl Expiry {
     }
 
     pub(crate) const fn reset(&mut self) {
-        self.stale = 0.0;
-        self.capped = 0;
+        self.stale_fraction = 0.0;
+        self.time_cap_count = 0;
         self.spent = Duration::ZERO;
     }
 }

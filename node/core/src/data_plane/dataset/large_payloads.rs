@@ -176,13 +176,13 @@ impl LargePayloads {
         // Hand the partial result to the keyspace and withdraw it again, so that the keyspace frees
         // a large value lazily.
         job.work.offer(keyspace);
-        Self::end_offers(keyspace);
+        Self::discard_unused_results(keyspace);
         true
     }
 
     /// Drops any encoded or decoded payload that was handed to the keyspace but not used, because
     /// its `RESTORE` or `DUMP` was rejected.
-    pub(crate) fn end_offers(keyspace: &mut Keyspace) {
+    pub(crate) fn discard_unused_results(keyspace: &mut Keyspace) {
         keyspace.offer_unpacked(None);
         keyspace.offer_packed(None);
     }

@@ -19,7 +19,7 @@ use crate::data_plane::{Clients, DataPlane, MemoryFacts, Outbox, Pause, PrimaryL
 pub(crate) struct MemoryUsage {
     pub(crate) keyspace: u64,
     /// Deleted values that have not been freed yet.
-    pub(crate) garbage: u64,
+    pub(crate) lazy_free: u64,
     /// Data retained for a running snapshot.
     pub(crate) snapshot: u64,
     /// The replication stream, including the backlog.
@@ -43,7 +43,7 @@ pub(crate) struct MemoryUsage {
 impl MemoryUsage {
     const fn sum(&self) -> u64 {
         self.keyspace
-            + self.garbage
+            + self.lazy_free
             + self.snapshot
             + self.stream
             + self.clients
@@ -53,8 +53,8 @@ impl MemoryUsage {
 
     /// Returns the bytes that do not count toward `maxmemory`. Eviction increases them (each `DEL`
     /// is propagated, and snapshots retain old values), so counting them would cause more eviction.
-    pub(crate) const fn not_limited(&self) -> u64 {
-        self.surplus + self.aof + self.snapshot + self.eviction_output + self.garbage
+    pub(crate) const fn not_counted_for_evict(&self) -> u64 {
+        self.surplus + self.aof + self.snapshot + self.eviction_output + self.lazy_free
     }
 }
 
@@ -75,10 +75,10 @@ impl MemoryTracker {
         self.stats = stats;
         self.usage = usage.sum();
         self.startup.get_or_insert(stats.allocated);
-        self.note_peak(usage);
+        self.update_peak(usage);
     }
 
-    pub(crate) const fn facts(&self) -> MemoryFacts {
+    pub(crate) const fn allocator_stats(&self) -> MemoryFacts {
         self.stats
     }
 
@@ -91,10 +91,11 @@ impl MemoryTracker {
 
     /// Returns the bytes that count toward `maxmemory`.
     pub(crate) fn limited(&self, usage: &MemoryUsage) -> u64 {
-        self.used(usage).saturating_sub(usage.not_limited())
+        self.used(usage)
+            .saturating_sub(usage.not_counted_for_evict())
     }
 
-    pub(crate) fn note_peak(&mut self, usage: &MemoryUsage) {
+    pub(crate) fn update_peak(&mut self, usage: &MemoryUsage) {
         self.peak = self.peak.max(self.used(usage));
     }
 
@@ -128,7 +129,7 @@ impl MemoryUsers<'_> {
         let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
         MemoryUsage {
             keyspace: self.keyspace.memory_used() as u64,
-            garbage: self.keyspace.graveyard().pending_bytes(),
+            lazy_free: self.keyspace.graveyard().pending_bytes(),
             snapshot: self.snapshots.memory(self.keyspace),
             stream,
             surplus,

@@ -64,7 +64,7 @@ impl DataPlane {
             }
             self.propagate_background_effects();
         }
-        self.watch_memory();
+        self.check_maxmemory();
     }
 
     /// Records a sample of the allocator's statistics. Call this a few times per second.
@@ -77,13 +77,13 @@ impl DataPlane {
         self.memory.set_allocator_stats(stats, &usage);
         self.clients
             .eviction_output
-            .keep(0, self.clients.spare_memory());
-        self.watch_memory();
+            .keep(0, self.clients.pooled_memory());
+        self.check_maxmemory();
     }
 
     /// Compares the used memory with `maxmemory`.
     #[inline]
-    pub(crate) fn watch_memory(&mut self) {
+    pub(crate) fn check_maxmemory(&mut self) {
         let has_limit = self.settings.maxmemory > 0 || self.evictor.is_over();
         if has_limit && MemoryLimit::of(self).check() {
             self.update_slow_path();
@@ -119,7 +119,7 @@ impl DataPlane {
     pub(crate) fn evict_keys(&mut self) -> EvictResult {
         // Evict clients over `maxmemory-clients` before any key.
         if self.clients.evict(&mut self.outbox) {
-            self.watch_memory();
+            self.check_maxmemory();
         }
         if !self.evictor.is_over() || !MemoryLimit::of(self).may_evict() {
             return EvictResult::Done;
@@ -143,7 +143,7 @@ impl DataPlane {
         self.propagate_background_effects();
         self.clients.eviction_output.set_share(None);
         if result == EvictResult::Done {
-            self.watch_memory();
+            self.check_maxmemory();
         }
         self.evictor.finish_step(result, now.instant);
         result
@@ -153,10 +153,10 @@ impl DataPlane {
     /// account for the time spent on active expiry and on snapshots.
     pub fn timeout_took(&mut self, time: Duration) {
         self.snapshots.call_took(time);
-        if self.expiry.took(time) {
+        if self.expiry.record_duration(time) {
             let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
             self.timing
-                .note_spike(self.outbox.now, "expire-cycle", nanos);
+                .record_spike(self.outbox.now, "expire-cycle", nanos);
         }
     }
 }

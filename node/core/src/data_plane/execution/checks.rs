@@ -13,12 +13,12 @@ use super::call::Flow;
 use super::holds::Holds;
 use super::routing::Router;
 use super::slow_path::SlowPath;
-use super::state_checks::Refusals;
+use super::state_checks::StateChecks;
 use super::{KnownKeys, MAY_WRITE, Request};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::blocking::Attempt;
-use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::{Admission, Transaction};
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
@@ -33,8 +33,8 @@ const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
 impl DataPlane {
     pub(super) fn execute_slow(&mut self, client: ClientId, request: Request<'_>) -> Flow {
-        if self.clients.flags_of(client).contains(Flags::OWN)
-            && let Some(flow) = self.execute_own_query(client, request.args)
+        if self.clients.flags_of(client).contains(Flags::INTERNAL)
+            && let Some(flow) = self.execute_internal_query(client, request.args)
         {
             return flow;
         }
@@ -120,7 +120,7 @@ impl DataPlane {
             let text = "ERR Command not allowed inside a transaction";
             return Admission::of(self).reject(client, spec, text);
         }
-        if let Some(text) = Permissions::of(self).refusal(client, spec, args) {
+        if let Some(text) = Permissions::of(self).denial_reply(client, spec, args) {
             return Admission::of(self).reject(client, spec, &text);
         }
         if self.slow_path.contains(SlowPath::SCRIPT) {
@@ -145,7 +145,7 @@ impl DataPlane {
             Ok(slot) => slot,
             Err(text) => return Admission::of(self).redirect(client, spec, &text),
         };
-        if let Some(text) = Refusals::of(self).redirection(caller, flags) {
+        if let Some(text) = StateChecks::of(self).redirection(caller, flags) {
             if self.handover.is_offered() {
                 // `FAILOVER` is in progress. Postpone the command instead of redirecting it,
                 // because the target may not be the primary yet and would redirect the client back
@@ -171,7 +171,7 @@ impl DataPlane {
             return Admission::of(self).reject(client, spec, &text);
         }
         if !self.slow_path.is_empty()
-            && let Some(text) = Refusals::of(self).of_command(caller, spec, flags)
+            && let Some(text) = StateChecks::of(self).of_command(caller, spec, flags)
         {
             return Admission::of(self).reject(client, spec, &text);
         }
@@ -201,7 +201,7 @@ impl DataPlane {
         }
         let first = attempt.again.is_none();
         if first {
-            self.show_command(Actor::Client(client), false, spec, args);
+            self.feed_monitors(CommandSource::Client(client), false, spec, args);
         }
         let counted = self.slot_stats.is_on().then(|| {
             let unsent = self.clients.get(client).map_or(0, Session::unsent);
@@ -221,7 +221,7 @@ impl DataPlane {
             }
             _ => {
                 self.scripts.set_asking(attempt.asking);
-                self.run_on_node(client, spec, args)
+                self.run_server_command(client, spec, args)
             }
         };
         if let Some(counted) = counted {
@@ -235,7 +235,7 @@ impl DataPlane {
             }
         }
         if first {
-            self.show_command(Actor::Client(client), true, spec, args);
+            self.feed_monitors(CommandSource::Client(client), true, spec, args);
         }
         flow
     }
@@ -265,7 +265,10 @@ impl DataPlane {
         session.clear_caching_flag();
         self.clients.send_pending(client, &mut self.outbox);
         self.clients.enforce_output_limit(client, &mut self.outbox)
-            || self.clients.flags_of(client).contains(Flags::CUT_OFF)
+            || self
+                .clients
+                .flags_of(client)
+                .contains(Flags::DISCARD_OUTPUT)
     }
 }
 

@@ -56,7 +56,7 @@ impl DataPlane {
         let now = self.outbox.now;
         self.stats.net_input += bytes.len() as u64;
         self.stats.reads += 1;
-        let executed = self.stats.executed_at_once();
+        let executed = self.stats.undelayed_commands();
         let session = self.clients.get_mut(client);
         if let Some(session) = session.filter(|session| !session.is_closing()) {
             session.last_active = now.instant;
@@ -93,7 +93,7 @@ impl DataPlane {
         }
         let mut kept = 0;
         if let Some(session) = self.clients.get_mut(client) {
-            session.traffic.commands += self.stats.executed_at_once().saturating_sub(executed);
+            session.traffic.commands += self.stats.undelayed_commands().saturating_sub(executed);
             kept = session.unread();
         }
         let inputs = &mut self.clients.memory.inputs;
@@ -216,13 +216,13 @@ impl DataPlane {
         batch: &mut Batch,
     ) -> Step {
         let executed = self.stats.commands;
-        if input.len() >= self.timing.large_request() || self.hot_keys.wants(executed) {
+        if input.len() >= self.timing.large_request() || self.hot_keys.is_sample_due(executed) {
             return self.run_next(client, input, &[], parser);
         }
         let session = self.clients.get(client);
         let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.output.len()));
         batch.find(parser, input, db, &self.names, &self.keyspace);
-        if self.hot_keys.wants(executed + batch.len() as u64) {
+        if self.hot_keys.is_sample_due(executed + batch.len() as u64) {
             // `HOTKEYS` will sample one of these requests. End the batch before it, so that it is
             // executed and measured on its own.
             batch.shorten(self.hot_keys.distance(executed));
@@ -246,7 +246,7 @@ impl DataPlane {
             let mut output = session.output.len();
             let limits_changed = session.update_parser_limits(parser, &self.settings.limits);
             if output > next_check {
-                Recorder::of(self).note_reply(client, request.args, output - start);
+                Recorder::of(self).record_reply_len(client, request.args, output - start);
                 let closed = self.clients.limit_output(client, &mut self.outbox);
                 if closed {
                     return Step::End(input.len());
@@ -323,7 +323,7 @@ impl DataPlane {
     ) -> Flow {
         let output = |plane: &Self| plane.clients.get(client).map_or(0, |it| it.output.len());
         let start = output(self);
-        let sampled = self.hot_keys.wants(self.stats.commands);
+        let sampled = self.hot_keys.is_sample_due(self.stats.commands);
         let sampled = sampled.then(|| {
             (
                 Recorder::of(self).sample(client, request.args),
@@ -343,7 +343,7 @@ impl DataPlane {
                 request.len(),
             );
         }
-        Recorder::of(self).note_reply(client, request.args, reply_len);
+        Recorder::of(self).record_reply_len(client, request.args, reply_len);
         if let Some((mut sample, began)) = sampled {
             sample.nanos = self.timing.since(began);
             sample.bytes = (request.len() + reply_len) as u64;

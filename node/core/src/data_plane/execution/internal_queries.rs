@@ -8,7 +8,7 @@ use shoal_keyspace::command::{Attributes, attributes, resolve};
 use shoal_resp::Args;
 
 use super::call::{Call, Flow};
-use super::state_checks::Refusals;
+use super::state_checks::StateChecks;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::{ClientId, DataPlane, commands};
@@ -16,7 +16,11 @@ use crate::data_plane::{ClientId, DataPlane, commands};
 impl DataPlane {
     /// Executes a monitoring query, such as `INFO`, from the node's internal metrics client.
     /// Returns `None` if the request must be executed like any other client's.
-    pub(super) fn execute_own_query(&mut self, client: ClientId, args: Args<'_>) -> Option<Flow> {
+    pub(super) fn execute_internal_query(
+        &mut self,
+        client: ClientId,
+        args: Args<'_>,
+    ) -> Option<Flow> {
         let caller = self.clients.flags_of(client);
         let spec = resolve(args).ok()?;
         if caller.intersects(Flags::SLOW_PATH)
@@ -30,7 +34,7 @@ impl DataPlane {
             if let Some(Busy::Refuse(text)) = self.scripts.is_busy_for(spec, self.is_loading()) {
                 return Some(self.clients.error(client, text));
             }
-            if let Some(text) = Refusals::of(self).of_command(caller, spec, spec.flags) {
+            if let Some(text) = StateChecks::of(self).of_command(caller, spec, spec.flags) {
                 return Some(self.clients.error(client, &text));
             }
         }

@@ -37,7 +37,7 @@ use call::Flow;
 use names::Names;
 use owned_request::encoded_len;
 use slow_path::SlowPath;
-use state_checks::Refusals;
+use state_checks::StateChecks;
 
 /// The flags of the commands that a write pause postpones.
 pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);
@@ -201,8 +201,8 @@ impl DataPlane {
                 && !(reads && caller.contains(Flags::TRACKS_READS));
             if caller.intersects(Flags::SLOW_PATH)
                 || tracks
-                || Refusals::of(self).may_redirect(caller)
-                || (caller.contains(Flags::LIMITED)
+                || StateChecks::of(self).may_redirect(caller)
+                || (caller.contains(Flags::ACL_RESTRICTED)
                     && !Permissions::of(self).permits(client, db, spec, args))
             {
                 return None;

@@ -6,7 +6,7 @@ use shoal_resp::Args;
 use super::names::Names;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::stats::hot_keys::Sample;
-use crate::data_plane::stats::timing::{Began, LogKind, Timing};
+use crate::data_plane::stats::timing::{CommandTimer, LogKind, Timing};
 use crate::data_plane::{ClientId, Clients, DataPlane, Outbox};
 
 context! {
@@ -25,7 +25,7 @@ impl Recorder<'_> {
         client: ClientId,
         spec: &'static CommandSpec,
         args: Args<'_>,
-        began: Began,
+        began: CommandTimer,
         failed: bool,
     ) {
         let now = self.outbox.now;
@@ -38,7 +38,7 @@ impl Recorder<'_> {
     /// Adds a command to `COMMANDLOG` if its reply of `len` bytes reaches
     /// `commandlog-reply-larger-than`.
     #[inline(always)]
-    pub(crate) fn note_reply(self, client: ClientId, args: Args<'_>, len: usize) {
+    pub(crate) fn record_reply_len(self, client: ClientId, args: Args<'_>, len: usize) {
         if len >= self.timing.large_reply() {
             self.log_large(client, args, LogKind::LargeReply, len);
         }

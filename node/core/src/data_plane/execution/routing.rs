@@ -81,7 +81,7 @@ impl<'a> Router<'a> {
             return Ok(Some(slot));
         }
         let decision = self.guard_imports(session.id, decide(), keys.clone());
-        match self.refusal_for(session, &decision) {
+        match self.route_error(session, &decision) {
             Some(text) => Err(text),
             None => Ok(self.slot_of_all(keys)),
         }
@@ -148,8 +148,8 @@ impl<'a> Router<'a> {
 
     /// Returns the error reply for `route`, such as `MOVED` or `ASK`, with a host that this client
     /// can reach. Returns `None` if the request runs on this node.
-    pub(crate) fn refusal_for(self, session: &Session, route: &Route<'_>) -> Option<String> {
-        let peer = &session.about.peer;
+    pub(crate) fn route_error(self, session: &Session, route: &Route<'_>) -> Option<String> {
+        let peer = &session.info.peer;
         let host = self.config.read_bytes(options::CLUSTER_OUTSIDE_HOST);
         match host.filter(|_| peer.outside) {
             Some(host) => route.error_text_at(&String::from_utf8_lossy(host), peer.tls),
@@ -229,7 +229,7 @@ impl<'a> Router<'a> {
         let (session, spec) = (self.clients.get(client)?, request.spec);
         let routed = route_request_of(session, spec, spec.flags, asking);
         let decision = self.route_in(session.db, spec, &routed, request.keys());
-        self.refusal_for(session, &decision)
+        self.route_error(session, &decision)
     }
 }
 

@@ -97,7 +97,7 @@ impl DataPlane {
     ) -> Option<Ctx<'a>> {
         let session = self.clients.get_with_buffer(client)?;
         let as_7_0 = self.keyspace.options().encodings_of_7_0;
-        let all_keys = !session.flags.contains(Flags::LIMITED) || {
+        let all_keys = !session.flags.contains(Flags::ACL_RESTRICTED) || {
             let (selected, count) = (session.db, self.settings.databases);
             let databases = Databases { selected, count };
             reads_all_keys(&session.user, databases, spec, request.args)
@@ -172,7 +172,7 @@ impl DataPlane {
     }
 
     /// Runs the handler of a non-keyspace command, such as a connection, server or cluster command.
-    pub(crate) fn run_on_node(
+    pub(crate) fn run_server_command(
         &mut self,
         client: ClientId,
         spec: &'static CommandSpec,

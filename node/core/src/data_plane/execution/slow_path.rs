@@ -8,7 +8,7 @@
 
 use bitflags::bitflags;
 
-use super::state_checks::Refusals;
+use super::state_checks::StateChecks;
 use crate::data_plane::DataPlane;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::Propagator;
@@ -79,7 +79,7 @@ impl DataPlane {
         slow.set(SlowPath::MIN_REPLICAS, wants_replicas);
         slow.set(SlowPath::MEMORY, self.evictor.is_over());
         slow.set(SlowPath::MOVING, self.migrations.holds_keys());
-        slow.set(SlowPath::DISK, Refusals::of(self).disk_error().is_some());
+        slow.set(SlowPath::DISK, StateChecks::of(self).disk_error().is_some());
         slow.set(SlowPath::MONITORED, !self.monitors.is_empty());
         slow.set(SlowPath::SCRIPT, self.scripts.is_suspended());
         slow.set(SlowPath::SNAPSHOT, self.snapshots.is_writing());

@@ -25,7 +25,7 @@ const NOT_SAVED: &str = "MISCONF Redis is configured to save RDB snapshots, but 
 
 context! {
     /// Decides whether the state of the node allows a command or a script.
-    pub(crate) struct Refusals from DataPlane {
+    pub(crate) struct StateChecks from DataPlane {
         ref {
             slow_path: SlowPath, settings: Settings, upstream: Option<Box<PrimaryLink>>,
             primary: Primary, snapshots: Snapshots, aof: Aof, outbox: Outbox,
@@ -33,7 +33,7 @@ context! {
     }
 }
 
-impl Refusals<'_> {
+impl StateChecks<'_> {
     /// Returns the error reply if the state of the node forbids a command with these `flags`.
     pub(super) fn of_command(
         self,

@@ -8,7 +8,7 @@ use shoal_resp::{Args, ReplyWriter};
 use super::unapplied::ApplyError;
 use crate::data_plane::DataPlane;
 use crate::data_plane::Notifier;
-use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::pubsub::{Publisher, Topic};
 use crate::data_plane::dataset::scripts;
 use crate::data_plane::execution::call::{is_word, printable};
@@ -34,10 +34,10 @@ impl DataPlane {
             return Err(ApplyError::unknown("ERR DB index is out of range"));
         }
         for executed in [false, true] {
-            // `show_command` reports each command to `MONITOR` clients either before or after its
+            // `feed_monitors` reports each command to `MONITOR` clients either before or after its
             // execution, depending on the command. Calling it for both phases shows the command
             // exactly once.
-            self.show_command(Actor::Primary(db), executed, spec, args);
+            self.feed_monitors(CommandSource::Primary(db), executed, spec, args);
         }
         let attributes = attributes(spec);
         if attributes.contains(Attributes::PUBLISHES) {
@@ -83,7 +83,7 @@ impl DataPlane {
             _ => return Err(ApplyError::for_clients(spec)),
         }
         let error = self.clients.sink.strip_prefix(b"-");
-        self.timing.count_quick(spec, error.is_some());
+        self.timing.count_untimed(spec, error.is_some());
         match error {
             Some(text) => {
                 let text = String::from_utf8_lossy(text).trim_end().to_owned();
@@ -126,7 +126,7 @@ impl DataPlane {
         if effects.flushed_all {
             Scheduler::of(self).save_flushed();
         }
-        self.watch_memory();
+        self.check_maxmemory();
         self.stats.commands += 1;
         if !effects.events.is_empty() {
             Notifier::of(self).publish_events(&effects.events);

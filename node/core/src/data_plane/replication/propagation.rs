@@ -24,7 +24,7 @@ impl DataPlane {
     ) {
         let changed = self.effects.dirty > 0;
         self.dirty += self.effects.dirty;
-        self.watch_memory();
+        self.check_maxmemory();
         if changed && self.slow_path.contains(SlowPath::REPLICA) {
             self.replica_ttl_keys
                 .remember(db, spec, request.args, &self.keyspace);

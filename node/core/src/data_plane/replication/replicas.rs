@@ -106,7 +106,7 @@ pub(crate) fn replica_address(clients: &Clients, info: &ReplicaInfo<'_>) -> Stri
 }
 
 fn peer_ip(clients: &Clients, client: ClientId) -> &str {
-    clients.get(client).map_or("", |it| it.about.peer.ip())
+    clients.get(client).map_or("", |it| it.info.peer.ip())
 }
 
 /// Disconnects a replica that sent a command that produced a reply, because the reply would corrupt

@@ -45,7 +45,7 @@ impl Stats {
     }
 
     /// Returns the number of commands that completed without their client blocking first.
-    pub(crate) const fn executed_at_once(&self) -> u64 {
+    pub(crate) const fn undelayed_commands(&self) -> u64 {
         self.commands - self.delayed_commands
     }
 

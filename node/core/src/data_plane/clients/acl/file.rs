@@ -128,7 +128,7 @@ impl AclFile {
         }
         let issuer = clients
             .waiting()
-            .holder(self.ticket)
+            .client_for(self.ticket)
             .unwrap_or(ClientId::REPLAY);
         let replacement = |session: &Session| {
             let name = session.user.name();

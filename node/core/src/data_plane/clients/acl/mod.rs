@@ -2,7 +2,7 @@
 //!
 //! Each session (client connection) holds a reference to its user, which is replaced when the
 //! user's rules change. Permissions are checked only if the user has restrictions, which
-//! `Flags::LIMITED` indicates.
+//! `Flags::ACL_RESTRICTED` indicates.
 
 pub(crate) mod commands;
 mod file;
@@ -219,7 +219,7 @@ impl Access {
         }
         let context = context_of(clients.flags_of(call.client));
         let object = call.arg(0).unwrap_or_default();
-        let line = clients.line_of(call.client, call.now.instant, encoded_len(call.args));
+        let line = clients.client_list_line(call.client, call.now.instant, encoded_len(call.args));
         let entry = Entry::new(Reason::Auth, context, object, name, line, call.now.unix());
         self.record_denial(entry);
         Err("WRONGPASS invalid username-password pair or user is disabled.")

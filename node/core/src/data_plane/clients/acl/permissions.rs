@@ -55,14 +55,14 @@ impl<'a> Permissions<'a> {
 
     /// Checks the ACL permissions for a command that does not come from a script. Returns the error
     /// reply if it is denied.
-    pub(crate) fn refusal(
+    pub(crate) fn denial_reply(
         &mut self,
         client: ClientId,
         spec: &'static CommandSpec,
         args: Args<'_>,
     ) -> Option<String> {
         let session = self.clients.get(client)?;
-        if !session.flags.contains(Flags::LIMITED) {
+        if !session.flags.contains(Flags::ACL_RESTRICTED) {
             return None;
         }
         let (db, context) = (session.next_db(), context_of(session.flags));
@@ -90,7 +90,9 @@ impl<'a> Permissions<'a> {
             }
         };
         let (reason, now) = (denied.reason, self.outbox.now);
-        let line = self.clients.line_of(client, now.instant, encoded_len(args));
+        let line = self
+            .clients
+            .client_list_line(client, now.instant, encoded_len(args));
         let entry = Entry::new(reason, context, object, user.name(), line, now.unix());
         self.access.record_denial(entry);
         Some((Arc::clone(user), denied))

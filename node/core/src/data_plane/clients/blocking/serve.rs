@@ -57,7 +57,7 @@ impl DataPlane {
                     let (clients, keyspace) = (&mut self.clients, &mut self.keyspace);
                     let waiter = self.blocked_clients.release(client, clients, keyspace);
                     if let Some(waiter) = waiter {
-                        self.clients.forget_block(client);
+                        self.clients.clear_blocked(client);
                         self.retry(client, waiter);
                     }
                 }
@@ -94,7 +94,7 @@ impl DataPlane {
         };
         if session.blocked.is_none() {
             let reply_len = session.output.len().saturating_sub(start);
-            Recorder::of(self).note_reply(client, waiter.request.args(), reply_len);
+            Recorder::of(self).record_reply_len(client, waiter.request.args(), reply_len);
             self.finish_command(client, start);
             Unblocker::of(self).count_delayed(client);
             self.clients.resume_later(client);

@@ -110,7 +110,7 @@ impl Unblocker<'_> {
             let mut slots = waiter.keys.iter().map(|key| Slot::of_key(&key.key));
             let route = slots.find_map(|slot| route_blocked(self.view, &request, slot));
             if let Some(text) =
-                route.and_then(|route| Router::of(self).refusal_for(session, &route))
+                route.and_then(|route| Router::of(self).route_error(session, &route))
             {
                 self.end_wait(client, Some(&text));
             }

@@ -54,7 +54,7 @@ enum Mode {
 
 impl ClientTracking {
     /// Returns whether the keys that the current command reads must be recorded.
-    const fn remembers(&self) -> bool {
+    const fn tracks_current_reads(&self) -> bool {
         match self.mode {
             Mode::Read => true,
             Mode::OptIn => self.caching,
@@ -187,12 +187,12 @@ impl Tracking {
     }
 
     /// Schedules the cleanup of a disconnected client's tracked keys.
-    pub(crate) fn forget_reader(&mut self, client: ClientId) {
+    pub(crate) fn schedule_cleanup(&mut self, client: ClientId) {
         self.reader_disconnected |= self.readers.remove(&client);
     }
 
     /// Runs one step of the scan that removes the tracked keys of disconnected clients.
-    pub(crate) fn forget_gone_readers(&mut self, keyspace: &mut Keyspace) {
+    pub(crate) fn clean_up_disconnected(&mut self, keyspace: &mut Keyspace) {
         /// The number of tracking table entries to scan per cron tick. This takes less than a
         /// millisecond.
         const ENTRIES_PER_TICK: usize = 50_000;
@@ -284,16 +284,19 @@ impl Session {
     }
 
     /// Returns whether the keys that this command reads must be tracked for this client.
-    pub(crate) fn remembers_keys_of(&self, spec: &CommandSpec) -> bool {
+    pub(crate) fn tracks_keys_of(&self, spec: &CommandSpec) -> bool {
         self.flags.contains(Flags::TRACKING)
             && spec.flags.contains(CommandFlags::READONLY)
             && !spec.flags.contains(CommandFlags::PUBSUB)
-            && self.tracking.as_ref().is_some_and(|it| it.remembers())
+            && self
+                .tracking
+                .as_ref()
+                .is_some_and(|it| it.tracks_current_reads())
     }
 }
 
 /// Adds the keys that a command has read to the tracking table.
-pub(crate) fn remember_keys(
+pub(crate) fn track_keys(
     client: ClientId,
     db: usize,
     spec: &CommandSpec,
@@ -306,7 +309,7 @@ pub(crate) fn remember_keys(
 }
 
 /// Invalidates tracked keys until at most `max` remain. Zero means no limit.
-pub(crate) fn limit_remembered_keys(
+pub(crate) fn limit_tracked_keys(
     max: usize,
     clients: &mut Clients,
     keyspace: &mut Keyspace,
@@ -365,7 +368,7 @@ fn send(
     let redirect = tracking.redirect;
     let target = redirect.map_or(client, |(_, target)| target);
     let Some(session) = clients.get(target).filter(|it| !it.is_closing()) else {
-        return note_broken_redirect(client, clients, outbox);
+        return mark_redirect_broken(client, clients, outbox);
     };
     let subscribed = session.flags.contains(Flags::SUBSCRIBED);
     let is_resp3 = session.version == Version::Resp3;
@@ -386,7 +389,7 @@ fn send(
 }
 
 /// Records that a client's redirect target has disconnected, and notifies a RESP3 client.
-fn note_broken_redirect(client: ClientId, clients: &mut Clients, outbox: &mut Outbox) {
+fn mark_redirect_broken(client: ClientId, clients: &mut Clients, outbox: &mut Outbox) {
     let Some(session) = clients.get_mut(client) else {
         return;
     };

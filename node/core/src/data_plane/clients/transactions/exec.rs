@@ -11,7 +11,7 @@ use shoal_slots::ReplOffset;
 use super::{Queued, Transaction};
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::execution::KnownKeys;
 use crate::data_plane::execution::call::{Call, Flow};
@@ -128,7 +128,7 @@ impl DataPlane {
         self.stats.commands += 1;
         self.scripts.clear_current_sha();
         BacklogLimiter::of(self).enforce_hard_limit();
-        self.show_command(Actor::Client(client), false, spec, args);
+        self.feed_monitors(CommandSource::Client(client), false, spec, args);
         match spec.handler {
             Handler::Keyspace(run) => {
                 let keys = KnownKeys::default();
@@ -136,13 +136,13 @@ impl DataPlane {
                 Notifier::of(self).track_reads(client, None, spec, args);
             }
             _ => {
-                self.run_on_node(client, spec, args);
+                self.run_server_command(client, spec, args);
             }
         }
-        self.show_command(Actor::Client(client), true, spec, args);
+        self.feed_monitors(CommandSource::Client(client), true, spec, args);
         self.clients.count_error_at(client, start);
         let output = self.clients.get(client).map_or(0, |it| it.output.len());
-        Recorder::of(self).note_reply(client, args, output.saturating_sub(start));
+        Recorder::of(self).record_reply_len(client, args, output.saturating_sub(start));
         self.clients
             .limit_output_in_transaction(client, start, &mut self.outbox);
     }

@@ -80,7 +80,7 @@ pub(super) fn populate(plane: &mut DataPlane, db: usize, call: &Call<'_>) -> Out
     }
     let (prefix, now) = (call.arg(3).unwrap_or(b"key"), call.now.unix());
     plane.keyspace.populate(db, count, prefix, size, now);
-    plane.watch_memory();
+    plane.check_maxmemory();
     Ok(Reply::Ok)
 }
 

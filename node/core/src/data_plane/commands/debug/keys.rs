@@ -11,12 +11,12 @@ const NO_SUCH_KEY: &str = "ERR no such key";
 
 /// `DEBUG OBJECT key`.
 pub(super) fn object(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome {
-    let facts = facts(keyspace, db, call)?;
+    let info = lookup_key_info(keyspace, db, call)?;
     let mut text = format!(
         "Value at:{:#x} refcount:1 encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}",
-        facts.address, facts.encoding, facts.serialized_len, facts.clock, facts.idle_secs
+        info.address, info.encoding, info.serialized_len, info.clock, info.idle_secs
     );
-    if let Some(nodes) = facts.nodes {
+    if let Some(nodes) = info.nodes {
         let average = nodes.elements as f64 / nodes.count.max(1) as f64;
         let options = keyspace.options();
         text.push_str(&format!(
@@ -30,22 +30,26 @@ pub(super) fn object(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome
     Ok(Reply::Simple(text))
 }
 
-fn facts(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Result<KeyFacts, &'static str> {
-    let facts = keyspace.key_facts(db, call.arg(2).unwrap_or_default(), call.now.unix());
-    facts.ok_or(NO_SUCH_KEY)
+fn lookup_key_info(
+    keyspace: &Keyspace,
+    db: usize,
+    call: &Call<'_>,
+) -> Result<KeyFacts, &'static str> {
+    let info = keyspace.key_facts(db, call.arg(2).unwrap_or_default(), call.now.unix());
+    info.ok_or(NO_SUCH_KEY)
 }
 
 /// Handles `DEBUG SDSLEN key`. Shoal stores a key and its value in one allocation, so the reply
 /// attributes all memory except the key's bytes to the value.
 pub(super) fn sdslen(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome {
-    let facts = keyspace.string_facts(db, call.arg(2).unwrap_or_default());
-    let facts = facts.ok_or(NO_SUCH_KEY)?;
-    let facts = facts.ok_or("ERR Not an sds encoded string.")?;
+    let info = keyspace.string_facts(db, call.arg(2).unwrap_or_default());
+    let info = info.ok_or(NO_SUCH_KEY)?;
+    let info = info.ok_or("ERR Not an sds encoded string.")?;
     Ok(Reply::Simple(format!(
         "key_sds_len:{}, key_sds_avail:0, key_zmalloc: {0}, val_sds_len:{}, val_sds_avail:0, val_zmalloc: {}",
-        facts.key_len,
-        facts.value_len,
-        facts.memory.saturating_sub(facts.key_len)
+        info.key_len,
+        info.value_len,
+        info.memory.saturating_sub(info.key_len)
     )))
 }
 
@@ -58,11 +62,14 @@ pub(super) fn describe(
     db: usize,
     call: &Call<'_>,
 ) -> Outcome {
-    let (facts, encoding) = (facts(keyspace, db, call)?, name.to_ascii_lowercase());
-    if facts.encoding != encoding {
+    let (info, encoding) = (
+        lookup_key_info(keyspace, db, call)?,
+        name.to_ascii_lowercase(),
+    );
+    if info.encoding != encoding {
         return Err(format!("ERR Not a {encoding} encoded object."));
     }
-    outbox.log(LogLevel::Notice, format!("{name}: {facts:?}"));
+    outbox.log(LogLevel::Notice, format!("{name}: {info:?}"));
     Ok(Reply::Simple(format!("{name} structure printed on stdout")))
 }
 

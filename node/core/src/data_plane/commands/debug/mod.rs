@@ -64,7 +64,9 @@ pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         (b"RESTART", _) => process::restart(plane, call),
         (b"SDSLEN", 1) => keys::sdslen(keyspace, db, call),
         (b"SET-ACTIVE-EXPIRE", 1) => switch(call, |on| plane.expiry.enable(on)),
-        (b"SET-DISABLE-DENY-SCRIPTS", 1) => switch(call, |on| plane.scripts.deny_nothing(on)),
+        (b"SET-DISABLE-DENY-SCRIPTS", 1) => {
+            switch(call, |on| plane.scripts.allow_noscript_commands(on))
+        }
         (b"SET-SKIP-CHECKSUM-VALIDATION", 1) => {
             switch(call, |on| keyspace.options_mut().skip_checksums = on)
         }

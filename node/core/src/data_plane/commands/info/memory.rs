@@ -6,9 +6,9 @@ use crate::data_plane::commands::memory::{Overhead, ratio};
 use crate::data_plane::dataset::MemoryUsers;
 
 pub(super) fn memory(plane: &DataPlane) -> Lines {
-    let (overhead, facts) = (Overhead::of(plane), plane.memory.facts());
+    let (overhead, memory_stats) = (Overhead::of(plane), plane.memory.allocator_stats());
     let system = plane.process.system_memory_bytes;
-    let scripts = plane.scripts.facts();
+    let scripts = plane.scripts.stats();
     let (eval, fcall) = (scripts.eval_memory as u64, scripts.fcall_memory as u64);
     let cached = (scripts.scripts_memory + scripts.functions_memory) as u64;
     let max = plane.settings.maxmemory;
@@ -19,8 +19,8 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
     lines! {
         "used_memory": overhead.used,
         "used_memory_human": human(overhead.used),
-        "used_memory_rss": facts.rss,
-        "used_memory_rss_human": human(facts.rss),
+        "used_memory_rss": memory_stats.rss,
+        "used_memory_rss_human": human(memory_stats.rss),
         "used_memory_peak": overhead.peak,
         "used_memory_peak_human": human(overhead.peak),
         "used_memory_peak_perc": format!("{:.2}%", overhead.peak_percent()),
@@ -28,9 +28,9 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "used_memory_startup": overhead.startup,
         "used_memory_dataset": overhead.dataset(),
         "used_memory_dataset_perc": format!("{:.2}%", overhead.dataset_percent()),
-        "allocator_allocated": facts.allocated,
-        "allocator_active": facts.active,
-        "allocator_resident": facts.resident,
+        "allocator_allocated": memory_stats.allocated,
+        "allocator_active": memory_stats.active,
+        "allocator_resident": memory_stats.resident,
         "total_system_memory": system,
         "total_system_memory_human": human(system),
         "used_memory_lua": eval,
@@ -49,20 +49,20 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "maxmemory": max,
         "maxmemory_human": human(max),
         "maxmemory_policy": plane.config.read(shoal_config::options::MAXMEMORY_POLICY),
-        "allocator_frag_ratio": share(facts.active, facts.allocated),
-        "allocator_frag_bytes": more(facts.active, facts.allocated),
-        "allocator_rss_ratio": share(facts.resident, facts.active),
-        "allocator_rss_bytes": more(facts.resident, facts.active),
-        "rss_overhead_ratio": share(facts.rss, facts.resident),
-        "rss_overhead_bytes": more(facts.rss, facts.resident),
-        "mem_fragmentation_ratio": share(facts.rss, overhead.used),
-        "mem_fragmentation_bytes": more(facts.rss, overhead.used),
-        "mem_not_counted_for_evict": MemoryUsers::of(plane).usage().not_limited(),
+        "allocator_frag_ratio": share(memory_stats.active, memory_stats.allocated),
+        "allocator_frag_bytes": more(memory_stats.active, memory_stats.allocated),
+        "allocator_rss_ratio": share(memory_stats.resident, memory_stats.active),
+        "allocator_rss_bytes": more(memory_stats.resident, memory_stats.active),
+        "rss_overhead_ratio": share(memory_stats.rss, memory_stats.resident),
+        "rss_overhead_bytes": more(memory_stats.rss, memory_stats.resident),
+        "mem_fragmentation_ratio": share(memory_stats.rss, overhead.used),
+        "mem_fragmentation_bytes": more(memory_stats.rss, overhead.used),
+        "mem_not_counted_for_evict": MemoryUsers::of(plane).usage().not_counted_for_evict(),
         "mem_replication_backlog": overhead.backlog,
         "mem_total_replication_buffers": overhead.backlog + overhead.replicas,
         "mem_clients_slaves": overhead.replicas,
         "mem_clients_normal": overhead.clients,
-        "mem_cluster_links": plane.bus_buffers + plane.outbox.published(),
+        "mem_cluster_links": plane.bus_buffers + plane.outbox.queued_publish_bytes(),
         "mem_aof_buffer": plane.aof.buffered(),
         "mem_allocator": plane.process.allocator,
         "active_defrag_running": 0,

@@ -15,7 +15,7 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
         .since(plane.started.instant)
         .as_secs();
     let hz = 1_000_000 / plane.settings.cron_period.as_micros().max(1);
-    let facts = &plane.process;
+    let process = &plane.process;
     let mut lines = lines! {
         "redis_version": REDIS_VERSION,
         "server_name": "shoal",
@@ -24,15 +24,15 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
         "redis_git_dirty": 0,
         "redis_build_id": "0",
         "redis_mode": if plane.settings.cluster_enabled { "cluster" } else { "standalone" },
-        "os": facts.os,
+        "os": process.os,
         "arch_bits": usize::BITS,
         "monotonic_clock": "POSIX clock_gettime",
         "multiplexing_api": "epoll",
         "atomicvar_api": "none",
         // Redis reports this value when it was not compiled with GCC.
         "gcc_version": "0.0.0",
-        "process_id": facts.pid,
-        "process_supervised": facts.supervised,
+        "process_id": process.pid,
+        "process_supervised": process.supervised,
         "run_id": plane.run_id,
         "tcp_port": plane.config.port(),
         "server_time_usec": plane.outbox.now.unix_micros,
@@ -41,15 +41,15 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
         "hz": hz,
         "configured_hz": plane.config.hz(),
         "lru_clock": (plane.outbox.now.unix_micros / 1_000_000) & 0x00ff_ffff,
-        "executable": facts.executable,
-        "config_file": facts.config_file,
+        "executable": process.executable,
+        "config_file": process.config_file,
         "io_threads_active": u8::from(plane.config.io_threads().unwrap_or(plane.io_threads) > 1),
     };
     if let Some(due) = plane.shutdown.due() {
         let left = due.since(plane.outbox.now.instant).as_millis();
         lines.extend(lines! { "shutdown_in_milliseconds": left });
     }
-    for (n, listener) in facts.listeners.iter().enumerate() {
+    for (n, listener) in process.listeners.iter().enumerate() {
         lines.push((format!("listener{n}").into(), listener.clone()));
     }
     lines
@@ -57,7 +57,7 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
 
 pub(super) fn clients(plane: &DataPlane) -> Lines {
     let blocked = |session: &&Session| session.blocked.is_some_and(|blocked| blocked.is_shown());
-    let outputs = plane.clients.iter().map(Session::untaken);
+    let outputs = plane.clients.iter().map(Session::limited_output_len);
     let largest_output = outputs.max().unwrap_or(0) as u64;
     let upstream = plane.upstream.as_ref();
     let primary = usize::from(upstream.is_some_and(|primary| primary.is_up()));
@@ -78,14 +78,14 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
     }
 }
 
-pub(super) fn cpu(facts: &ProcessFacts) -> Lines {
+pub(super) fn cpu(process: &ProcessFacts) -> Lines {
     lines! {
-    "used_cpu_sys": format!("{:.6}", facts.cpu_sys.as_secs_f64()),
-    "used_cpu_user": format!("{:.6}", facts.cpu_user.as_secs_f64()),
+    "used_cpu_sys": format!("{:.6}", process.cpu_sys.as_secs_f64()),
+    "used_cpu_user": format!("{:.6}", process.cpu_user.as_secs_f64()),
     "used_cpu_sys_children": "0.000000",
     "used_cpu_user_children": "0.000000",
-    "used_cpu_sys_main_thread": format!("{:.6}", facts.cpu_sys_main_thread.as_secs_f64()),
-    "used_cpu_user_main_thread": format!("{:.6}", facts.cpu_user_main_thread.as_secs_f64()),
+    "used_cpu_sys_main_thread": format!("{:.6}", process.cpu_sys_main_thread.as_secs_f64()),
+    "used_cpu_user_main_thread": format!("{:.6}", process.cpu_user_main_thread.as_secs_f64()),
     }
 }
 

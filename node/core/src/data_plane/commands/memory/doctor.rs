@@ -44,7 +44,7 @@ pub(crate) fn doctor(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     if overhead.used < USED_MIN {
         return Ok(Reply::Text(EMPTY.into()));
     }
-    let facts = plane.memory.facts();
+    let memory_stats = plane.memory.allocator_stats();
     let above = |a: u64, b: u64, limit: f64| {
         b > 0 && ratio(a, b) > limit && a.saturating_sub(b) > OVERHEAD_MIN
     };
@@ -52,10 +52,16 @@ pub(crate) fn doctor(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     let clients = (plane.clients.len() as u64).saturating_sub(replicas);
     let checks = [
         (ratio(overhead.peak, overhead.used) > 1.5, PEAK),
-        (above(facts.rss, overhead.used, 1.4), TOTAL),
-        (above(facts.active, facts.allocated, 1.1), ALLOCATOR),
-        (above(facts.resident, facts.active, 1.1), RESIDENT),
-        (above(facts.rss, facts.resident, 1.1), PROCESS),
+        (above(memory_stats.rss, overhead.used, 1.4), TOTAL),
+        (
+            above(memory_stats.active, memory_stats.allocated, 1.1),
+            ALLOCATOR,
+        ),
+        (
+            above(memory_stats.resident, memory_stats.active, 1.1),
+            RESIDENT,
+        ),
+        (above(memory_stats.rss, memory_stats.resident, 1.1), PROCESS),
         (
             replicas > 0 && overhead.replicas / replicas > REPLICA_BUFFER,
             REPLICAS,

@@ -47,7 +47,7 @@ impl DataPlane {
         answer: Result<AllocatorAnswer, String>,
     ) {
         self.run_call(now, |plane| {
-            let client = plane.clients.waiting().holder(ticket);
+            let client = plane.clients.waiting().client_for(ticket);
             let session = client.and_then(|client| plane.clients.get(client));
             let version = session.map(|session| session.version);
             let version = version.or_else(|| plane.scripts.awaits(ticket));

@@ -7,7 +7,11 @@ use crate::data_plane::execution::reply::ReplyWriterExt;
 
 /// `MEMORY STATS`: a map, with a map for each database that has keys.
 pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let (overhead, facts, keyspace) = (Overhead::of(plane), plane.memory.facts(), &plane.keyspace);
+    let (overhead, memory_stats, keyspace) = (
+        Overhead::of(plane),
+        plane.memory.allocator_stats(),
+        &plane.keyspace,
+    );
     let totals = [
         ("peak.allocated", overhead.peak),
         ("total.allocated", overhead.used),
@@ -32,9 +36,9 @@ pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ("peak.percentage", overhead.peak_percent()),
     ];
     let allocator = [
-        ("allocator.allocated", facts.allocated),
-        ("allocator.active", facts.active),
-        ("allocator.resident", facts.resident),
+        ("allocator.allocated", memory_stats.allocated),
+        ("allocator.active", memory_stats.active),
+        ("allocator.resident", memory_stats.resident),
     ];
     // Each entry compares two memory sizes, and is reported both as their ratio and as their
     // difference in bytes.
@@ -42,12 +46,22 @@ pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         (
             "allocator-fragmentation",
             ".ratio",
-            facts.active,
-            facts.allocated,
+            memory_stats.active,
+            memory_stats.allocated,
         ),
-        ("allocator-rss", ".ratio", facts.resident, facts.active),
-        ("rss-overhead", ".ratio", facts.rss, facts.resident),
-        ("fragmentation", "", facts.rss, overhead.used),
+        (
+            "allocator-rss",
+            ".ratio",
+            memory_stats.resident,
+            memory_stats.active,
+        ),
+        (
+            "rss-overhead",
+            ".ratio",
+            memory_stats.rss,
+            memory_stats.resident,
+        ),
+        ("fragmentation", "", memory_stats.rss, overhead.used),
     ];
     let fixed = totals.len() + dataset.len() + percentages.len() + allocator.len();
     let mut reply = plane.clients.reply(call.client);

@@ -14,7 +14,7 @@ use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::evict::EvictResult;
 use crate::data_plane::execution::call::{Call, Flow, parse_i64};
-use crate::data_plane::execution::state_checks::Refusals;
+use crate::data_plane::execution::state_checks::StateChecks;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
@@ -105,7 +105,9 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     if !call.client.is_replay() {
         out_of_memory = plane.evictor.is_over() && plane.evict_keys() == EvictResult::Failed;
         let caller = plane.clients.flags_of(call.client);
-        if let Some(text) = Refusals::of(plane).of_script(caller, flags, read_only, out_of_memory) {
+        if let Some(text) =
+            StateChecks::of(plane).of_script(caller, flags, read_only, out_of_memory)
+        {
             return plane.clients.error(call.client, &text);
         }
     }

@@ -203,7 +203,7 @@ fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
 }
 
 pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
-    let stats = cx.scripts.facts();
+    let stats = cx.scripts.stats();
     if cx.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
         return cx.clients.error(call.client, super::BUSY_SCRIPT);
     }

@@ -18,14 +18,14 @@ use shoal_slots::{RouteRequest, Slot, plain_slot};
 
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::monitor::CommandSource;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::execution::run::reads_all_keys;
 use crate::data_plane::execution::slow_path::SlowPath;
-use crate::data_plane::execution::state_checks::Refusals;
+use crate::data_plane::execution::state_checks::StateChecks;
 use crate::data_plane::execution::{Request, only_key};
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::stream::Destinations;
@@ -111,8 +111,8 @@ impl<'a> Host<'a> {
         let waits = spec.flags.contains(CommandFlags::BLOCKING)
             && !attributes.contains(Attributes::OPTIONAL_BLOCKING);
         let as_7_0 = self.plane.keyspace.options().encodings_of_7_0;
-        let denied =
-            spec.flags.contains(CommandFlags::NOSCRIPT) && !self.plane.scripts.deny_nothing;
+        let denied = spec.flags.contains(CommandFlags::NOSCRIPT)
+            && !self.plane.scripts.allow_noscript_commands;
         let unsupported = attributes.contains(Attributes::DENY_SCRIPT)
             || self.state.client.is_replay()
                 && attributes.contains(Attributes::DENY_REPLAYED_SCRIPT);
@@ -167,21 +167,21 @@ impl<'a> Host<'a> {
         if !spec.flags.contains(CommandFlags::WRITE) || self.state.wrote {
             return Ok(());
         }
-        let (plane, refusals) = (&self.plane, Refusals::of(self.plane));
+        let (plane, checks) = (&self.plane, StateChecks::of(self.plane));
         let is_replication_link = plane
             .clients
             .flags_of(self.state.client)
             .contains(Flags::REPLICA);
-        if refusals.is_read_only() && !is_replication_link {
+        if checks.is_read_only() && !is_replication_link {
             return Err("-READONLY You can't write against a read only replica.".into());
         }
         if plane.slow_path.contains(SlowPath::DISK)
             && !is_replication_link
-            && let Some(text) = refusals.disk_error()
+            && let Some(text) = checks.disk_error()
         {
             return Err(Cow::Owned(format!("-{text}")));
         }
-        if refusals.lacks_replicas() {
+        if checks.lacks_replicas() {
             return Err("-NOREPLICAS Not enough good replicas to write.".into());
         }
         Ok(())
@@ -244,10 +244,10 @@ impl<'a> Host<'a> {
                 writer,
             );
         }
-        let guess = plane.timing.guess(spec);
-        let began = guess
+        let estimate = plane.timing.estimate(spec);
+        let began = estimate
             .is_none()
-            .then(|| plane.timing.begin_alone(plane.outbox.now.instant));
+            .then(|| plane.timing.begin_individual(plane.outbox.now.instant));
         let permissions = Permissions::of(plane);
         let caller = permissions.clients.get(self.state.client);
         let user = permissions.user_of(self.state.client);
@@ -297,19 +297,19 @@ impl<'a> Host<'a> {
         let failed = reply.first() == Some(&b'-');
         if let Some(began) = began {
             Recorder::of(plane).end_timing(self.state.client, spec, call.args, began, failed);
-        } else if let Some(nanos) = guess {
-            plane.timing.count_guessed(spec, nanos, failed);
+        } else if let Some(nanos) = estimate {
+            plane.timing.count_estimated(spec, nanos, failed);
         }
     }
 
-    fn run_on_node(
+    fn run_server_command(
         &mut self,
         spec: &'static CommandSpec,
         call: &HostCall<'_>,
         reply: &mut Vec<u8>,
     ) {
         if self.state.client.is_replay() {
-            return self.apply_on_node(spec, call, reply);
+            return self.replay_server_command(spec, call, reply);
         }
         let Some(session) = self.plane.clients.get_mut(self.state.client) else {
             return;
@@ -318,20 +318,21 @@ impl<'a> Host<'a> {
         let (version, blocked) = (session.version, session.blocked);
         session.version = call.version;
         session.db = self.state.db;
-        self.plane.run_on_node(self.state.client, spec, call.args);
+        self.plane
+            .run_server_command(self.state.client, spec, call.args);
         if let Some(session) = self.plane.clients.get_mut(self.state.client) {
             session.version = version;
             self.state.db = session.db;
             reply.extend_from_slice(session.output.get(start..).unwrap_or_default());
             session.output.truncate(start);
         }
-        self.wait_as_script(blocked, call.version);
+        self.suspend_if_blocked(blocked, call.version);
     }
 
     /// Checks whether a command that the script called has blocked the client on the control plane
     /// or the driver. If so, makes the script wait for the result instead, and restores the
     /// client's previous blocked state (`before`).
-    fn wait_as_script(&mut self, before: Option<Blocked>, version: Version) {
+    fn suspend_if_blocked(&mut self, before: Option<Blocked>, version: Version) {
         let client = self.state.client;
         let session = self.plane.clients.get(client);
         let now = session.and_then(|session| session.blocked);
@@ -339,7 +340,7 @@ impl<'a> Host<'a> {
         else {
             return;
         };
-        self.plane.clients.forget_block(client);
+        self.plane.clients.clear_blocked(client);
         if let Some(before) = before {
             self.plane.clients.block(client, before);
         }
@@ -376,12 +377,12 @@ impl ScriptHost for Host<'_> {
             Err(text) => return Err(self.refuse(Some(spec), &text)),
         };
         BacklogLimiter::of(self.plane).enforce_hard_limit();
-        let actor = Actor::Script(self.state.client);
-        self.plane.show_command(actor, true, spec, call.args);
+        let source = CommandSource::Script(self.state.client);
+        self.plane.feed_monitors(source, true, spec, call.args);
         let start = reply.len();
         match spec.handler {
             Handler::Keyspace(run) => self.run_on_keyspace(spec, run, call, slot, reply),
-            _ => self.run_on_node(spec, call, reply),
+            _ => self.run_server_command(spec, call, reply),
         }
         self.plane.stats.commands += 1;
         if let Some([b'-', text @ ..]) = reply.get(start..) {

@@ -59,7 +59,7 @@ pub(crate) struct Scripting {
     /// Whether `ASKING` preceded the current request.
     asking: bool,
     /// Set by `DEBUG SET-DISABLE-DENY-SCRIPTS 1`.
-    deny_nothing: bool,
+    allow_noscript_commands: bool,
 }
 
 context! {
@@ -80,7 +80,7 @@ impl Default for Scripting {
             awaited: None,
             replay_db: 0,
             asking: false,
-            deny_nothing: false,
+            allow_noscript_commands: false,
         }
     }
 }
@@ -201,8 +201,8 @@ impl Scripting {
     }
 
     /// Applies `DEBUG SET-DISABLE-DENY-SCRIPTS`.
-    pub(crate) const fn deny_nothing(&mut self, on: bool) {
-        self.deny_nothing = on;
+    pub(crate) const fn allow_noscript_commands(&mut self, on: bool) {
+        self.allow_noscript_commands = on;
     }
 
     /// Returns the effective command flags of an `EVAL`, `EVALSHA` or `FCALL`, given the flags that
@@ -229,7 +229,7 @@ impl Scripting {
         (!undeclared).then(|| with_declared(spec.flags, declared))
     }
 
-    pub(crate) fn facts(&self) -> ScriptStats {
+    pub(crate) fn stats(&self) -> ScriptStats {
         ScriptStats {
             scripts: self.scripts.len(),
             scripts_memory: self.scripts.cache_memory(),

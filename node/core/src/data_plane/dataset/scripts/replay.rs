@@ -44,7 +44,7 @@ pub(super) fn log_replay_error(outbox: &mut Outbox, reply: &[u8]) {
 impl Host<'_> {
     /// Executes a command that does not operate on keys, for a script from the primary or the AOF.
     /// There is no client session, so `SELECT` changes only the script's own database.
-    pub(super) fn apply_on_node(
+    pub(super) fn replay_server_command(
         &mut self,
         spec: &'static CommandSpec,
         call: &HostCall<'_>,
@@ -66,7 +66,8 @@ impl Host<'_> {
             let published = self.plane.apply(self.state.db, call.args).is_ok();
             ReplyWriter::new(reply, call.version).integer(i64::from(published));
         } else {
-            self.plane.run_on_node(ClientId::REPLAY, spec, call.args);
+            self.plane
+                .run_server_command(ClientId::REPLAY, spec, call.args);
             reply.extend_from_slice(&self.plane.clients.sink);
         }
     }

@@ -12,7 +12,7 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::aof::{AofLoader, AofOutcome};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
 use crate::data_plane::persistence::snapshots::Pace;
-use crate::data_plane::settings::Saving;
+use crate::data_plane::settings::PersistenceSettings;
 use crate::disk::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey, Lane};
 use crate::messages::Ticket;
 
@@ -285,14 +285,14 @@ impl FileLoad {
     }
 
     /// Returns the time at which the load can continue, or `None` while it waits for the disk.
-    pub(super) fn due(&self, saving: &Saving) -> Option<Instant> {
+    pub(super) fn due(&self, saving: &PersistenceSettings) -> Option<Instant> {
         let has_work = self.has_more() || self.is_consumed();
         has_work.then(|| self.pace.next(saving.load_delay))
     }
 
     /// Returns the next bytes to parse, together with the parser. The caller must give the parser
     /// back through [`Self::loaded`].
-    pub(super) fn next_chunk(&mut self, saving: &Saving) -> Option<LoadChunk> {
+    pub(super) fn next_chunk(&mut self, saving: &PersistenceSettings) -> Option<LoadChunk> {
         let content = self.content.take()?;
         self.keys = content.keys();
         let mut bytes = Bytes::new();
@@ -315,7 +315,7 @@ impl FileLoad {
         &mut self,
         content: Content,
         more: bool,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> Option<Content> {
         self.unfinished = more;

@@ -20,7 +20,7 @@ use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::DiskResult;
 use crate::data_plane::persistence::snapshots::{Pace, SnapshotFile, SnapshotStep};
-use crate::data_plane::settings::Saving;
+use crate::data_plane::settings::PersistenceSettings;
 use crate::disk::FileKey;
 
 /// A snapshot of up to this many bytes is buffered and then loaded all at once.
@@ -59,7 +59,7 @@ impl ResyncPlan {
 
     /// Returns whether a snapshot of `len` bytes is small enough to be loaded all at once. Always
     /// `false` if `key-load-delay` is set.
-    const fn is_small(len: usize, saving: &Saving) -> bool {
+    const fn is_small(len: usize, saving: &PersistenceSettings) -> bool {
         len <= SMALL_SNAPSHOT_MAX && saving.load_delay == 0
     }
 
@@ -232,7 +232,7 @@ impl IncomingSnapshot {
     }
 
     /// Returns the time at which the buffered input can be parsed, or `None` if there is none.
-    pub(crate) fn due(&self, saving: &Saving) -> Option<Instant> {
+    pub(crate) fn due(&self, saving: &PersistenceSettings) -> Option<Instant> {
         match &self.destination {
             Destination::Parsed(parsed) if parsed.unfinished || self.chunks.len() > 0 => {
                 Some(parsed.pace.next(saving.load_delay))
@@ -256,7 +256,7 @@ impl IncomingSnapshot {
     pub(crate) fn advance(
         &mut self,
         live: &mut Keyspace,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> ResyncStep {
         if matches!(self.destination, Destination::Buffered) {
@@ -286,7 +286,7 @@ impl IncomingSnapshot {
     /// once. Waits for a valid RDB header first, so that garbage cannot destroy the existing data.
     fn choose_destination(
         &mut self,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> Result<Option<ResyncStep>, LoadError> {
         let start = self.chunks.iter().flatten().take(Header::LEN);
@@ -326,7 +326,7 @@ impl IncomingSnapshot {
     fn parse(
         &mut self,
         live: &mut Keyspace,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> Result<ResyncStep, LoadError> {
         let delay = saving.load_delay;
@@ -362,7 +362,11 @@ impl IncomingSnapshot {
     }
 
     /// Validates the buffered bytes and writes them to the file.
-    fn store(&mut self, saving: &Saving, outbox: &mut Outbox) -> Result<ResyncStep, LoadError> {
+    fn store(
+        &mut self,
+        saving: &PersistenceSettings,
+        outbox: &mut Outbox,
+    ) -> Result<ResyncStep, LoadError> {
         let Destination::Stored(stored) = &mut self.destination else {
             return Ok(ResyncStep::Wait);
         };

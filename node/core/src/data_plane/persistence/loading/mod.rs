@@ -21,7 +21,7 @@ use super::files::DiskResult;
 use super::snapshots::Scheduler;
 use crate::data_plane::dataset::MemoryLimit;
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::settings::Saving;
+use crate::data_plane::settings::PersistenceSettings;
 use crate::data_plane::{DataEvent, DataPlane, PrimaryLink};
 use crate::disk::FileKey;
 use file::FileLoad;
@@ -123,13 +123,17 @@ impl Loading {
     }
 
     /// Returns the time at which the load can continue, or `None` while it waits for the disk.
-    pub(crate) fn due(&self, saving: &Saving) -> Option<Instant> {
+    pub(crate) fn due(&self, saving: &PersistenceSettings) -> Option<Instant> {
         self.file.as_ref()?.due(saving)
     }
 
     /// Returns the next bytes of the file together with its parser, if a load step is due. The
     /// caller parses them and then calls [`Self::chunk_loaded`].
-    pub(crate) fn next_chunk(&mut self, now: Instant, saving: &Saving) -> Option<LoadChunk> {
+    pub(crate) fn next_chunk(
+        &mut self,
+        now: Instant,
+        saving: &PersistenceSettings,
+    ) -> Option<LoadChunk> {
         self.due(saving).filter(|due| *due <= now)?;
         self.file.as_mut()?.next_chunk(saving)
     }
@@ -141,7 +145,7 @@ impl Loading {
         &mut self,
         content: Content,
         more: Result<bool, LoadOutcome>,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> Option<LoadedFile> {
         if let Content::Rdb(loader) = &content {
@@ -161,7 +165,7 @@ impl Loading {
         key: FileKey,
         step: LoadStep,
         result: DiskResult,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> Option<LoadedFile> {
         let file = self.file.as_mut().filter(|file| file.is(key))?;

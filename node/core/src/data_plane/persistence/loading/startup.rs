@@ -91,7 +91,7 @@ impl DataPlane {
             }
             Err(end) => end,
         };
-        self.watch_memory();
+        self.check_maxmemory();
         match (file.purpose, end) {
             (LoadFor::Aof, end) => self.aof.file_ended(end, file.took, &mut self.outbox),
             (LoadFor::Start, LoadOutcome::Missing) => {
@@ -138,7 +138,7 @@ impl DataPlane {
     pub(crate) fn begin_service(&mut self, loader: Option<Box<RdbLoader>>) {
         self.dirty = 0;
         self.loading.end_start();
-        self.watch_memory();
+        self.check_maxmemory();
         let history = loader
             .as_ref()
             .and_then(|loader| Some((loader.metadata.history()?, loader.metadata.stream_db?)));

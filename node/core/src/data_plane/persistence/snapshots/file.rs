@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::files::DiskPurpose;
-use crate::data_plane::settings::Saving;
+use crate::data_plane::settings::PersistenceSettings;
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// The number of bytes queued for the disk at which the snapshot pauses.
@@ -47,7 +47,7 @@ impl SnapshotFile {
     pub(crate) fn create(
         temp_path: String,
         target: Option<String>,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> Self {
         let key = outbox.new_file_key();

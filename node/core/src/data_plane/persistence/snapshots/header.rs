@@ -7,7 +7,7 @@ use shoal_slots::Now;
 
 use super::Purpose;
 use crate::data_plane::REDIS_VERSION;
-use crate::data_plane::settings::Saving;
+use crate::data_plane::settings::PersistenceSettings;
 
 /// The metadata of a snapshot.
 pub(crate) struct Header<'a> {
@@ -27,7 +27,7 @@ pub(crate) struct Header<'a> {
 
 impl Header<'_> {
     /// Returns an RDB writer that has written this header.
-    pub(crate) fn rdb(&self, purpose: Purpose, saving: &Saving) -> Writer {
+    pub(crate) fn rdb(&self, purpose: Purpose, saving: &PersistenceSettings) -> Writer {
         let mut config = WriterConfig {
             compress: saving.compress,
             checksum: saving.checksum,

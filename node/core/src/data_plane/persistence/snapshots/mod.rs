@@ -32,7 +32,7 @@ pub(crate) use transfer::TransferStep;
 use super::files::DiskResult;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
-use crate::data_plane::settings::Saving;
+use crate::data_plane::settings::PersistenceSettings;
 use crate::disk::FileKey;
 use crate::messages::Ticket;
 use backlog::{Backlog, Throttle};
@@ -355,7 +355,7 @@ impl Snapshots {
     pub(crate) fn is_save_due(
         &mut self,
         changes: u64,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> bool {
         let elapsed = |at| outbox.now.instant.since(at).as_secs();
@@ -447,7 +447,7 @@ impl Snapshots {
 
     /// Returns the time at which the snapshot can continue, or `None` while it waits for the disk
     /// or a replica.
-    pub(crate) fn due(&self, primary: &Primary, saving: &Saving) -> Option<Instant> {
+    pub(crate) fn due(&self, primary: &Primary, saving: &PersistenceSettings) -> Option<Instant> {
         let job = self.job.as_ref().filter(|job| job.writing)?;
         // Ignore `rdb-key-save-delay` while writes are paused for this snapshot, so that it does
         // not prolong the pause.
@@ -465,7 +465,7 @@ impl Snapshots {
         &mut self,
         keyspace: &mut Keyspace,
         primary: &mut Primary,
-        saving: &Saving,
+        saving: &PersistenceSettings,
         outbox: &mut Outbox,
     ) -> Option<SnapshotResult> {
         let now = outbox.now;
@@ -588,7 +588,7 @@ impl Snapshots {
     /// Returns whether the running snapshot serves only a full resync, so that it can be canceled
     /// when its replicas disconnect. A disk-based one also serves as a save if save points are
     /// configured.
-    pub(crate) fn is_only_for_replicas(&self, saving: &Saving) -> bool {
+    pub(crate) fn is_only_for_replicas(&self, saving: &PersistenceSettings) -> bool {
         let purpose = self.job.as_ref().map(|job| job.purpose);
         match purpose {
             Some(Purpose::Sync(_)) => true,

@@ -79,7 +79,8 @@ pub(crate) fn reset(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
     }
     cx.hot_keys.session = None;
     cx.hot_keys.window = None;
-    cx.hot_keys.follow(cx.settings.hot_keys, call.now.instant);
+    cx.hot_keys
+        .reconfigure(cx.settings.hot_keys, call.now.instant);
     Ok(Reply::Ok)
 }
 

@@ -222,12 +222,12 @@ impl HotKeys {
             window: None,
             session: None,
         };
-        hot_keys.follow(options, now);
+        hot_keys.reconfigure(options, now);
         hot_keys
     }
 
     /// Applies the `hotkey-*` options. If they have changed, continuous tracking starts over.
-    pub(crate) fn follow(&mut self, options: HotKeyOptions, now: Instant) {
+    pub(crate) fn reconfigure(&mut self, options: HotKeyOptions, now: Instant) {
         let known = self.window.as_ref().map(|window| window.options);
         if known != Some(options) {
             let counts = options.keys > 0;
@@ -239,7 +239,7 @@ impl HotKeys {
     /// Returns whether the next command must be sampled, given the total number of commands
     /// `executed` so far.
     #[inline]
-    pub(crate) const fn wants(&self, executed: u64) -> bool {
+    pub(crate) const fn is_sample_due(&self, executed: u64) -> bool {
         self.next <= executed
     }
 

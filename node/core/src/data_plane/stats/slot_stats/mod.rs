@@ -52,7 +52,7 @@ impl SlotStats {
     }
 
     /// Applies `cluster-slot-stats-enabled`.
-    pub(crate) fn switch(&mut self, on: bool) {
+    pub(crate) fn set_enabled(&mut self, on: bool) {
         if on {
             self.by_slot
                 .resize(usize::from(SLOT_COUNT), Usage::default());
@@ -158,7 +158,7 @@ impl SlotStats {
     }
 
     /// Clears the usage of slots that this node's shard no longer owns.
-    pub(crate) fn forget_lost(&mut self, view: &ClusterView) {
+    pub(crate) fn clear_lost_slots(&mut self, view: &ClusterView) {
         for (slot, total) in Slot::all().zip(&mut self.by_slot) {
             if !view.is_mine(slot) && !view.is_my_primarys(slot) {
                 *total = Usage::default();

@@ -94,7 +94,7 @@ impl CommandStats {
     }
 
     /// Returns a command's mean duration in nanoseconds, or `None` if this call must be timed.
-    pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
+    pub(crate) fn estimate(&mut self, spec: &'static CommandSpec) -> Option<u64> {
         let stat = self.stat(spec)?;
         stat.estimates = (stat.estimates + 1) % TIMED_ONE_IN;
         (stat.calls >= ESTIMATE_AFTER && stat.estimates > 0).then(|| stat.nanos / stat.calls)
@@ -108,7 +108,7 @@ impl CommandStats {
     /// Counts a call that was not timed individually. [`Self::divide`] later gives it a share of
     /// the time measured for a whole group of calls.
     #[inline]
-    pub(crate) fn count_quick(&mut self, spec: &'static CommandSpec, failed: bool) {
+    pub(crate) fn count_untimed(&mut self, spec: &'static CommandSpec, failed: bool) {
         let index = self.index(spec);
         let Some(entry) = self.table.get_mut(index) else {
             return;
@@ -199,7 +199,7 @@ mod tests {
         let [get, set] = ["get", "set"]
             .map(|name| shoal_keyspace::command::lookup(name.as_bytes()).expect("a command"));
         for spec in [get, set, get] {
-            stats.count_quick(spec, false);
+            stats.count_untimed(spec, false);
         }
         stats.count(set, true, 500, true);
         assert!(stats.has_untimed());
@@ -220,10 +220,10 @@ mod tests {
         let get = shoal_keyspace::command::lookup(b"get").unwrap();
         let mut stats = CommandStats::default();
         for _ in 0..ESTIMATE_AFTER {
-            assert_eq!(stats.guess(get), None);
+            assert_eq!(stats.estimate(get), None);
             stats.count(get, false, 300, false);
         }
-        let estimates = (0..10 * TIMED_ONE_IN).filter_map(|_| stats.guess(get));
+        let estimates = (0..10 * TIMED_ONE_IN).filter_map(|_| stats.estimate(get));
         assert_eq!(estimates.collect::<Vec<_>>(), [300; 60]);
     }
 }

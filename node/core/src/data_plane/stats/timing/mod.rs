@@ -110,7 +110,7 @@ impl Iterations {
 
 /// The stopwatch reading at the start of a command, if the command is timed individually.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Began(Option<u64>);
+pub(crate) struct CommandTimer(Option<u64>);
 
 /// The duration in nanoseconds of a command that belongs in the slow log.
 #[derive(Clone, Copy, Debug)]
@@ -163,7 +163,7 @@ impl Timing {
     }
 
     /// Applies the current settings.
-    pub(crate) fn follow(&mut self, settings: &Settings) {
+    pub(crate) fn reconfigure(&mut self, settings: &Settings) {
         self.thresholds = settings.thresholds;
         let slow = self.thresholds.slow;
         self.time_each = settings.slot_stats || slow.is_some_and(|nanos| nanos < FINE_THRESHOLD);
@@ -195,18 +195,23 @@ impl Timing {
     /// Starts timing a command. A fast command is usually not timed on its own, and instead shares
     /// one measurement with the fast commands around it.
     #[inline]
-    pub(crate) fn begin(&mut self, at: Instant, spec: &CommandSpec, request_len: usize) -> Began {
+    pub(crate) fn begin(
+        &mut self,
+        at: Instant,
+        spec: &CommandSpec,
+        request_len: usize,
+    ) -> CommandTimer {
         if !self.time_each && is_always_fast(spec) && request_len < LARGE_REQUEST {
-            return Began(None);
+            return CommandTimer(None);
         }
-        self.begin_alone(at)
+        self.begin_individual(at)
     }
 
     /// Like [`Self::begin`], but always times the command individually.
-    pub(crate) fn begin_alone(&mut self, at: Instant) -> Began {
+    pub(crate) fn begin_individual(&mut self, at: Instant) -> CommandTimer {
         let now = self.read();
         self.end_fast_group(at, now);
-        Began(now.or(Some(0)))
+        CommandTimer(now.or(Some(0)))
     }
 
     /// Records a finished command. Returns its duration if it belongs in the slow log.
@@ -215,11 +220,11 @@ impl Timing {
         &mut self,
         at: Now,
         spec: &'static CommandSpec,
-        began: Began,
+        began: CommandTimer,
         failed: bool,
     ) -> Option<Slow> {
         let Some(began) = began.0 else {
-            self.commands.count_quick(spec, failed);
+            self.commands.count_untimed(spec, failed);
             return None;
         };
         self.end_individual(at, spec, began, failed)
@@ -257,7 +262,7 @@ impl Timing {
         } else {
             "command"
         };
-        self.note_spike(at, kind, nanos);
+        self.record_spike(at, kind, nanos);
         let logged = !spec.flags.contains(CommandFlags::SKIP_SLOWLOG);
         (self.is_slow(nanos) && logged).then_some(Slow(nanos))
     }
@@ -265,12 +270,12 @@ impl Timing {
     /// Returns the estimated duration in nanoseconds of a command that a script calls, or `None` if
     /// this call must be timed. Such commands cannot be timed as a group like a client's, because
     /// Lua code runs between them.
-    pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
-        (!self.time_each && is_always_fast(spec)).then(|| self.commands.guess(spec))?
+    pub(crate) fn estimate(&mut self, spec: &'static CommandSpec) -> Option<u64> {
+        (!self.time_each && is_always_fast(spec)).then(|| self.commands.estimate(spec))?
     }
 
-    /// Records a command that a script called, with the estimated duration from [`Self::guess`].
-    pub(crate) fn count_guessed(&mut self, spec: &'static CommandSpec, nanos: u64, failed: bool) {
+    /// Records a command that a script called, with the estimated duration from [`Self::estimate`].
+    pub(crate) fn count_estimated(&mut self, spec: &'static CommandSpec, nanos: u64, failed: bool) {
         self.iterations.command_nanos += nanos;
         self.commands
             .count(spec, failed, nanos, self.thresholds.distributions);
@@ -278,8 +283,8 @@ impl Timing {
 
     /// Counts a command that has no client and was not timed individually. It later gets a share of
     /// the time measured for its group of commands.
-    pub(crate) fn count_quick(&mut self, spec: &'static CommandSpec, failed: bool) {
-        self.commands.count_quick(spec, failed);
+    pub(crate) fn count_untimed(&mut self, spec: &'static CommandSpec, failed: bool) {
+        self.commands.count_untimed(spec, failed);
     }
 
     /// Counts a command that was rejected before execution (`rejected_calls` in
@@ -331,8 +336,8 @@ impl Timing {
             unix_seconds: at.unix().0.div_euclid(1000),
             amount,
             args: command_log::shortened(redacted(spec, args).into_iter()),
-            address: session.map_or_else(String::new, |session| session.about.peer.addr.clone()),
-            client_name: session.map_or_else(Vec::new, |session| session.about.name.clone()),
+            address: session.map_or_else(String::new, |session| session.info.peer.addr.clone()),
+            client_name: session.map_or_else(Vec::new, |session| session.info.name.clone()),
         };
         let len_max = self.thresholds.log_lens[kind as usize];
         self.log(kind).add(entry, len_max);
@@ -397,12 +402,12 @@ impl Timing {
         let has_expired = |since: Instant| at.since(since) >= DETAILED_TIMING_PERIOD;
         if self.slow_group_at.is_some_and(has_expired) {
             self.slow_group_at = None;
-            self.follow(settings);
+            self.reconfigure(settings);
         }
     }
 
     /// Records a latency event if `nanos` reaches `latency-monitor-threshold`.
-    pub(crate) fn note_spike(&mut self, at: Now, kind: &'static str, nanos: u64) {
+    pub(crate) fn record_spike(&mut self, at: Now, kind: &'static str, nanos: u64) {
         let millis = nanos / 1_000_000;
         if self.thresholds.spike.is_some_and(|least| millis >= least) {
             self.events.add(kind, at.unix().0.div_euclid(1000), millis);

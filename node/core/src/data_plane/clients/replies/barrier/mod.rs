@@ -197,7 +197,7 @@ impl Clients {
         let barrier = &mut self.barrier;
         for client in barrier.submitted.drain(..) {
             if let Some(session) = self.sessions.get_mut(client)
-                && !session.flags.contains(Flags::CUT_OFF)
+                && !session.flags.contains(Flags::DISCARD_OUTPUT)
                 && let Some(held) = &mut session.held
             {
                 let was_holding = !held.marks.is_empty();
