@@ -8,11 +8,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use shoal_resp::Version;
 use shoal_slots::{ClusterView, Instant, NodeId, ReplOffset, Role, SlotSet};
 
 use crate::cluster_request::ClusterCall;
-use crate::slot_migration::SlotMigration;
+#[doc(hidden)]
+#[expect(deprecated, reason = "kept for compatibility")]
+pub use crate::compat::AdminRequest;
 
 /// An ID that matches a request to its response. The data plane allocates it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -81,8 +82,9 @@ pub enum ToData {
         reply: Vec<u8>,
     },
     /// Deprecated form of [`ToData::TellSlotChange`] that carries the whole request.
-    #[deprecated = "the control plane says `TellSlotChange`"]
-    #[expect(deprecated, reason = "it still works")]
+    #[doc(hidden)]
+    #[deprecated = "the control plane sends `TellSlotChange` instead"]
+    #[expect(deprecated, reason = "kept for compatibility")]
     TellReplicas(Box<AdminRequest>),
     /// Replicate this `CLUSTER SETSLOT`, which has been validated but not executed. Once the
     /// replicas have received it, submit it to the control plane again.
@@ -121,8 +123,9 @@ pub enum ToControl {
     /// A `CLUSTER` subcommand that needs cluster state. The client is blocked until the reply.
     Cluster(ClusterCall),
     /// Deprecated form of [`ToControl::Cluster`] with unparsed arguments.
-    #[deprecated = "the data plane says `Cluster`"]
-    #[expect(deprecated, reason = "it still works")]
+    #[doc(hidden)]
+    #[deprecated = "the data plane sends `Cluster` instead"]
+    #[expect(deprecated, reason = "kept for compatibility")]
     Admin(AdminRequest),
     /// Writes are paused in response to [`ToData::PauseWrites`].
     PausedAt {
@@ -240,33 +243,4 @@ pub enum PrimaryLinkStatus {
         /// sync, and while a full resync replaces the data.
         has_data: bool,
     },
-}
-
-/// An unparsed `CLUSTER` subcommand, with the keyspace statistics that it may need.
-#[derive(Clone, Debug)]
-#[deprecated = "the data plane reads the words: see `ClusterCall`"]
-pub struct AdminRequest {
-    /// The ticket to echo in [`ToData::AdminReply`].
-    pub ticket: Ticket,
-    /// The lowercase name of the subcommand, such as `nodes`. Its arity has been checked. `DEBUG`
-    /// requests use `debug drop-packets` and `debug cut-links`.
-    pub subcommand: &'static str,
-    /// The arguments after `CLUSTER <subcommand>`.
-    pub args: Vec<Bytes>,
-    /// The client's protocol version.
-    pub version: Version,
-    /// Whether the client uses TLS, and is therefore shown TLS ports.
-    pub tls: bool,
-    /// Whether the client is on another network, so that `cluster-outside-host` applies.
-    pub outside: bool,
-    /// The number of keys on this node.
-    pub keys_total: u64,
-    /// The number of keys in the slot given by the first argument, if that is a slot number.
-    pub slot_keys: Option<u64>,
-    /// For `setslot`: whether the change has been sent to the replicas, or does not need to be.
-    pub replicas_know: bool,
-    /// The current replication status.
-    pub replication: ReplicationStatus,
-    /// For `getslotmigrations`: the migrations that this node is or was the source of.
-    pub exports: Vec<SlotMigration>,
 }

@@ -163,7 +163,7 @@ impl Barrier {
             .map(|(_, transmit)| transmit)
     }
 
-    pub(super) fn has_news_for_data(&self) -> bool {
+    pub(super) fn has_message_for_data(&self) -> bool {
         self.to_data
             .front()
             .is_some_and(|(needs, _)| *needs <= self.saved)

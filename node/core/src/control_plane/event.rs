@@ -31,7 +31,8 @@ pub enum ControlEvent {
         /// The link to close.
         link: LinkId,
     },
-    /// Resolve a hostname and call [`super::ControlPlane::looked_up`]. There is no time limit.
+    /// Resolve a hostname and call [`super::ControlPlane::handle_lookup_result`]. There is no time
+    /// limit.
     LookUp(Lookup),
     /// Replace nodes.conf: write a temporary file, rename it, and with `fsync` sync the file and
     /// its directory. Then call [`super::ControlPlane::saved`] or

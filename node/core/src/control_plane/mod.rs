@@ -136,10 +136,6 @@ impl ControlPlane {
         self.gossip().my_id()
     }
 
-    /// Does nothing, because safety rules are always enabled.
-    #[deprecated = "rules cannot be switched off any more"]
-    pub const fn set_rules(&mut self, _: shoal_slots::Rules) {}
-
     /// Returns the membership state, for inspection by simulators and metrics.
     #[must_use]
     pub const fn gossip(&self) -> &Gossip {
@@ -182,7 +178,7 @@ impl ControlPlane {
         match message {
             ToControl::Replication(status) => self.handle_status(status),
             ToControl::Cluster(call) => self.handle_call(&call),
-            #[expect(deprecated, reason = "it still works")]
+            #[expect(deprecated, reason = "kept for compatibility")]
             ToControl::Admin(request) => self.handle_admin_request(request),
             ToControl::PausedAt { offset } => self.report(Input::WritesPaused(offset)),
             ToControl::Inherit => self.report(Input::PrimaryEnds),
@@ -217,13 +213,18 @@ impl ControlPlane {
 
     /// Records the time of the data plane's last heartbeat. Drivers can call this instead of waking
     /// the control thread for each [`ToControl::Heartbeat`].
-    pub fn data_turned(&mut self, at: Instant) {
+    pub fn record_data_heartbeat(&mut self, at: Instant) {
         // Leave `self.now` unchanged, so that this call has no other effect.
         self.report(Input::DataTurned(at));
     }
 
     /// Handles the result of a [`ControlEvent::LookUp`]: the addresses, or an error message.
-    pub fn looked_up(&mut self, now: Now, lookup: &Lookup, found: Result<&[IpAddr], &str>) {
+    pub fn handle_lookup_result(
+        &mut self,
+        now: Now,
+        lookup: &Lookup,
+        found: Result<&[IpAddr], &str>,
+    ) {
         self.now = now;
         match &lookup.meet {
             Some(meet) => self.finish_meet(lookup.host(), meet, found),
@@ -295,8 +296,8 @@ impl ControlPlane {
 
     /// Returns whether [`Self::poll_to_data`] would return a message.
     #[must_use]
-    pub fn has_news_for_data(&self) -> bool {
-        self.barrier.has_news_for_data()
+    pub fn has_message_for_data(&self) -> bool {
+        self.barrier.has_message_for_data()
     }
 
     /// Returns the next action for the driver to perform.

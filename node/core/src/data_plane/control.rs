@@ -104,7 +104,7 @@ impl DataPlane {
             ToData::TellSlotChange { ticket, args } => {
                 SlotReplicator::of(self).replicate(ticket, args)
             }
-            #[expect(deprecated, reason = "it still works")]
+            #[expect(deprecated, reason = "kept for compatibility")]
             ToData::TellReplicas(request) => {
                 SlotReplicator::of(self).replicate(request.ticket, request.args)
             }

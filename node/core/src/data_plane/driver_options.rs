@@ -18,14 +18,14 @@ pub(crate) type PendingChanges = BTreeMap<Ticket, Vec<Update>>;
 
 /// A changed option that the driver must apply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct ShellOption {
+pub struct DriverOption {
     /// The canonical name of the option.
     pub name: &'static str,
     /// The part of the driver that the option affects.
     pub concern: Concern,
 }
 
-impl ShellOption {
+impl DriverOption {
     pub(crate) fn named(name: &'static str) -> Option<Self> {
         let (spec, _) = options::find(name.as_bytes())?;
         let concern = Concern::of(spec.id)?;
@@ -36,8 +36,8 @@ impl ShellOption {
 /// The part of the driver that must be reconfigured when an option changes.
 ///
 /// This enum never gains variants. A new option is assigned the closest existing variant, and a
-/// driver can recognize the option by [`ShellOption::name`]. Reconfiguring a part whose own options
-/// have not changed must therefore be harmless.
+/// driver can recognize the option by [`DriverOption::name`]. Reconfiguring a part whose own
+/// options have not changed must therefore be harmless.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Concern {
     /// The addresses to listen on (`bind`).

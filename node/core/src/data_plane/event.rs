@@ -9,7 +9,7 @@ use shoal_resp::{ReplyWriter, Version};
 pub use shoal_script::LogLevel;
 
 use super::ClientId;
-use super::driver_options::ShellOption;
+use super::driver_options::DriverOption;
 use crate::disk::DiskRequest;
 use crate::link::DataLinkId;
 use crate::messages::Ticket;
@@ -236,14 +236,14 @@ pub enum DataEvent {
     },
     /// Drop these values, preferably on another thread, because freeing them may be slow.
     Free(Graveyard),
-    /// Pass a request to the allocator, and call `allocator_answered`.
+    /// Pass a request to the allocator, and call `handle_allocator_result`.
     Allocator {
-        /// The request ID to pass to `allocator_answered`.
+        /// The request ID to pass to `handle_allocator_result`.
         ticket: Ticket,
         /// The operation to perform.
         request: AllocatorRequest,
     },
-    /// Perform a file operation, and call `disk_answered`.
+    /// Perform a file operation, and call `handle_disk_result`.
     Disk(DiskRequest),
     /// Log an unrecoverable error and exit with a failure status.
     Fatal {
@@ -292,7 +292,7 @@ pub trait DataEventHandler {
     /// Rewrites the configuration file. See [`DataEvent::RewriteConfig`].
     fn rewrite_config(&mut self, ticket: Ticket);
     /// Applies changed options. See [`DataEvent::OptionsChanged`].
-    fn options_changed(&mut self, ticket: Ticket, options: Vec<ShellOption>);
+    fn options_changed(&mut self, ticket: Ticket, options: Vec<DriverOption>);
     /// Logs `reason` and aborts the process. See [`DataEvent::Crash`].
     fn crash(&mut self, reason: String);
     /// Restarts the program after `pause`. See [`DataEvent::StartAgain`].
@@ -329,7 +329,7 @@ impl DataEvent {
             Self::Shutdown(request) => handler.shutdown(request),
             Self::RewriteConfig { ticket } => handler.rewrite_config(ticket),
             Self::OptionsChanged { ticket, names } => {
-                let options = names.into_iter().filter_map(ShellOption::named);
+                let options = names.into_iter().filter_map(DriverOption::named);
                 handler.options_changed(ticket, options.collect());
             }
             Self::Crash { reason } => handler.crash(reason),
@@ -346,7 +346,7 @@ impl DataEvent {
 /// Memory statistics of the process and its allocator, for `INFO` and `maxmemory`. Values are in
 /// bytes, and zero means unknown.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct MemoryFacts {
+pub struct MemoryStats {
     /// Resident memory of the process.
     pub rss: u64,
     /// Memory allocated by the application.
@@ -359,7 +359,7 @@ pub struct MemoryFacts {
 
 /// Process information for `INFO`. The driver refreshes it about once per second.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ProcessFacts {
+pub struct ProcessInfo {
     /// The process ID.
     pub pid: u32,
     /// The operating system in `uname` format, such as `Linux 6.1.0 x86_64`.

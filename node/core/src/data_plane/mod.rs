@@ -59,11 +59,14 @@ use shoal_slots::{ClusterView, Instant, NodeId, Now, ReplId, ViewNode};
 use crate::link::{DataLinkId, LinkInput};
 use crate::messages::{ToControl, ToData};
 
+#[doc(hidden)]
+#[expect(deprecated, reason = "kept for compatibility")]
+pub use crate::compat::{MemoryFacts, ProcessFacts, ShellOption};
 pub use clients::ClientId;
-pub use driver_options::{Concern, NotApplied, ShellOption};
+pub use driver_options::{Concern, DriverOption, NotApplied};
 pub use event::{
     AllocatorAnswer, AllocatorRequest, ClientInput, DataEvent, DataEventHandler, LogLevel,
-    MemoryFacts, PeerInfo, PrimaryLinkInput, ProcessFacts, Rejected, ShutdownRequest,
+    MemoryStats, PeerInfo, PrimaryLinkInput, ProcessInfo, Rejected, ShutdownRequest,
 };
 pub use stats::timing::Stopwatch;
 
@@ -118,28 +121,32 @@ enum Inline {
 ///
 /// - **Inputs** report an event and its time. Clients: [`connect`](Self::connect),
 ///   [`handle_input`](Self::handle_input) or the batched [`handle_inputs`](Self::handle_inputs),
-///   [`output_written`](Self::output_written), [`output_waits`](Self::output_waits),
+///   [`output_written`](Self::output_written),
+///   [`report_buffered_output`](Self::report_buffered_output),
 ///   [`handle_closed`](Self::handle_closed). Other connections:
 ///   [`handle_primary_link`](Self::handle_primary_link), [`handle_link`](Self::handle_link).
 ///   Control plane: [`handle_control`](Self::handle_control). Timers:
 ///   [`handle_timeout`](Self::handle_timeout). Signals:
 ///   [`request_shutdown`](Self::request_shutdown).
-/// - **Completions** report the result of a [`DataEvent`]: [`disk_answered`](Self::disk_answered),
-///   [`options_applied`](Self::options_applied), [`config_rewritten`](Self::config_rewritten),
-///   [`allocator_answered`](Self::allocator_answered).
+/// - **Completions** report the result of a [`DataEvent`]:
+///   [`handle_disk_result`](Self::handle_disk_result), [`options_applied`](Self::options_applied),
+///   [`config_rewritten`](Self::config_rewritten),
+///   [`handle_allocator_result`](Self::handle_allocator_result).
 /// - **Polls** follow each input or completion: drain [`poll_event`](Self::poll_event), then drain
 ///   [`poll_to_control`](Self::poll_to_control), then call [`poll_timeout`](Self::poll_timeout).
 ///   After writing a client's [`output`](Self::output), poll the timeout again if
-///   [`has_become_due`](Self::has_become_due) returns `true`.
-/// - **Measurements** feed `INFO` and the limits: [`set_process_facts`](Self::set_process_facts),
-///   [`set_memory_facts`](Self::set_memory_facts), [`timeout_took`](Self::timeout_took),
-///   [`lend_stopwatch`](Self::lend_stopwatch), [`set_io_threads`](Self::set_io_threads).
+///   [`take_timeout_changed`](Self::take_timeout_changed) returns `true`.
+/// - **Measurements** feed `INFO` and the limits: [`set_process_info`](Self::set_process_info),
+///   [`set_memory_stats`](Self::set_memory_stats),
+///   [`record_timeout_duration`](Self::record_timeout_duration),
+///   [`set_stopwatch`](Self::set_stopwatch), [`set_io_threads`](Self::set_io_threads).
 /// - **Getters** have no side effects: [`config`](Self::config),
 ///   [`rewritten_config`](Self::rewritten_config), [`acl_path`](Self::acl_path),
 ///   [`keyspace`](Self::keyspace), [`view`](Self::view),
 ///   [`replication_status`](Self::replication_status), [`clients`](Self::clients),
-///   [`has_output`](Self::has_output), [`missing_of`](Self::missing_of),
-///   [`is_ending`](Self::is_ending), [`unfinished_snapshot`](Self::unfinished_snapshot).
+///   [`has_output`](Self::has_output), [`missing_input_len`](Self::missing_input_len),
+///   [`is_shutting_down`](Self::is_shutting_down),
+///   [`unfinished_snapshot`](Self::unfinished_snapshot).
 ///
 /// # Threads
 ///
@@ -208,7 +215,7 @@ pub struct DataPlane {
     handover: handover::Handover,
     outbox: Outbox,
     aof: aof::Aof,
-    process: ProcessFacts,
+    process: ProcessInfo,
     io_threads: usize,
     /// `CONFIG SET` changes that the driver has not applied yet.
     pending_options: driver_options::PendingChanges,
@@ -227,7 +234,7 @@ pub struct DataPlane {
     loading: loading::Loading,
     /// Whether sending data to a replica has freed buffer space, which may make a timer due
     /// earlier.
-    has_become_due: bool,
+    timeout_changed: bool,
     memory: MemoryTracker,
     evictor: evict::Evictor,
     expiry: Expiry,
@@ -265,10 +272,6 @@ impl DataPlane {
         }
         plane
     }
-
-    /// Does nothing, because all safety rules always apply.
-    #[deprecated = "rules cannot be switched off any more"]
-    pub const fn set_rules(&mut self, _: shoal_slots::Rules) {}
 
     fn make(config: Config, seed: u64, now: Now, from_disk: bool) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -317,7 +320,7 @@ impl DataPlane {
             handover: handover::Handover::None,
             outbox: Outbox::new(now),
             aof,
-            process: ProcessFacts::default(),
+            process: ProcessInfo::default(),
             io_threads: 1,
             pending_options: driver_options::PendingChanges::new(),
             rng,
@@ -330,7 +333,7 @@ impl DataPlane {
             shutdown: shutdown::Shutdown::default(),
             snapshots: snapshots::Snapshots::new(now),
             loading: loading::Loading::default(),
-            has_become_due: false,
+            timeout_changed: false,
             memory: MemoryTracker::default(),
             evictor: evict::Evictor::default(),
             expiry: Expiry::default(),
@@ -357,7 +360,7 @@ impl DataPlane {
     ///
     /// # Errors
     /// Returns the message to log before exiting if the users cannot be loaded.
-    pub fn start_users(&mut self, file: Option<Result<Vec<u8>, String>>) -> Result<(), String> {
+    pub fn load_acl_users(&mut self, file: Option<Result<Vec<u8>, String>>) -> Result<(), String> {
         let lines = &self.config.directives().users;
         let path = self.acl_path();
         self.access.start(lines, path, file, &mut self.outbox)
@@ -403,7 +406,7 @@ impl DataPlane {
     ///
     /// # Errors
     /// Returns [`Rejected`] if protected mode forbids the peer.
-    pub fn connect_own(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
+    pub fn connect_internal(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
         check_protected_mode(&self.settings, &self.access, &peer)?;
         let user = Arc::new(User::default_user(Policy::default()));
@@ -438,9 +441,9 @@ impl DataPlane {
     }
 
     /// Returns `true` if an I/O thread may execute commands itself now, by calling
-    /// [`Self::handle_inputs_as_visitor`].
+    /// [`Self::handle_inputs_inline`].
     #[must_use]
-    pub fn accepts_visitors(&self) -> bool {
+    pub fn can_execute_inline(&self) -> bool {
         self.pending_work() < PendingWork::Propagate
             && !self.slow_path.intersects(SlowPath::READS)
             && !self.aof.holds_output()
@@ -456,7 +459,7 @@ impl DataPlane {
     ///
     /// Returns `true` if the data thread must call [`Self::catch_up`] and then drain the `poll_*`
     /// methods.
-    pub fn handle_inputs_as_visitor(
+    pub fn handle_inputs_inline(
         &mut self,
         now: Now,
         buffer: &[u8],
@@ -515,7 +518,7 @@ impl DataPlane {
     }
 
     /// Performs the work that an I/O thread left for the data thread in
-    /// [`Self::handle_inputs_as_visitor`]. Any other input that arrives first also performs it.
+    /// [`Self::handle_inputs_inline`]. Any other input that arrives first also performs it.
     pub fn catch_up(&mut self, now: Now) {
         self.deferred = PendingWork::None;
         self.run_timed_call(now, |_| {});
@@ -524,7 +527,7 @@ impl DataPlane {
     /// Returns the number of bytes missing from the argument that a client is sending, according to
     /// its length prefix. No command of the client runs until they arrive.
     #[must_use]
-    pub fn missing_of(&self, client: ClientId) -> usize {
+    pub fn missing_input_len(&self, client: ClientId) -> usize {
         let session = self.clients.get(client);
         let pending = session.and_then(|session| session.pending.as_deref());
         pending.map_or(0, clients::pending::Pending::missing)
@@ -556,16 +559,18 @@ impl DataPlane {
 
     /// Reports that the driver is buffering `len` bytes from [`Self::take_output`] because the
     /// client is not reading. These bytes count toward the client's output limits.
-    pub fn output_waits(&mut self, now: Now, client: ClientId, len: usize) {
+    pub fn report_buffered_output(&mut self, now: Now, client: ClientId, len: usize) {
         self.run_call(now, |plane| {
-            plane.clients.output_waits(client, len, &mut plane.outbox)
+            plane
+                .clients
+                .report_buffered_output(client, len, &mut plane.outbox)
         });
     }
 
     /// Returns whether the driver must discard the client's unsent output after
     /// [`DataEvent::Close`], instead of waiting for the client to read it.
     #[must_use]
-    pub fn is_cut_off(&self, client: ClientId) -> bool {
+    pub fn should_discard_output(&self, client: ClientId) -> bool {
         self.clients
             .flags_of(client)
             .contains(Flags::DISCARD_OUTPUT)
@@ -580,7 +585,8 @@ impl DataPlane {
             Some(Written::Stream) => {
                 self.stats.repl_output += n as u64;
                 self.primary.output_written(now, key_of(client), n);
-                self.has_become_due |= self.primary.snapshot_running() || self.pause.for_replicas();
+                self.timeout_changed |=
+                    self.primary.snapshot_running() || self.pause.for_replicas();
             }
         }
         self.stats.writes += 1;
@@ -657,8 +663,8 @@ impl DataPlane {
 
     /// Returns whether output written to a replica since the last call may have made
     /// [`Self::poll_timeout`] earlier, and clears that flag.
-    pub const fn has_become_due(&mut self) -> bool {
-        core::mem::replace(&mut self.has_become_due, false)
+    pub const fn take_timeout_changed(&mut self) -> bool {
+        core::mem::replace(&mut self.timeout_changed, false)
     }
 
     /// Returns the next event for the driver.
@@ -678,12 +684,12 @@ impl DataPlane {
     }
 
     /// Sets the clock that times commands. Without one, all durations are zero.
-    pub fn lend_stopwatch(&mut self, stopwatch: Stopwatch) {
-        self.timing.lend_stopwatch(stopwatch);
+    pub fn set_stopwatch(&mut self, stopwatch: Stopwatch) {
+        self.timing.set_stopwatch(stopwatch);
     }
 
     /// Sets the process information that `INFO` reports.
-    pub fn set_process_facts(&mut self, info: ProcessFacts) {
+    pub fn set_process_info(&mut self, info: ProcessInfo) {
         self.aof.set_pid(info.pid);
         self.process = info;
     }
@@ -707,7 +713,7 @@ impl DataPlane {
 
     /// Returns whether a shutdown has been requested and not aborted.
     #[must_use]
-    pub const fn is_ending(&self) -> bool {
+    pub const fn is_shutting_down(&self) -> bool {
         self.shutdown.is_wanted()
     }
 

@@ -39,7 +39,7 @@ impl MemoryDisk {
     ///
     /// # Errors
     /// Fails if the file does not exist or is not open, or as set by [`Self::fail_after`].
-    pub fn carry_out(&mut self, operation: DiskOperation) -> Outcome {
+    pub fn execute(&mut self, operation: DiskOperation) -> Outcome {
         if let Some((left, error)) = &mut self.failure {
             if *left == 0 {
                 let error = error.clone();
@@ -58,7 +58,7 @@ impl MemoryDisk {
 
     /// Makes every later fsync report success without making anything durable. Use this to check
     /// that a test detects data loss.
-    pub const fn lie_about_syncs(&mut self) {
+    pub const fn ignore_syncs(&mut self) {
         self.ignores_syncs = true;
     }
 
@@ -262,15 +262,13 @@ mod tests {
     fn write(disk: &mut MemoryDisk, path: &str, text: &'static str, sync: bool) {
         let file = FileKey(1);
         let path = path.to_owned();
-        disk.carry_out(DiskOperation::Create { file, path })
-            .unwrap();
+        disk.execute(DiskOperation::Create { file, path }).unwrap();
         let bytes = Bytes::from(text);
-        disk.carry_out(DiskOperation::Write { file, bytes })
-            .unwrap();
+        disk.execute(DiskOperation::Write { file, bytes }).unwrap();
         if sync {
-            disk.carry_out(DiskOperation::Sync { file }).unwrap();
+            disk.execute(DiskOperation::Sync { file }).unwrap();
         }
-        disk.carry_out(DiskOperation::Close { file }).unwrap();
+        disk.execute(DiskOperation::Close { file }).unwrap();
     }
 
     #[test]
@@ -288,11 +286,10 @@ mod tests {
         let mut disk = MemoryDisk::default();
         write(&mut disk, "log", "kept", true);
         let (file, path) = (FileKey(2), "log".to_owned());
-        disk.carry_out(DiskOperation::OpenAppend { file, path })
+        disk.execute(DiskOperation::OpenAppend { file, path })
             .unwrap();
         let bytes = Bytes::from("torn");
-        disk.carry_out(DiskOperation::Write { file, bytes })
-            .unwrap();
+        disk.execute(DiskOperation::Write { file, bytes }).unwrap();
         disk.crash_keeping(|unsynced| unsynced / 2);
         assert_eq!(disk.file("log"), Some(&b"keptto"[..]));
         disk.crash();
@@ -306,7 +303,7 @@ mod tests {
     #[test]
     fn crash_loses_synced_file_when_disk_ignores_fsync() {
         let mut disk = MemoryDisk::default();
-        disk.lie_about_syncs();
+        disk.ignore_syncs();
         write(&mut disk, "synced", "lost", true);
         disk.crash();
         assert_eq!(disk.file("synced"), None);
@@ -317,7 +314,7 @@ mod tests {
         let mut disk = MemoryDisk::default();
         write(&mut disk, "temp", "lost", false);
         let (from, to) = ("temp".to_owned(), "file".to_owned());
-        disk.carry_out(DiskOperation::Rename { from, to }).unwrap();
+        disk.execute(DiskOperation::Rename { from, to }).unwrap();
         disk.crash();
         assert_eq!(disk.file("file"), Some(&b""[..]));
     }
@@ -331,8 +328,8 @@ mod tests {
         };
         disk.fail_after(1, full.clone());
         let length = || DiskOperation::Length { path: "x".into() };
-        assert_eq!(disk.carry_out(length()), Err(not_found()));
-        assert_eq!(disk.carry_out(length()), Err(full));
-        assert_eq!(disk.carry_out(length()), Err(not_found()));
+        assert_eq!(disk.execute(length()), Err(not_found()));
+        assert_eq!(disk.execute(length()), Err(full));
+        assert_eq!(disk.execute(length()), Err(not_found()));
     }
 }

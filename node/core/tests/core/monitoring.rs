@@ -43,7 +43,10 @@ fn internal_queries_bypass_renames_stats_and_monitor() {
         addr: "127.0.0.1:50000".into(),
         ..PeerInfo::default()
     };
-    let own = rig.plane.connect_own(rig.now, peer).expect("a local peer");
+    let own = rig
+        .plane
+        .connect_internal(rig.now, peer)
+        .expect("a local peer");
     let monitor = rig.client();
     rig.ask(monitor, "MONITOR");
     let slow = rig.ask(own, "SLOWLOG LEN");

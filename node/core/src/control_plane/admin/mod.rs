@@ -70,7 +70,7 @@ impl ControlPlane {
     }
 
     /// Parses and executes a deprecated [`AdminRequest`](crate::AdminRequest).
-    #[expect(deprecated, reason = "it still works")]
+    #[expect(deprecated, reason = "kept for compatibility")]
     pub(super) fn handle_admin_request(&mut self, request: crate::AdminRequest) {
         let (ticket, version) = (request.ticket, request.version);
         match request.read() {

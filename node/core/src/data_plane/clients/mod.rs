@@ -542,7 +542,12 @@ impl Clients {
     }
 
     /// Records that the driver is buffering `len` bytes of output, and enforces the limits.
-    pub(crate) fn output_waits(&mut self, client: ClientId, len: usize, outbox: &mut Outbox) {
+    pub(crate) fn report_buffered_output(
+        &mut self,
+        client: ClientId,
+        len: usize,
+        outbox: &mut Outbox,
+    ) {
         let session = self.sessions.get_mut(client);
         if let Some(session) = session.filter(|it| !it.flags.contains(Flags::DISCARD_OUTPUT)) {
             session.in_driver = len;

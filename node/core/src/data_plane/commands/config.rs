@@ -15,14 +15,14 @@ use crate::data_plane::persistence::aof::AofContext;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::settings::{self, Settings};
-use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessFacts, driver_options};
+use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessInfo, driver_options};
 use crate::messages::{Ticket, ToControl};
 
 context! {
     /// The parts of the data plane that `CONFIG GET` and `CONFIG REWRITE` use.
     pub(crate) struct ConfigContext from DataPlane {
         mut { clients: Clients, outbox: Outbox }
-        ref { config: Config, process: ProcessFacts }
+        ref { config: Config, process: ProcessInfo }
     }
 }
 

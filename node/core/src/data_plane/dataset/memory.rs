@@ -12,7 +12,7 @@ use super::evict::Evictor;
 use crate::data_plane::persistence::loading::{LoadState, Loading};
 use crate::data_plane::persistence::{aof::Aof, snapshots::Snapshots};
 use crate::data_plane::stats::timing::Timing;
-use crate::data_plane::{Clients, DataPlane, MemoryFacts, Outbox, Pause, PrimaryLink, Settings};
+use crate::data_plane::{Clients, DataPlane, MemoryStats, Outbox, Pause, PrimaryLink, Settings};
 
 /// The memory usage that each component reports, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -61,7 +61,7 @@ impl MemoryUsage {
 /// The last allocator sample, from which the current memory usage is estimated.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryTracker {
-    stats: MemoryFacts,
+    stats: MemoryStats,
     /// The total usage that the components reported when the allocator was last sampled.
     usage: u64,
     /// The allocated bytes at the first sample, before any data was loaded.
@@ -71,14 +71,14 @@ pub(crate) struct MemoryTracker {
 
 impl MemoryTracker {
     /// Records an allocator sample.
-    pub(crate) fn set_allocator_stats(&mut self, stats: MemoryFacts, usage: &MemoryUsage) {
+    pub(crate) fn set_allocator_stats(&mut self, stats: MemoryStats, usage: &MemoryUsage) {
         self.stats = stats;
         self.usage = usage.sum();
         self.startup.get_or_insert(stats.allocated);
         self.update_peak(usage);
     }
 
-    pub(crate) const fn allocator_stats(&self) -> MemoryFacts {
+    pub(crate) const fn allocator_stats(&self) -> MemoryStats {
         self.stats
     }
 

@@ -16,7 +16,7 @@ use shoal_keyspace::Propagation;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 
 use super::clients::session::Flags;
-use super::event::MemoryFacts;
+use super::event::MemoryStats;
 use super::replication::Propagator;
 use super::{ClientId, DataPlane};
 use evict::EvictResult;
@@ -68,7 +68,7 @@ impl DataPlane {
     }
 
     /// Records a sample of the allocator's statistics. Call this a few times per second.
-    pub fn set_memory_facts(&mut self, mut stats: MemoryFacts) {
+    pub fn set_memory_stats(&mut self, mut stats: MemoryStats) {
         // Memory reserved for arguments that have not arrived yet must not cause eviction.
         stats.allocated = stats
             .allocated
@@ -151,7 +151,7 @@ impl DataPlane {
 
     /// Reports how long the last [`Self::handle_timeout`] call took. The data plane uses this to
     /// account for the time spent on active expiry and on snapshots.
-    pub fn timeout_took(&mut self, time: Duration) {
+    pub fn record_timeout_duration(&mut self, time: Duration) {
         self.snapshots.call_took(time);
         if self.expiry.record_duration(time) {
             let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);

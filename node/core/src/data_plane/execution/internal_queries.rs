@@ -1,4 +1,4 @@
-//! Queries that the node sends to itself for metrics and probes ([`DataPlane::connect_own`]).
+//! Queries that the node sends to itself for metrics and probes ([`DataPlane::connect_internal`]).
 //!
 //! Monitoring must work while clients are paused, and must not change the figures it reads. These
 //! queries therefore ignore `rename-command`, pauses and running scripts, and they appear in no

@@ -59,7 +59,7 @@ pub(crate) fn rdb_path(config: &Config) -> String {
 
 impl DataPlane {
     /// Handles the result of a disk operation that the data plane requested.
-    pub fn disk_answered(&mut self, now: Now, answer: DiskAnswer) {
+    pub fn handle_disk_result(&mut self, now: Now, answer: DiskAnswer) {
         self.run_call(now, |plane| {
             let Some(purpose) = plane.outbox.purpose_of(answer.ticket) else {
                 return;

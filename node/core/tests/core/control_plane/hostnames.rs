@@ -40,7 +40,7 @@ fn meet_with_hostname_replies_after_dns_lookup() {
     let lookup = lookup.expect("a name to look up");
     assert_eq!(lookup.host(), "db1.example");
     let ips = ["10.0.0.1", "10.0.0.2"].map(|ip| ip.parse::<IpAddr>().expect("an address"));
-    plane.looked_up(START, &lookup, Ok(&ips));
+    plane.handle_lookup_result(START, &lookup, Ok(&ips));
     assert_eq!(answer(&mut plane).as_deref(), Some("+OK\r\n"));
     let met = plane.gossip().nodes().filter(|node| node.handshake);
     let met: Vec<_> = met.map(|node| node.address.clone()).collect();
@@ -54,7 +54,7 @@ fn meet_with_hostname_replies_after_dns_lookup() {
     );
 
     let (lookup, _) = meet(&mut plane, &["nowhere", "7000"]);
-    plane.looked_up(START, &lookup.expect("a name"), Err("not known"));
+    plane.handle_lookup_result(START, &lookup.expect("a name"), Err("not known"));
     let refusal = "-ERR Invalid node address specified: nowhere:7000\r\n";
     assert_eq!(answer(&mut plane).as_deref(), Some(refusal));
 }

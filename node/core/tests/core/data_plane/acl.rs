@@ -178,7 +178,7 @@ fn acl_users_survive_config_rewrite_and_restart() {
     let users = rig.ask(admin, "ACL LIST");
     let text = String::from_utf8(rig.plane.rewritten_config(b"")).expect("text");
     let mut rig = Rig::standalone(&text);
-    rig.plane.start_users(None).expect("sound users");
+    rig.plane.load_acl_users(None).expect("sound users");
     let admin = rig.client();
     assert_eq!(rig.ask(admin, "ACL LIST"), users);
     // A rule that a config file cannot represent is rejected by `ACL SETUSER`.
@@ -364,7 +364,7 @@ fn acl_load_without_file_fails_and_keeps_users() {
 #[test]
 fn users_in_config_are_loaded_and_validated_at_startup() {
     let mut rig = Rig::standalone("user alice on nopass +@all ~*\nuser default off\n");
-    assert_eq!(rig.plane.start_users(None), Ok(()));
+    assert_eq!(rig.plane.load_acl_users(None), Ok(()));
     let client = rig.client();
     assert_eq!(
         rig.ask(client, "PING"),
@@ -379,7 +379,7 @@ fn users_in_config_are_loaded_and_validated_at_startup() {
     );
 
     let mut rig = Rig::standalone("user alice +nothing\n");
-    let why = rig.plane.start_users(None).unwrap_err();
+    let why = rig.plane.load_acl_users(None).unwrap_err();
     assert!(
         why.contains("Error loading ACL rule '+nothing' for the user named 'alice'"),
         "{why}"
@@ -405,7 +405,7 @@ fn acl_file_accepts_bom_utf16_and_any_line_ending() {
         .collect();
     let users = |file: Vec<u8>| {
         let mut rig = Rig::standalone("aclfile /users.acl\n");
-        rig.plane.start_users(Some(Ok(file)))?;
+        rig.plane.load_acl_users(Some(Ok(file)))?;
         let admin = rig.client();
         Ok::<_, String>(rig.ask(admin, "ACL LIST"))
     };

@@ -118,12 +118,12 @@ fn run_inline<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (S
     let client = rig.client();
     for bytes in reads {
         let (now, range) = (rig.now, 0..bytes.len());
-        if !rig.plane.accepts_visitors() {
+        if !rig.plane.can_execute_inline() {
             rig.plane.handle_input(now, client, bytes);
         } else {
             let plane = &mut rig.plane;
             let execute_inline =
-                || plane.handle_inputs_as_visitor(now, bytes, &[ClientInput { client, range }]);
+                || plane.handle_inputs_inline(now, bytes, &[ClientInput { client, range }]);
             let has_deferred_work = std::thread::scope(|scope| {
                 scope
                     .spawn(execute_inline)
@@ -214,10 +214,10 @@ fn inline_execution_defers_server_commands_to_data_thread() {
             client,
             range: 0..bytes.len(),
         };
-        rig.plane.handle_inputs_as_visitor(rig.now, bytes, &[input]);
+        rig.plane.handle_inputs_inline(rig.now, bytes, &[input]);
     }
     assert_eq!(rig.read(client), "+OK\r\n");
-    assert!(!rig.plane.accepts_visitors());
+    assert!(!rig.plane.can_execute_inline());
     rig.plane.catch_up(rig.now);
     assert_eq!(rig.read(client), "+OK\r\n*1\r\n:1\r\n$-1\r\n");
 }
@@ -226,7 +226,7 @@ fn inline_execution_defers_server_commands_to_data_thread() {
 fn inline_push_serves_blocked_client_before_rest_of_pipeline() {
     let (mut rig, [worker, client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
-    assert!(rig.plane.accepts_visitors());
+    assert!(rig.plane.can_execute_inline());
     let requests = ["SET a 1", "RPUSH jobs x", "LLEN jobs"]
         .map(encode)
         .concat();
@@ -234,10 +234,7 @@ fn inline_push_serves_blocked_client_before_rest_of_pipeline() {
         client,
         range: 0..requests.len(),
     };
-    assert!(
-        rig.plane
-            .handle_inputs_as_visitor(rig.now, &requests, &[input])
-    );
+    assert!(rig.plane.handle_inputs_inline(rig.now, &requests, &[input]));
     assert_eq!(rig.read(client), "+OK\r\n:1\r\n");
     rig.plane.catch_up(rig.now);
     assert_eq!(rig.read(client), ":0\r\n");
@@ -254,10 +251,7 @@ fn input_deferred_by_inline_execution_does_not_cause_client_eviction() {
             client,
             range: 0..requests.len(),
         };
-        assert!(
-            rig.plane
-                .handle_inputs_as_visitor(rig.now, &requests, &[input])
-        );
+        assert!(rig.plane.handle_inputs_inline(rig.now, &requests, &[input]));
         rig.plane.catch_up(rig.now);
         rig.drain();
         assert_eq!(rig.closed.contains(&client), is_evicted, "{rest:?}");
@@ -274,10 +268,7 @@ fn work_deferred_by_inline_execution_runs_before_later_input() {
             let range = start..buffer.len();
             inputs.push(ClientInput { client, range });
         }
-        assert!(
-            rig.plane
-                .handle_inputs_as_visitor(rig.now, &buffer, &inputs)
-        );
+        assert!(rig.plane.handle_inputs_inline(rig.now, &buffer, &inputs));
     };
     let (mut rig, [worker, one, other]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");

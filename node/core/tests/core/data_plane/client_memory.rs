@@ -1,6 +1,6 @@
 //! Accounting of client buffers for `maxmemory` and `maxmemory-clients`.
 
-use shoal_core::{ClientId, ClientInput, MemoryFacts};
+use shoal_core::{ClientId, ClientInput, MemoryStats};
 
 use crate::support::{Rig, encode};
 
@@ -12,11 +12,11 @@ fn rig(options: &str) -> (Rig, ClientId) {
     let mut rig = Rig::standalone(&format!("latency-tracking no\n{options}"));
     let client = rig.client();
     rig.ask(client, &format!("SET large {}", "v".repeat(LARGE)));
-    let stats = MemoryFacts {
+    let stats = MemoryStats {
         allocated: 4_000_000,
-        ..MemoryFacts::default()
+        ..MemoryStats::default()
     };
-    rig.plane.set_memory_facts(stats);
+    rig.plane.set_memory_stats(stats);
     (rig, client)
 }
 
@@ -122,11 +122,11 @@ fn unreceived_argument_bytes_do_not_count_toward_used_memory() {
     assert!(rig.stat(client, "used_memory") < 4_001_000);
     // The second byte reserves the whole buffer, which the allocator then reports.
     rig.write(sender, b"x");
-    let stats = MemoryFacts {
+    let stats = MemoryStats {
         allocated: 104_000_000,
-        ..MemoryFacts::default()
+        ..MemoryStats::default()
     };
-    rig.plane.set_memory_facts(stats);
+    rig.plane.set_memory_stats(stats);
     assert!(rig.stat(client, "used_memory") < 4_010_000);
 }
 

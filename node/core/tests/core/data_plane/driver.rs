@@ -2,25 +2,25 @@
 
 use core::time::Duration;
 
-use shoal_core::{DataEvent, MemoryFacts, NotApplied, ProcessFacts};
+use shoal_core::{DataEvent, MemoryStats, NotApplied, ProcessInfo};
 
 use crate::support::{Rig, encode};
 
-fn process_info() -> ProcessFacts {
-    ProcessFacts {
+fn process_info() -> ProcessInfo {
+    ProcessInfo {
         pid: 42,
         config_file: "/etc/shoal.conf".into(),
-        ..ProcessFacts::default()
+        ..ProcessInfo::default()
     }
 }
 
 #[test]
 fn info_reports_process_and_memory_data_from_driver() {
     let mut rig = Rig::standalone("");
-    rig.plane.set_process_facts(process_info());
-    rig.plane.set_memory_facts(MemoryFacts {
+    rig.plane.set_process_info(process_info());
+    rig.plane.set_memory_stats(MemoryStats {
         rss: 3 << 20,
-        ..MemoryFacts::default()
+        ..MemoryStats::default()
     });
     let client = rig.client();
     let info = rig.ask(client, "INFO");
@@ -41,7 +41,7 @@ fn config_rewrite_blocks_until_driver_reports_result() {
         rig.ask(client, "CONFIG REWRITE"),
         "-ERR The server is running without a config file\r\n"
     );
-    rig.plane.set_process_facts(process_info());
+    rig.plane.set_process_info(process_info());
     for (result, answer) in [
         (Ok(()), "+OK\r\n+PONG\r\n"),
         (

@@ -48,7 +48,7 @@ fn hotkeys_get_reports_most_accessed_keys_of_last_window() {
 fn hotkeys_session_reports_top_keys_until_duration_ends() {
     let mut rig = Rig::standalone("");
     let mut time = 0;
-    rig.plane.lend_stopwatch(Box::new(move || {
+    rig.plane.set_stopwatch(Box::new(move || {
         time += 1000;
         time
     }));

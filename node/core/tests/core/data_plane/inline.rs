@@ -6,11 +6,11 @@ use crate::support::{Rig, encode};
 
 /// Executes a command as an I/O thread does. Returns `true` if the data thread must be woken.
 fn execute_inline(rig: &mut Rig, client: ClientId, command: &str) -> bool {
-    assert!(rig.plane.accepts_visitors());
+    assert!(rig.plane.can_execute_inline());
     let bytes = encode(command);
     let range = 0..bytes.len();
     let inputs = [ClientInput { client, range }];
-    rig.plane.handle_inputs_as_visitor(rig.now, &bytes, &inputs)
+    rig.plane.handle_inputs_inline(rig.now, &bytes, &inputs)
 }
 
 fn catch_up(rig: &mut Rig) {
@@ -35,7 +35,7 @@ fn inline_write_is_not_answered_before_the_aof_is_written() {
         let (mut rig, [client]) = Rig::boot(&config, MemoryDisk::default()).with_clients();
         assert!(execute_inline(&mut rig, client, "SET a 1"));
         assert!(!rig.plane.may_reply_inline());
-        assert!(!rig.plane.accepts_visitors());
+        assert!(!rig.plane.can_execute_inline());
 
         catch_up(&mut rig);
         let aof = rig.disk.file("appendonlydir/appendonly.aof.1.incr.aof");

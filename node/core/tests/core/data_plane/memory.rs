@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
-use shoal_core::{AllocatorAnswer, AllocatorRequest, DataEvent, MemoryDisk, MemoryFacts};
+use shoal_core::{AllocatorAnswer, AllocatorRequest, DataEvent, MemoryDisk, MemoryStats};
 
 use crate::support::{Rig, encode};
 
 const REFUSED: &str = "-OOM command not allowed when used memory > 'maxmemory'.\r\n";
 
-fn allocated(bytes: u64) -> MemoryFacts {
-    MemoryFacts {
+fn allocated(bytes: u64) -> MemoryStats {
+    MemoryStats {
         rss: bytes * 2,
         allocated: bytes,
         active: bytes,
@@ -20,7 +20,7 @@ fn allocated(bytes: u64) -> MemoryFacts {
 #[test]
 fn used_memory_is_last_allocator_sample_plus_later_changes() {
     let (mut rig, [client]) = Rig::standalone("latency-tracking no").with_clients();
-    rig.plane.set_memory_facts(allocated(10_000_000));
+    rig.plane.set_memory_stats(allocated(10_000_000));
     assert_eq!(rig.stat(client, "used_memory"), 10_000_000);
     rig.ask(client, &format!("SET key {}", "v".repeat(5000)));
     let used = rig.stat(client, "used_memory");
@@ -29,7 +29,7 @@ fn used_memory_is_last_allocator_sample_plus_later_changes() {
     let used = rig.stat(client, "used_memory");
     assert!((10_000_000..10_000_100).contains(&used), "{used}");
     let peak = rig.stat(client, "used_memory_peak");
-    rig.plane.set_memory_facts(allocated(4_000_000));
+    rig.plane.set_memory_stats(allocated(4_000_000));
     assert_eq!(rig.stat(client, "used_memory"), 4_000_000);
     assert!(rig.stat(client, "used_memory_peak") >= peak.min(10_000_000));
     let startup = rig.stat(client, "used_memory_startup");
@@ -41,7 +41,7 @@ fn used_memory_is_last_allocator_sample_plus_later_changes() {
 fn latency_histogram_counts_toward_used_memory_immediately() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.stat(client, "used_memory");
-    rig.plane.set_memory_facts(allocated(10_000_000));
+    rig.plane.set_memory_stats(allocated(10_000_000));
     rig.ask(client, "GET a");
     let used = rig.stat(client, "used_memory");
     assert!(used > 10_010_000, "{used}");
@@ -52,9 +52,9 @@ fn latency_histogram_counts_toward_used_memory_immediately() {
 #[test]
 fn noeviction_over_maxmemory_rejects_commands_that_allocate() {
     let (mut rig, [client]) = Rig::standalone("maxmemory 10mb").with_clients();
-    rig.plane.set_memory_facts(allocated(10 << 20));
+    rig.plane.set_memory_stats(allocated(10 << 20));
     assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
-    rig.plane.set_memory_facts(allocated((10 << 20) + 1));
+    rig.plane.set_memory_stats(allocated((10 << 20) + 1));
     assert_eq!(rig.ask(client, "SET a 2"), REFUSED);
     assert_eq!(rig.ask(client, "GET a"), "$1\r\n1\r\n");
     assert_eq!(rig.ask(client, "MULTI"), "+OK\r\n");
@@ -79,7 +79,7 @@ fn aof_buffer_counts_toward_used_memory_but_not_maxmemory() {
     let mut rig = Rig::boot(text, MemoryDisk::default());
     rig.disk_stalls = true;
     let client = rig.client();
-    rig.plane.set_memory_facts(allocated(10_000_000));
+    rig.plane.set_memory_stats(allocated(10_000_000));
     rig.ask(client, &format!("SET a {}", "v".repeat(100_000)));
     assert!(rig.stat(client, "used_memory") > 10_200_000);
     assert!(rig.stat(client, "mem_not_counted_for_evict") > 100_000);
@@ -190,7 +190,7 @@ fn eviction_notifications_do_not_cause_more_eviction() {
         rig.read(*listener);
     }
     let used = rig.stat(client, "used_memory");
-    rig.plane.set_memory_facts(allocated(used));
+    rig.plane.set_memory_stats(allocated(used));
     let limit = used - 40_000;
     rig.ask(client, &format!("CONFIG SET maxmemory {limit}"));
     rig.advance(Duration::from_secs(5));
@@ -200,7 +200,7 @@ fn eviction_notifications_do_not_cause_more_eviction() {
         assert!(rig.read(*listener).contains("xxx"));
     }
     // The allocator reports the buffers that the messages left in the pool.
-    rig.plane.set_memory_facts(allocated(limit + 200_000));
+    rig.plane.set_memory_stats(allocated(limit + 200_000));
     rig.advance(Duration::from_secs(5));
     assert_eq!(rig.stat(client, "evicted_keys"), evicted);
 }
@@ -281,7 +281,7 @@ fn memory_purge_blocks_until_driver_replies() {
         _ => None,
     });
     rig.plane
-        .allocator_answered(rig.now, ticket.expect("asked"), Ok(AllocatorAnswer::Done));
+        .handle_allocator_result(rig.now, ticket.expect("asked"), Ok(AllocatorAnswer::Done));
     assert_eq!(rig.read(client), "+OK\r\n+PONG\r\n");
 }
 

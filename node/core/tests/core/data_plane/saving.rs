@@ -343,9 +343,9 @@ fn shutdown_signal_is_deferred_and_abortable_while_cron_is_paused() {
     };
     signal(&mut rig);
     rig.advance(Duration::from_secs(1));
-    assert!(rig.plane.is_ending() && !has_exited(&rig));
+    assert!(rig.plane.is_shutting_down() && !has_exited(&rig));
     assert_eq!(rig.ask(client, "SHUTDOWN ABORT"), "+OK\r\n");
-    assert!(!rig.plane.is_ending());
+    assert!(!rig.plane.is_shutting_down());
     let nothing = "-ERR No shutdown in progress.\r\n";
     assert_eq!(rig.ask(client, "SHUTDOWN ABORT"), nothing);
     signal(&mut rig);

@@ -360,7 +360,7 @@ fn server_is_alias_of_redis_in_scripts_and_functions() {
 fn os_clock_follows_stopwatch_in_scripts_and_functions() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut nanos = 0;
-    rig.plane.lend_stopwatch(Box::new(move || {
+    rig.plane.set_stopwatch(Box::new(move || {
         nanos += 250_000_000;
         nanos
     }));

@@ -11,7 +11,7 @@ fn slow_by(nanos: u64, config: &str) -> (Rig, shoal_core::ClientId, Arc<AtomicU6
     let mut rig = Rig::standalone(config);
     let step = Arc::new(AtomicU64::new(nanos));
     let (mut time, pace) = (0, Arc::clone(&step));
-    rig.plane.lend_stopwatch(Box::new(move || {
+    rig.plane.set_stopwatch(Box::new(move || {
         time += pace.load(Ordering::Relaxed);
         time
     }));

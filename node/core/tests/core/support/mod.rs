@@ -127,10 +127,10 @@ impl Rig {
         }
         let answer = DiskAnswer {
             ticket: request.ticket,
-            result: self.disk.carry_out(request.operation),
+            result: self.disk.execute(request.operation),
             took: self.disk_latency,
         };
-        self.plane.disk_answered(self.now, answer);
+        self.plane.handle_disk_result(self.now, answer);
     }
 
     /// Processes all pending events and due timers without advancing the clock.

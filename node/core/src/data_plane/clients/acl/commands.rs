@@ -11,7 +11,7 @@ use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::settings::Settings;
-use crate::data_plane::{DataPlane, ProcessFacts};
+use crate::data_plane::{DataPlane, ProcessInfo};
 
 /// The default number of entries that `ACL LOG` returns.
 const LOG_SHOWN: i64 = 10;
@@ -26,7 +26,7 @@ context! {
     /// The state needed to inspect ACL users, and to update users and their connections.
     pub(crate) struct AclContext from DataPlane {
         mut { access: Access, clients: Clients, outbox: Outbox }
-        ref { settings: Settings, config: Config, process: ProcessFacts }
+        ref { settings: Settings, config: Config, process: ProcessInfo }
     }
 }
 

@@ -5,7 +5,7 @@ use shoal_keyspace::Keyspace;
 use super::{Lines, lines};
 use crate::data_plane::clients::session::Session;
 use crate::data_plane::settings::Settings;
-use crate::data_plane::{DataPlane, ProcessFacts, REDIS_VERSION, SHOAL_VERSION};
+use crate::data_plane::{DataPlane, ProcessInfo, REDIS_VERSION, SHOAL_VERSION};
 
 pub(super) fn server(plane: &DataPlane) -> Lines {
     let uptime = plane
@@ -78,7 +78,7 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
     }
 }
 
-pub(super) fn cpu(process: &ProcessFacts) -> Lines {
+pub(super) fn cpu(process: &ProcessInfo) -> Lines {
     lines! {
     "used_cpu_sys": format!("{:.6}", process.cpu_sys.as_secs_f64()),
     "used_cpu_user": format!("{:.6}", process.cpu_user.as_secs_f64()),

@@ -40,7 +40,7 @@ pub(crate) fn ask_allocator(
 
 impl DataPlane {
     /// Handles the result of a [`DataEvent::Allocator`] request and replies to the client.
-    pub fn allocator_answered(
+    pub fn handle_allocator_result(
         &mut self,
         now: shoal_slots::Now,
         ticket: Ticket,

@@ -17,7 +17,7 @@ use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
 use crate::data_plane::persistence::snapshots::{Scheduler, SnapshotStep, Snapshots};
 use crate::data_plane::replication::{slot_changes::open_slots, stream::Stream};
 use crate::data_plane::settings::{self, Settings};
-use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessFacts};
+use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo};
 use crate::disk::{FileKey, Lane};
 use crate::messages::ToControl;
 
@@ -32,7 +32,7 @@ context! {
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
             effects: Effects, clients: Clients, outbox: Outbox,
         }
-        ref { stream: Stream, settings: Settings, config: Config, process: ProcessFacts }
+        ref { stream: Stream, settings: Settings, config: Config, process: ProcessInfo }
     }
 }
 

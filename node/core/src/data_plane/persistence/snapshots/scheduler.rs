@@ -13,7 +13,7 @@ use crate::data_plane::persistence::aof::Aof;
 use crate::data_plane::persistence::files::{DiskPurpose, path_of, rdb_path};
 use crate::data_plane::persistence::loading::{FullResync, LoadState, Loading};
 use crate::data_plane::replication::stream::Stream;
-use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessFacts, Settings};
+use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessInfo, Settings};
 use crate::disk::{DiskOperation, Lane};
 
 context! {
@@ -26,7 +26,7 @@ context! {
         }
         ref {
             loading: Loading, upstream: Option<Box<PrimaryLink>>, scripts: Scripting,
-            stream: Stream, settings: Settings, config: Config, process: ProcessFacts,
+            stream: Stream, settings: Settings, config: Config, process: ProcessInfo,
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 use crate::data_plane::settings::Settings;
 use crate::data_plane::stats::Stats;
 use crate::data_plane::stats::timing::Timing;
-use crate::data_plane::{DataPlane, ProcessFacts};
+use crate::data_plane::{DataPlane, ProcessInfo};
 
 /// The default of `COUNT` in `HOTKEYS START`.
 const COUNT: usize = 10;
@@ -28,7 +28,7 @@ context! {
         ref {
             timing: Timing,
             stats: Stats,
-            process: ProcessFacts,
+            process: ProcessInfo,
             settings: Settings,
             view: Arc<ClusterView>,
         }

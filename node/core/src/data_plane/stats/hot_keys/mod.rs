@@ -20,7 +20,7 @@ use shoal_slots::{Instant, Now, Slot, SlotSet};
 
 use super::Stats;
 use super::timing::Timing;
-use crate::data_plane::ProcessFacts;
+use crate::data_plane::ProcessInfo;
 use top::Top;
 
 /// The number of candidate keys that are counted for each key that is reported. More candidates
@@ -69,7 +69,7 @@ pub(crate) struct Totals {
 }
 
 impl Totals {
-    pub(crate) const fn of(timing: &Timing, stats: &Stats, process: &ProcessFacts) -> Self {
+    pub(crate) const fn of(timing: &Timing, stats: &Stats, process: &ProcessInfo) -> Self {
         Self {
             command_nanos: timing.iterations().command_nanos,
             net_bytes: stats.net_input + stats.net_output,

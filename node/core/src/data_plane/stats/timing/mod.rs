@@ -158,7 +158,7 @@ impl Thresholds {
 
 impl Timing {
     /// Sets the stopwatch. Without one, all durations are 0.
-    pub(crate) fn lend_stopwatch(&mut self, stopwatch: Stopwatch) {
+    pub(crate) fn set_stopwatch(&mut self, stopwatch: Stopwatch) {
         self.stopwatch = Some(stopwatch);
     }
 
