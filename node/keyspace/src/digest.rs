@@ -148,7 +148,7 @@ fn mix_hash(entry: &Entry, digest: &mut Digest) {
 
 fn mix_list(entry: &Entry, digest: &mut Digest) {
     if let Some(list) = List::view(entry) {
-        list.visit_range(0, list.len(), Direction::Forward, |element| {
+        list.for_each_in_range(0, list.len(), Direction::Forward, |element| {
             digest.mix_element(element);
         });
     }

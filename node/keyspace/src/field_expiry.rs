@@ -186,8 +186,8 @@ impl Keyspace {
             }
         }
         if !expired.is_empty() {
-            let updated = self.update(access, &key, location, |hash: &mut Hash, tools| {
-                hash.remove_all(expired.iter().map(Vec::as_slice), tools)
+            let updated = self.update(access, &key, location, |hash: &mut Hash, context| {
+                hash.remove_all(expired.iter().map(Vec::as_slice), context)
             });
             self.note_expired_fields(access.db, &key, &expired, updated.emptied, effects);
         }

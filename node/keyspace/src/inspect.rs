@@ -175,7 +175,7 @@ fn node_stats(list: &Quicklist) -> NodeFacts {
         elements: list.len(),
         bytes: list
             .nodes()
-            .map(|node| node.row().len() + LISTPACK_FRAME)
+            .map(|node| node.as_bytes().len() + LISTPACK_FRAME)
             .sum(),
     }
 }

@@ -202,7 +202,9 @@ impl Arguments {
             }
             Part::ListNode(node) => {
                 let list = ListRef::Listpack(node);
-                list.visit_range(0, node.len(), Direction::Forward, |item| self.element(item));
+                list.for_each_in_range(0, node.len(), Direction::Forward, |item| {
+                    self.element(item)
+                });
             }
             Part::StreamNode(..) => {}
         }

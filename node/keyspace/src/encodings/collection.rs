@@ -2,7 +2,7 @@
 
 use shoal_slots::UnixMillis;
 
-use super::tools::{BEFORE_ANY_EXPIRY, Tools};
+use super::context::{BEFORE_ANY_EXPIRY, EditContext};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::events::EventClass;
@@ -50,7 +50,7 @@ impl Keyspace {
         access: Access,
         key: &[u8],
         location: Location,
-        change: impl FnOnce(&mut C, Tools<'_>) -> R,
+        change: impl FnOnce(&mut C, EditContext<'_>) -> R,
     ) -> Updated<R> {
         if !location.exists() {
             return self.create(access, key, location, change);
@@ -76,7 +76,7 @@ impl Keyspace {
         location: Location,
         change: impl FnOnce(&mut C) -> R,
     ) -> R {
-        let change = |collection: &mut C, _: Tools<'_>| change(collection);
+        let change = |collection: &mut C, _: EditContext<'_>| change(collection);
         self.edit_collection(
             location,
             BEFORE_ANY_EXPIRY,
@@ -93,9 +93,9 @@ impl Keyspace {
         location: Location,
         now: UnixMillis,
         record_change: impl FnOnce(&mut Signals, u64, usize, &[u8]),
-        change: impl FnOnce(&mut C, Tools<'_>) -> R,
+        change: impl FnOnce(&mut C, EditContext<'_>) -> R,
     ) -> (R, bool) {
-        let tools = Tools {
+        let context = EditContext {
             hasher: &self.hasher,
             options: &self.options,
             now,
@@ -107,7 +107,7 @@ impl Keyspace {
             }
             entry.update_value(&mut self.scratch, |value| {
                 let collection = C::of(value)?;
-                let result = change(collection, tools);
+                let result = change(collection, context);
                 Some((result, collection.is_empty()))
             })
         });
@@ -141,15 +141,15 @@ impl Keyspace {
         access: Access,
         key: &[u8],
         location: Location,
-        change: impl FnOnce(&mut C, Tools<'_>) -> R,
+        change: impl FnOnce(&mut C, EditContext<'_>) -> R,
     ) -> Updated<R> {
-        let tools = Tools {
+        let context = EditContext {
             hasher: &self.hasher,
             options: &self.options,
             now: access.now_for_fields(),
         };
         let mut collection = C::default();
-        let result = change(&mut collection, tools);
+        let result = change(&mut collection, context);
         let created = !collection.is_empty();
         if created {
             let entry = Entry::of_value(key, collection.into_value(), None);
@@ -207,7 +207,7 @@ impl Ctx<'_> {
         &mut self,
         key: &[u8],
         location: Location,
-        change: impl FnOnce(&mut C, Tools<'_>) -> R,
+        change: impl FnOnce(&mut C, EditContext<'_>) -> R,
     ) -> Updated<R> {
         let access = self.access();
         let updated = self.keyspace.update(access, key, location, change);

@@ -1,12 +1,12 @@
 //! The in-memory encodings of collections.
 
-pub(crate) mod choice;
 pub(crate) mod collection;
+pub(crate) mod context;
 pub(crate) mod hash;
 pub(crate) mod list;
 mod needle;
 pub(crate) mod pack;
+pub(crate) mod random;
 pub(crate) mod set;
 pub(crate) mod stream;
-pub(crate) mod tools;
 pub(crate) mod zset;

@@ -4,7 +4,7 @@ use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
 use crate::database::Database;
-use crate::encodings::choice::below;
+use crate::encodings::random::below;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 use crate::table::{END, POSITION_BITS, Table};

@@ -70,7 +70,7 @@ fn in_list(list: ListRef<'_>, step: usize) -> bool {
         (ListRef::Quicklist(list), _) => list.ends(),
     };
     for node in ends.into_iter().flatten() {
-        let bytes = node.row().as_ptr_range();
+        let bytes = node.as_bytes().as_ptr_range();
         prefetch(bytes.start);
         prefetch(bytes.end.wrapping_sub(1));
     }

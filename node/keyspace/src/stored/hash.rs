@@ -5,34 +5,36 @@ use shoal_rdb::{Value as Stored, ValueWriter};
 
 use super::{LargeValue, PREFETCHED, Storable};
 use crate::encodings::collection::Collection as _;
-use crate::encodings::hash::{Before, Hash, HashRef, Lifetime};
+use crate::encodings::context::EditContext;
+use crate::encodings::hash::{Hash, HashRef, PreviousState, TtlUpdate};
 use crate::encodings::pack::Pack;
-use crate::encodings::tools::Tools;
 
 impl Storable for Hash {
-    fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool {
+    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
         match part {
             Stored::HashListpack(bytes) if self.is_empty() => {
                 let Ok(list) = ListpackRef::parse(&bytes) else {
                     return false;
                 };
-                *self = Self::from_pack(Pack::from_listpack(list), tools);
+                *self = Self::from_pack(Pack::from_listpack(list), context);
                 true
             }
             Stored::Hash(pairs) => pairs.chunks(PREFETCHED).all(|pairs| {
                 if let Self::Table(hash) = self {
                     for (field, _) in pairs {
-                        hash.table().prefetch_cells(tools.hasher.hash(field));
+                        hash.table().prefetch_cells(context.hasher.hash(field));
                     }
                 }
                 pairs
                     .iter()
-                    .all(|(field, value)| self.set(field, value, tools))
+                    .all(|(field, value)| self.set(field, value, context))
             }),
             Stored::TimedHash(fields) => fields.iter().all(|timed| {
-                let lifetime = timed.expire_at.map_or(Lifetime::Forever, Lifetime::Until);
-                let before = self.put(&timed.field, &timed.value, lifetime, tools);
-                before == Before::Missing
+                let ttl = timed
+                    .expire_at
+                    .map_or(TtlUpdate::Remove, TtlUpdate::ExpireAt);
+                let before = self.put(&timed.field, &timed.value, ttl, context);
+                before == PreviousState::Missing
             }),
             _ => false,
         }

@@ -4,15 +4,15 @@ use shoal_rdb::listpack::{ListpackRef, framed};
 use shoal_rdb::{ListNode, RowWriter, Value as Stored, ValueWriter};
 
 use super::{LargeValue, Storable};
+use crate::encodings::context::EditContext;
 use crate::encodings::list::{Limits, List, ListRef, Node};
-use crate::encodings::tools::Tools;
 
 impl Storable for List {
-    fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool {
+    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
         let Stored::List(nodes) = part else {
             return false;
         };
-        let limits = Limits::of(tools.options);
+        let limits = Limits::of(context.options);
         for node in nodes {
             match node {
                 ListNode::Plain(text) => self.append_plain(&text, &limits),
@@ -29,7 +29,7 @@ impl Storable for List {
     fn save(view: ListRef<'_>, out: ValueWriter<'_>) {
         match view {
             ListRef::Pack(pack) => out.list(1).listpack(&pack.to_listpack()),
-            ListRef::Listpack(node) => out.list(1).listpack(&framed(node.row(), node.len())),
+            ListRef::Listpack(node) => out.list(1).listpack(&framed(node.as_bytes(), node.len())),
             ListRef::Quicklist(list) => LargeValue::List(list).save(out),
         }
     }
@@ -37,8 +37,8 @@ impl Storable for List {
 
 pub(super) fn write_node(node: &Node, row: &mut RowWriter<'_>) {
     if node.is_plain() {
-        row.plain(node.row());
+        row.plain(node.as_bytes());
     } else {
-        row.listpack(&framed(node.row(), node.len()));
+        row.listpack(&framed(node.as_bytes(), node.len()));
     }
 }

@@ -17,11 +17,11 @@ use shoal_rdb::{Attributes, Family, Value as Stored, ValueWriter, Writer, dump a
 use shoal_slots::UnixMillis;
 
 use crate::encodings::collection::Collection;
+use crate::encodings::context::EditContext;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::List;
 use crate::encodings::set::Set;
 use crate::encodings::stream::Stream;
-use crate::encodings::tools::Tools;
 use crate::encodings::zset::Zset;
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, Location};
@@ -144,7 +144,7 @@ impl Keyspace {
         location: Location,
         part: Stored,
     ) -> bool {
-        let add = |collection: &mut C, tools: Tools<'_>| collection.add(part, tools);
+        let add = |collection: &mut C, context: EditContext<'_>| collection.add(part, context);
         self.update(access, key, location, add).result
     }
 
@@ -153,7 +153,7 @@ impl Keyspace {
         if let Stored::String(text) = value {
             return Some(unpacking::entry_of_text(key, &text, expiry));
         }
-        let value = unpacking::collection(value, self.tools())?;
+        let value = unpacking::collection(value, self.edit_context())?;
         Some(Entry::of_value(key, value, expiry))
     }
 }
@@ -169,7 +169,7 @@ trait Storable: Collection {
     ///
     /// Returns `false` if the part has the wrong type or repeats an element. The reader cannot
     /// detect duplicates across parts.
-    fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool;
+    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool;
 
     /// Writes the collection in RDB encoding.
     fn save(view: Self::View<'_>, out: ValueWriter<'_>);

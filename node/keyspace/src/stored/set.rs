@@ -5,46 +5,46 @@ use shoal_rdb::{Value as Stored, ValueWriter};
 
 use super::{LargeValue, PREFETCHED, Storable};
 use crate::encodings::collection::Collection as _;
+use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
 use crate::encodings::set::{Ints, Set, SetRef};
-use crate::encodings::tools::Tools;
 
 impl Storable for Set {
-    fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool {
+    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
         match part {
             Stored::SetIntset(bytes) if self.is_empty() => {
                 let Some(ints) = Ints::from_intset(&bytes) else {
                     return false;
                 };
-                if ints.view().len() <= tools.options.set_max_intset_entries {
+                if ints.view().len() <= context.options.set_max_intset_entries {
                     *self = Self::Ints(ints);
                     return true;
                 }
-                add_all(self, ints.view().iter().map(Element::Int), tools)
+                add_all(self, ints.view().iter().map(Element::Int), context)
             }
             Stored::SetListpack(bytes) if self.is_empty() => {
                 let Ok(list) = ListpackRef::parse(&bytes) else {
                     return false;
                 };
-                let options = tools.options;
+                let options = context.options;
                 if list.len() <= options.set_max_listpack_entries && !options.encodings_of_7_0 {
                     *self = Self::Pack(Pack::from_listpack(list));
                     return true;
                 }
-                self.expect(list.len(), tools);
-                add_all(self, list.iter(), tools)
+                self.prepare_for_insert(list.len(), context);
+                add_all(self, list.iter(), context)
             }
             Stored::Set(members) => {
-                if self.is_empty() && members.len() > tools.options.set_max_intset_entries {
-                    self.expect(members.len(), tools);
+                if self.is_empty() && members.len() > context.options.set_max_intset_entries {
+                    self.prepare_for_insert(members.len(), context);
                 }
                 members.chunks(PREFETCHED).all(|members| {
                     if let Self::Table(set) = self {
                         for member in members {
-                            set.table().prefetch_cells(tools.hasher.hash(member));
+                            set.table().prefetch_cells(context.hasher.hash(member));
                         }
                     }
-                    add_all(self, members.iter().map(|it| Element::Str(it)), tools)
+                    add_all(self, members.iter().map(|it| Element::Str(it)), context)
                 })
             }
             _ => false,
@@ -64,7 +64,7 @@ impl Storable for Set {
 fn add_all<'m>(
     set: &mut Set,
     mut members: impl Iterator<Item = Element<'m>>,
-    tools: Tools<'_>,
+    context: EditContext<'_>,
 ) -> bool {
-    members.all(|member| set.add(member, tools))
+    members.all(|member| set.add(member, context))
 }

@@ -4,15 +4,15 @@ use shoal_rdb::{PendingEntry, StreamGroup, StreamNode, StreamNumbers, StreamWrit
 use shoal_rdb::{Value as Stored, ValueWriter};
 
 use super::{LargeValue, Storable};
-use crate::encodings::stream::{Group, Numbers, Pending, Stream, id};
-use crate::encodings::tools::Tools;
+use crate::encodings::context::EditContext;
+use crate::encodings::stream::{Group, Metadata, Pending, Stream, id};
 
 impl Storable for Stream {
-    fn add(&mut self, part: Stored, _: Tools<'_>) -> bool {
+    fn add(&mut self, part: Stored, _: EditContext<'_>) -> bool {
         match part {
             Stored::StreamNodes(nodes) => push_nodes(self, nodes),
             Stored::Stream(stream) => {
-                self.set_numbers(Numbers {
+                self.set_metadata(Metadata {
                     length: stream.length,
                     first_id: stream.first_id,
                     last_id: stream.last_id,
@@ -73,7 +73,7 @@ fn load_group(group: &StreamGroup) -> Option<Group> {
 }
 
 fn numbers(stream: &Stream) -> StreamNumbers {
-    let numbers = stream.numbers();
+    let numbers = stream.metadata();
     StreamNumbers {
         length: numbers.length,
         last_id: numbers.last_id,

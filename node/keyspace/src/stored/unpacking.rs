@@ -8,11 +8,11 @@ use shoal_rdb::dump::{DumpError, Parts};
 use shoal_rdb::{Limits, RdbErrorKind, Value as Stored};
 
 use super::Storable;
+use crate::encodings::context::EditContext;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::List;
 use crate::encodings::set::Set;
 use crate::encodings::stream::Stream;
-use crate::encodings::tools::Tools;
 use crate::encodings::zset::Zset;
 use crate::entry::{Entry, Payload};
 use crate::keyspace::Keyspace;
@@ -53,8 +53,8 @@ impl Unpacking {
 
     /// Deserializes up to about 1000 more elements, or the whole value if it has a compact encoding
     /// such as a listpack. Returns `true` if more may remain.
-    fn advance(&mut self, tools: Tools<'_>) -> bool {
-        match self.take(tools) {
+    fn advance(&mut self, context: EditContext<'_>) -> bool {
+        match self.take(context) {
             Ok(more) => more,
             Err(error) => {
                 self.failure = Some(error);
@@ -63,7 +63,7 @@ impl Unpacking {
         }
     }
 
-    fn take(&mut self, tools: Tools<'_>) -> Result<bool, DumpError> {
+    fn take(&mut self, context: EditContext<'_>) -> Result<bool, DumpError> {
         let Some(part) = self.parts.next()? else {
             return Ok(false);
         };
@@ -73,11 +73,11 @@ impl Unpacking {
         };
         let added = match &mut self.unpacked {
             None => {
-                self.unpacked = from_first_part(part, tools);
+                self.unpacked = from_first_part(part, context);
                 self.unpacked.is_some()
             }
             Some(Unpacked::Text(_)) => false,
-            Some(Unpacked::Collection(value)) => extend(value, part, tools),
+            Some(Unpacked::Collection(value)) => extend(value, part, context),
         };
         if added {
             Ok(!self.parts.is_empty())
@@ -112,7 +112,7 @@ impl Keyspace {
 
     /// Deserializes about 1000 more elements. Returns `true` if more may remain.
     pub fn unpack_some(&self, unpacking: &mut Unpacking) -> bool {
-        unpacking.advance(self.tools())
+        unpacking.advance(self.edit_context())
     }
 
     /// Provides a value that was deserialized in advance, which the next `RESTORE` of the same
@@ -140,7 +140,7 @@ impl Keyspace {
             None => Unpacking::new(payload, &self.payload_limits())?,
         };
         while unpacking.failure.is_none() && !unpacking.parts.is_empty() {
-            unpacking.advance(self.tools());
+            unpacking.advance(self.edit_context());
         }
         unpacking.into_entry(key, expiry)
     }
@@ -159,42 +159,44 @@ pub(super) fn entry_of_text(key: &[u8], text: &[u8], expiry: Option<i64>) -> Ent
     Entry::new(key, payload, expiry)
 }
 
-fn from_first_part(part: Stored, tools: Tools<'_>) -> Option<Unpacked> {
+fn from_first_part(part: Stored, context: EditContext<'_>) -> Option<Unpacked> {
     if let Stored::String(text) = part {
         return Some(Unpacked::Text(text));
     }
-    collection(part, tools).map(Unpacked::Collection)
+    collection(part, context).map(Unpacked::Collection)
 }
 
 /// Creates a collection from an RDB value, or from the first part of a large one. Returns `None` if
 /// the value has a duplicate element or is not a collection.
-pub(super) fn collection(part: Stored, tools: Tools<'_>) -> Option<Value> {
-    fn loaded<C: Storable>(part: Stored, tools: Tools<'_>) -> Option<Value> {
+pub(super) fn collection(part: Stored, context: EditContext<'_>) -> Option<Value> {
+    fn loaded<C: Storable>(part: Stored, context: EditContext<'_>) -> Option<Value> {
         let mut collection = C::default();
-        collection.add(part, tools).then(|| collection.into_value())
+        collection
+            .add(part, context)
+            .then(|| collection.into_value())
     }
     match part {
         Stored::Hash(_) | Stored::HashListpack(_) | Stored::TimedHash(_) => {
-            loaded::<Hash>(part, tools)
+            loaded::<Hash>(part, context)
         }
-        Stored::List(_) => loaded::<List>(part, tools),
+        Stored::List(_) => loaded::<List>(part, context),
         Stored::Set(_) | Stored::SetIntset(_) | Stored::SetListpack(_) => {
-            loaded::<Set>(part, tools)
+            loaded::<Set>(part, context)
         }
-        Stored::Zset(_) | Stored::ZsetListpack(_) => loaded::<Zset>(part, tools),
-        Stored::Stream(_) | Stored::StreamNodes(_) => loaded::<Stream>(part, tools),
+        Stored::Zset(_) | Stored::ZsetListpack(_) => loaded::<Zset>(part, context),
+        Stored::Stream(_) | Stored::StreamNodes(_) => loaded::<Stream>(part, context),
         _ => None,
     }
 }
 
 /// Adds another part to a collection. Returns `false` on a duplicate element.
-fn extend(value: &mut Value, part: Stored, tools: Tools<'_>) -> bool {
+fn extend(value: &mut Value, part: Stored, context: EditContext<'_>) -> bool {
     match value {
-        Value::Hash(hash) => hash.add(part, tools),
-        Value::List(list) => list.add(part, tools),
-        Value::Set(set) => Storable::add(set, part, tools),
-        Value::Zset(zset) => zset.add(part, tools),
-        Value::Stream(stream) => stream.add(part, tools),
+        Value::Hash(hash) => hash.add(part, context),
+        Value::List(list) => list.add(part, context),
+        Value::Set(set) => Storable::add(set, part, context),
+        Value::Zset(zset) => zset.add(part, context),
+        Value::Stream(stream) => stream.add(part, context),
         Value::String(_) => false,
     }
 }

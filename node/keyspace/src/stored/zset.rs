@@ -5,29 +5,29 @@ use shoal_rdb::{Value as Stored, ValueWriter};
 
 use super::{LargeValue, Storable};
 use crate::encodings::collection::Collection as _;
+use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
-use crate::encodings::tools::Tools;
 use crate::encodings::zset::{Zset, ZsetRef};
 
 impl Storable for Zset {
-    fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool {
+    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
         match part {
             Stored::ZsetListpack(bytes) if self.is_empty() => {
                 let list = ListpackRef::parse(&bytes).ok();
                 let pack = list.map(Pack::from_listpack);
-                let Some(zset) = pack.and_then(|pack| Self::from_pack(pack, tools)) else {
+                let Some(zset) = pack.and_then(|pack| Self::from_pack(pack, context)) else {
                     return false;
                 };
                 *self = zset;
                 true
             }
             Stored::Zset(members) => {
-                if members.len() > tools.options.zset_max_listpack_entries {
-                    self.expect(members.len(), 0, tools);
+                if members.len() > context.options.zset_max_listpack_entries {
+                    self.prepare_for_insert(members.len(), 0, context);
                 }
                 members
                     .iter()
-                    .all(|(member, score)| self.set(member, *score, tools) == Ok(None))
+                    .all(|(member, score)| self.set(member, *score, context) == Ok(None))
             }
             _ => false,
         }

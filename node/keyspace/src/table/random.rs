@@ -11,7 +11,7 @@ use shoal_prefetch::prefetch;
 
 use super::segment::CELLS_MAX;
 use super::{Position, Table};
-use crate::encodings::choice::{below, draw_some};
+use crate::encodings::random::{below, draw_some};
 use crate::entry::Entry;
 
 impl Table {

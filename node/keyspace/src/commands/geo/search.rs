@@ -166,7 +166,11 @@ fn to_store(
         } else {
             found.score
         };
-        result.set(found.member.text(&mut digits), score, ctx.keyspace.tools())?;
+        result.set(
+            found.member.text(&mut digits),
+            score,
+            ctx.keyspace.edit_context(),
+        )?;
     }
     Ok(result)
 }

@@ -7,7 +7,7 @@ use super::fields::{fields_and_options, parse_fields};
 use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::encodings::hash::{Before, Field, Hash, Lifetime};
+use crate::encodings::hash::{Field, Hash, PreviousState, TtlUpdate};
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::times::{SetOptions, Target, is_past};
@@ -52,16 +52,16 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
         _ if found.is_empty() => {}
         None => persist_fields(ctx, key, location, &found),
         Some(_) if in_past => {
-            let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
-                hash.remove_all(found.iter().copied(), tools)
+            let updated = ctx.update(key, location, |hash: &mut Hash, context| {
+                hash.remove_all(found.iter().copied(), context)
             });
             record_deleted_by_expiry(ctx, key, &found, updated.emptied);
         }
         Some(when) => {
-            ctx.update(key, location, |hash: &mut Hash, tools| {
+            ctx.update(key, location, |hash: &mut Hash, context| {
                 found
                     .iter()
-                    .for_each(|name| hash.set_expiry(name, Some(when), tools));
+                    .for_each(|name| hash.set_expiry(name, Some(when), context));
             });
             record_ttl_set(ctx, key, &found, when);
         }
@@ -105,8 +105,8 @@ fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     if removed.is_empty() {
         return Ok(());
     }
-    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
-        hash.remove_all(removed.iter().copied(), tools)
+    let updated = ctx.update(key, location, |hash: &mut Hash, context| {
+        hash.remove_all(removed.iter().copied(), context)
     });
     ctx.effects.changed(removed.len() as u64);
     ctx.effects
@@ -175,8 +175,8 @@ fn set_and_remove(ctx: &mut Ctx<'_>, location: Location, fields: Args<'_>) {
         }
         return;
     }
-    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
-        hash.remove_all(removed.iter().copied(), tools)
+    let updated = ctx.update(key, location, |hash: &mut Hash, context| {
+        hash.remove_all(removed.iter().copied(), context)
     });
     record_deleted_by_expiry(ctx, key, &removed, updated.emptied);
     // HSETEX behaves as if it set every field and the fields then expired at once. Fields that did
@@ -192,21 +192,21 @@ fn set(
     when: Option<i64>,
 ) {
     let key = ctx.arg(1);
-    let lifetime = match when {
-        Some(when) => Lifetime::Until(when),
-        None if options.keep_ttl => Lifetime::Kept,
-        None => Lifetime::Forever,
+    let ttl = match when {
+        Some(when) => TtlUpdate::ExpireAt(when),
+        None if options.keep_ttl => TtlUpdate::Keep,
+        None => TtlUpdate::Remove,
     };
     let propagates = ctx.effects.enabled;
-    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
-        hash.expect(fields.len() / 2, tools);
+    let updated = ctx.update(key, location, |hash: &mut Hash, context| {
+        hash.prepare_for_insert(fields.len() / 2, context);
         let mut words = fields.iter();
         let (mut expired, mut written) = (0, Vec::new());
         while let (Some(name), Some(value)) = (words.next(), words.next()) {
-            expired += u64::from(hash.put(name, value, lifetime, tools) == Before::Expired);
+            expired += u64::from(hash.put(name, value, ttl, context) == PreviousState::Expired);
             if propagates {
-                let expire_at = if lifetime == Lifetime::Kept {
-                    let field = hash.as_ref().find(name, tools.hasher);
+                let expire_at = if ttl == TtlUpdate::Keep {
+                    let field = hash.as_ref().find(name, context.hasher);
                     field.and_then(|field| field.expire_at)
                 } else {
                     when

@@ -70,14 +70,14 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     let code_of = |name| hash.map_or(MISSING, |hash| code(hash, name, &ctx.keyspace.hasher));
     let mut codes: Vec<i64> = fields.iter().map(code_of).collect();
     if codes.iter().any(|code| *code > 0) {
-        let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
+        let updated = ctx.update(key, location, |hash: &mut Hash, context| {
             for (code_of, name) in codes.iter_mut().zip(fields.iter()) {
                 // Recompute the field's reply code. If the command names a field twice, the first
                 // occurrence has already changed its TTL or deleted it.
-                *code_of = code(hash.as_ref(), name, tools.hasher);
+                *code_of = code(hash.as_ref(), name, context.hasher);
                 match *code_of {
-                    1 => hash.set_expiry(name, Some(when), tools),
-                    2 => _ = hash.remove(name, tools),
+                    1 => hash.set_expiry(name, Some(when), context),
+                    2 => _ = hash.remove(name, context),
                     _ => {}
                 }
             }
@@ -230,10 +230,10 @@ pub(super) fn persist_fields(ctx: &mut Ctx<'_>, key: &[u8], location: Location, 
     if names.is_empty() {
         return;
     }
-    ctx.update(key, location, |hash: &mut Hash, tools| {
+    ctx.update(key, location, |hash: &mut Hash, context| {
         names
             .iter()
-            .for_each(|name| hash.set_expiry(name, None, tools));
+            .for_each(|name| hash.set_expiry(name, None, context));
     });
     ctx.effects.changed(names.len() as u64);
     let mut count = itoa::Buffer::new();

@@ -4,7 +4,7 @@ use super::expiry::record_expired;
 use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::encodings::hash::{Before, Hash, Lifetime};
+use crate::encodings::hash::{Hash, PreviousState, TtlUpdate};
 use crate::events::EventClass;
 use crate::extended::Extended;
 use crate::keyspace::Location;
@@ -91,8 +91,8 @@ impl OldField {
     /// Sets the field to `text`, keeping its TTL. Returns whether an expired field was replaced.
     fn store(&self, ctx: &mut Ctx<'_>, text: &[u8]) -> bool {
         let (key, name) = (ctx.arg(1), ctx.arg(2));
-        let updated = ctx.update(key, self.location, |hash: &mut Hash, tools| {
-            hash.put(name, text, Lifetime::Kept, tools) == Before::Expired
+        let updated = ctx.update(key, self.location, |hash: &mut Hash, context| {
+            hash.put(name, text, TtlUpdate::Keep, context) == PreviousState::Expired
         });
         ctx.effects.changed(1);
         record_expired(ctx, key, updated.result.into());

@@ -3,7 +3,7 @@
 use super::expiry::record_expired;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::encodings::hash::{Before, Hash, HashRef, Lifetime};
+use crate::encodings::hash::{Hash, HashRef, PreviousState, TtlUpdate};
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::refusal::Refusal;
@@ -30,13 +30,13 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, Refusal> {
         (i64::from(new), 0, 1)
     } else {
         let mut args = ctx.args.iter().skip(2);
-        let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
-            hash.expect(args.len() / 2, tools);
+        let updated = ctx.update(key, location, |hash: &mut Hash, context| {
+            hash.prepare_for_insert(args.len() / 2, context);
             let (mut created, mut expired, mut set) = (0, 0, 0);
             while let (Some(field), Some(value)) = (args.next(), args.next()) {
-                let before = hash.put(field, value, Lifetime::Forever, tools);
+                let before = hash.put(field, value, TtlUpdate::Remove, context);
                 created += i64::from(before.is_new());
-                expired += u64::from(before == Before::Expired);
+                expired += u64::from(before == PreviousState::Expired);
                 set += 1;
             }
             (created, expired, set)
@@ -89,9 +89,9 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
     let now = ctx.access().now_for_fields();
     let taken = hash.is_some_and(|hash| hash.get(field, &ctx.keyspace.hasher, now).is_some());
     if !taken {
-        let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
-            let before = hash.put(field, value, Lifetime::Forever, tools);
-            before == Before::Expired
+        let updated = ctx.update(key, location, |hash: &mut Hash, context| {
+            let before = hash.put(field, value, TtlUpdate::Remove, context);
+            before == PreviousState::Expired
         });
         ctx.effects.changed(1);
         if updated.result {
@@ -120,8 +120,8 @@ fn try_hdel(ctx: &mut Ctx<'_>) -> Outcome {
         return Ok(());
     }
     let fields = ctx.args.iter().skip(2);
-    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
-        hash.remove_all(fields, tools)
+    let updated = ctx.update(key, location, |hash: &mut Hash, context| {
+        hash.remove_all(fields, context)
     });
     ctx.effects.changed(updated.result as u64);
     if updated.result > 0 {

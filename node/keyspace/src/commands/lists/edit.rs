@@ -23,8 +23,8 @@ fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
         return Err(Refusal::NoSuchKey);
     }
     let index = ctx.int_arg(2)?;
-    let set = ctx.update::<List, _>(key, location, |list, tools| {
-        let (len, limits) = (list.as_ref().len(), Limits::of(tools.options));
+    let set = ctx.update::<List, _>(key, location, |list, context| {
+        let (len, limits) = (list.as_ref().len(), Limits::of(context.options));
         // Redis converts a listpack to a quicklist before it checks the index. Do so too, so that
         // `OBJECT ENCODING` matches even if the index is out of range.
         list.make_room(text.len(), 1, &limits);
@@ -61,8 +61,8 @@ fn try_linsert(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.integer(0);
         return Ok(());
     }
-    let inserted = ctx.update::<List, _>(key, location, |list, tools| {
-        let limits = Limits::of(tools.options);
+    let inserted = ctx.update::<List, _>(key, location, |list, context| {
+        let limits = Limits::of(context.options);
         list.make_room(text.len(), 1, &limits);
         let pivot = index_of(list.as_ref(), pivot)?;
         list.insert(pivot, side, text, &limits);
@@ -82,7 +82,7 @@ fn try_linsert(ctx: &mut Ctx<'_>) -> Outcome {
 /// Returns the index of the first element equal to `text`.
 fn index_of(list: ListRef<'_>, text: &[u8]) -> Option<usize> {
     let (wanted, mut index, mut found) = (Needle::new(text), 0, None);
-    list.visit(0, Direction::Forward, |element| {
+    list.try_for_each(0, Direction::Forward, |element| {
         if wanted.is(element) {
             found = Some(index);
             return ControlFlow::Break(());
@@ -116,8 +116,8 @@ fn try_lrem(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.integer(0);
         return Ok(());
     }
-    let removed = ctx.update::<List, _>(key, location, |list, tools| {
-        list.remove_equal(text, max, direction, &Limits::of(tools.options))
+    let removed = ctx.update::<List, _>(key, location, |list, context| {
+        list.remove_equal(text, max, direction, &Limits::of(context.options))
     });
     if removed.result > 0 {
         record_removed(ctx, key, "lrem", removed.result, removed.emptied);

@@ -150,11 +150,11 @@ pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], location: Location, end: 
     let (access, reply) = (ctx.access(), &mut ctx.reply);
     let popped = ctx
         .keyspace
-        .update::<List, _>(access, key, location, |list, tools| {
+        .update::<List, _>(access, key, location, |list, context| {
             if let Some(element) = list.as_ref().peek(end) {
                 bulk_item(reply, element);
             }
-            list.remove_end(end, &Limits::of(tools.options));
+            list.remove_end(end, &Limits::of(context.options));
         });
     record_popped(ctx, key, end, 1, popped.emptied);
 }
@@ -170,7 +170,7 @@ fn pop_range_reply(
     let (access, reply) = (ctx.access(), &mut ctx.reply);
     let popped = ctx
         .keyspace
-        .update::<List, _>(access, key, location, |list, tools| {
+        .update::<List, _>(access, key, location, |list, context| {
             let len = list.as_ref().len();
             let count = count.min(len);
             reply.array(count);
@@ -179,8 +179,8 @@ fn pop_range_reply(
                 End::Right => (len - count, len - 1, Direction::Backward),
             };
             list.as_ref()
-                .visit_range(first, count, direction, |element| bulk_item(reply, element));
-            list.remove(from, count, &Limits::of(tools.options));
+                .for_each_in_range(first, count, direction, |element| bulk_item(reply, element));
+            list.remove(from, count, &Limits::of(context.options));
             count
         });
     record_popped(ctx, key, end, popped.result, popped.emptied);

@@ -103,7 +103,7 @@ impl Options {
             Direction::Forward => 0,
             Direction::Backward => len.saturating_sub(1),
         };
-        list.visit(start, self.direction, |element| {
+        list.try_for_each(start, self.direction, |element| {
             if self.len_max > 0 && seen as u64 >= self.len_max {
                 return ControlFlow::Break(());
             }

@@ -44,8 +44,8 @@ fn push(ctx: &mut Ctx<'_>, end: End, missing: Missing) -> Outcome {
         return Ok(());
     }
     let texts = ctx.args.slice(2..);
-    let pushed = ctx.update::<List, _>(key, location, |list, tools| {
-        list.push_all(end, texts.iter(), &Limits::of(tools.options));
+    let pushed = ctx.update::<List, _>(key, location, |list, context| {
+        list.push_all(end, texts.iter(), &Limits::of(context.options));
         list.as_ref().len()
     });
     ctx.reply.integer(pushed.result as i64);

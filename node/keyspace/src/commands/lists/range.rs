@@ -54,7 +54,7 @@ fn try_lrange(ctx: &mut Ctx<'_>) -> Outcome {
     };
     let range = span(start, end, list.len());
     ctx.reply.array(range.len());
-    list.visit_range(range.start, range.len(), Direction::Forward, |element| {
+    list.for_each_in_range(range.start, range.len(), Direction::Forward, |element| {
         bulk_item(&mut ctx.reply, element);
     });
     Ok(())
@@ -71,8 +71,8 @@ fn try_ltrim(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<List>(key)?;
     if location.exists() {
-        let cut = ctx.update::<List, _>(key, location, |list, tools| {
-            let (len, limits) = (list.as_ref().len(), Limits::of(tools.options));
+        let cut = ctx.update::<List, _>(key, location, |list, context| {
+            let (len, limits) = (list.as_ref().len(), Limits::of(context.options));
             let kept = span(start, end, len);
             list.remove(kept.end, len - kept.end, &limits);
             list.remove(0, kept.start, &limits);

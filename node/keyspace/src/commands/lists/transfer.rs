@@ -80,8 +80,8 @@ impl Ends {
     }
 
     fn rotate(self, ctx: &mut Ctx<'_>, key: &[u8], location: Location, text: &[u8]) {
-        ctx.update::<List, _>(key, location, |list, tools| {
-            list.rotate(self.from, self.to, text, &Limits::of(tools.options));
+        ctx.update::<List, _>(key, location, |list, context| {
+            list.rotate(self.from, self.to, text, &Limits::of(context.options));
         });
         ctx.notify(EventClass::LIST, self.to.push_event(), key);
         record_popped(ctx, key, self.from, 1, false);
@@ -89,15 +89,15 @@ impl Ends {
 
     fn move_between_lists(self, ctx: &mut Ctx<'_>, to: Location, text: &[u8]) {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
-        ctx.update::<List, _>(destination, to, |list, tools| {
-            list.push(self.to, text, &Limits::of(tools.options));
+        ctx.update::<List, _>(destination, to, |list, context| {
+            list.push(self.to, text, &Limits::of(context.options));
         });
         ctx.notify(EventClass::LIST, self.to.push_event(), destination);
         // Creating the destination key can move other entries in the hash table, so look up the
         // source's position again.
         let from = ctx.keyspace.locate(ctx.access(), source);
-        let popped = ctx.update::<List, _>(source, from, |list, tools| {
-            list.remove_end(self.from, &Limits::of(tools.options));
+        let popped = ctx.update::<List, _>(source, from, |list, context| {
+            list.remove_end(self.from, &Limits::of(context.options));
         });
         record_popped(ctx, source, self.from, 1, popped.emptied);
     }

@@ -53,15 +53,15 @@ fn add_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
 fn add_all(ctx: &mut Ctx<'_>, key: &[u8], location: Location) -> usize {
     let members = ctx.args.slice(2..);
     let first = Element::Str(ctx.arg(2));
-    let added = ctx.update(key, location, |set: &mut Set, tools| {
+    let added = ctx.update(key, location, |set: &mut Set, context| {
         if location.exists() {
-            set.expect(members.len(), tools);
+            set.prepare_for_insert(members.len(), context);
         } else {
-            *set = Set::for_members(first, members.len(), tools.options);
+            *set = Set::for_members(first, members.len(), context.options);
         }
         let new = members
             .iter()
-            .filter(|member| set.add(Element::Str(member), tools));
+            .filter(|member| set.add(Element::Str(member), context));
         new.count()
     });
     added.result
@@ -77,10 +77,10 @@ fn try_srem(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Set>(key)?;
     let members = ctx.args.slice(2..);
-    let updated = ctx.update(key, location, |set: &mut Set, tools| {
+    let updated = ctx.update(key, location, |set: &mut Set, context| {
         let removed = members
             .iter()
-            .filter(|member| set.remove(Element::Str(member), tools.hasher));
+            .filter(|member| set.remove(Element::Str(member), context.hasher));
         removed.count()
     });
     let removed = updated.result;
@@ -120,8 +120,8 @@ fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
         let set = ctx.view_at::<Set>(source);
         return Ok(set.is_some_and(|set| set.contains(member, &ctx.keyspace.hasher)));
     }
-    let removed = ctx.update(from, source, |set: &mut Set, tools| {
-        set.remove(member, tools.hasher)
+    let removed = ctx.update(from, source, |set: &mut Set, context| {
+        set.remove(member, context.hasher)
     });
     if !removed.result {
         return Ok(false);
@@ -144,11 +144,11 @@ fn add_moved(ctx: &mut Ctx<'_>, to: &[u8], member: Element<'_>) {
         // would abort transactions that WATCH it.
         return;
     }
-    ctx.update(to, location, |set: &mut Set, tools| {
+    ctx.update(to, location, |set: &mut Set, context| {
         if !location.exists() {
-            *set = Set::for_members(member, 1, tools.options);
+            *set = Set::for_members(member, 1, context.options);
         }
-        set.add(member, tools)
+        set.add(member, context)
     });
     ctx.effects.changed(1);
     ctx.notify(EventClass::SET, "sadd", to);

@@ -5,8 +5,8 @@ use core::ops::ControlFlow;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
+use crate::encodings::context::EditContext;
 use crate::encodings::set::{Set, SetRef, difference, intersect, smallest_first, union};
-use crate::encodings::tools::Tools;
 use crate::keyspace::{Keyspace, Location};
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
@@ -90,7 +90,7 @@ pub(crate) fn sdiff(ctx: &mut Ctx<'_>) {
 }
 
 /// A function that computes the union or the difference of sets. A `None` input is a missing key.
-pub(super) type Combine = fn(&[Option<SetRef<'_>>], Tools<'_>) -> Set;
+pub(super) type Combine = fn(&[Option<SetRef<'_>>], EditContext<'_>) -> Set;
 
 fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
     let set = combined(ctx, ctx.args.slice(1..), combine)?;
@@ -110,7 +110,7 @@ pub(super) fn combined(
 ) -> Result<Set, Refusal> {
     let locations = find_sets(ctx, keys)?;
     let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
-    Ok(combine(&sets, ctx.keyspace.tools()))
+    Ok(combine(&sets, ctx.keyspace.edit_context()))
 }
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set.

@@ -88,8 +88,8 @@ fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     let mut removed = Vec::new();
     let popped = ctx
         .keyspace
-        .update(access, key, location, |set: &mut Set, tools| {
-            set.pop_some(count, &mut rng, tools, |member| {
+        .update(access, key, location, |set: &mut Set, context| {
+            set.pop_some(count, &mut rng, context, |member| {
                 bulk_item(&mut ctx.reply, member);
                 if ctx.effects.enabled {
                     removed.push(member.to_vec());

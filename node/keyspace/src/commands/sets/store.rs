@@ -15,7 +15,7 @@ pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) {
 fn try_sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
     let locations = find_sets(ctx, ctx.args.slice(2..))?;
     let set = match smallest_first(sets_at(ctx.keyspace, &locations)) {
-        Some(sets) => intersection(&sets, ctx.keyspace.tools()),
+        Some(sets) => intersection(&sets, ctx.keyspace.edit_context()),
         None => Set::default(),
     };
     store(ctx, set, "sinterstore");

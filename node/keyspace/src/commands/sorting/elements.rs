@@ -86,7 +86,7 @@ impl Elements {
             }
         };
         self.is_limited = request.unsorted;
-        list.visit_range(from, count, direction, |element| {
+        list.for_each_in_range(from, count, direction, |element| {
             self.texts.push_element(element);
         });
     }

@@ -44,7 +44,7 @@ fn next_id(
     requested: Option<Parsed>,
 ) -> Result<StreamId, Refusal> {
     let stream = ctx.view_at::<Stream>(location);
-    let last = stream.map_or(id::MIN, |stream| stream.numbers().last_id);
+    let last = stream.map_or(id::MIN, |stream| stream.metadata().last_id);
     let after_last = id::next(last).ok_or(Refusal::Text(
         "ERR The stream has exhausted the last possible ID, unable to add more items",
     ))?;
@@ -80,10 +80,10 @@ fn append(ctx: &mut Ctx<'_>, location: Location, id: StreamId, options: &AddOrTr
             args.get(at + 1).unwrap_or_default(),
         )
     });
-    let updated = ctx.update::<Stream, _>(key, location, |stream, tools| {
+    let updated = ctx.update::<Stream, _>(key, location, |stream, context| {
         let limits = NodeLimits {
-            bytes: tools.options.stream_node_max_bytes,
-            entries: tools.options.stream_node_max_entries,
+            bytes: context.options.stream_node_max_bytes,
+            entries: context.options.stream_node_max_entries,
         };
         let added = stream.append(id, pairs, limits).ok();
         added.map(|()| {

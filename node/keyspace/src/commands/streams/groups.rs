@@ -202,7 +202,7 @@ fn id_arg(
         return parse(text);
     }
     let stream = ctx.view_at::<Stream>(location);
-    Ok(stream.map_or(id::MIN, |stream| stream.numbers().last_id))
+    Ok(stream.map_or(id::MIN, |stream| stream.metadata().last_id))
 }
 
 /// The options of XGROUP CREATE and XGROUP SETID.

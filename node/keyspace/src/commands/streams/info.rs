@@ -7,7 +7,7 @@ use super::{no_group_of_key, stream_in, stream_location};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
-use crate::encodings::stream::{Consumer, Entry, Group, Numbers, Stream};
+use crate::encodings::stream::{Consumer, Entry, Group, Metadata, Stream};
 use crate::refusal::Refusal;
 
 const HELP: [&str; 9] = [
@@ -75,7 +75,7 @@ fn stream(request: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -
         return Ok(());
     }
     reply.map(10);
-    write_numbers(reply, stream);
+    write_metadata(reply, stream);
     reply.bulk(b"groups");
     reply.integer(stream.groups().len() as i64);
     let entries = stream.entries();
@@ -94,11 +94,11 @@ fn entry_or_null(reply: &mut ReplyWriter<'_>, entry: Option<Entry<'_>>) {
 }
 
 /// Writes the seven fields that start the reply of XINFO STREAM, with or without FULL.
-pub(super) fn write_numbers(reply: &mut ReplyWriter<'_>, stream: &Stream) {
+pub(super) fn write_metadata(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     let nodes = stream.node_count() as i64;
-    let numbers = stream.numbers();
+    let metadata = stream.metadata();
     reply.bulk(b"length");
-    reply.integer(numbers.length.cast_signed());
+    reply.integer(metadata.length.cast_signed());
     reply.bulk(b"radix-tree-keys");
     reply.integer(nodes);
     // Shoal does not store streams in a radix tree, but clients expect this field. Report the
@@ -106,13 +106,13 @@ pub(super) fn write_numbers(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     reply.bulk(b"radix-tree-nodes");
     reply.integer(nodes + 1);
     reply.bulk(b"last-generated-id");
-    write_id(reply, numbers.last_id);
+    write_id(reply, metadata.last_id);
     reply.bulk(b"max-deleted-entry-id");
-    write_id(reply, numbers.max_deleted_id);
+    write_id(reply, metadata.max_deleted_id);
     reply.bulk(b"entries-added");
-    reply.integer(numbers.entries_added.cast_signed());
+    reply.integer(metadata.entries_added.cast_signed());
     reply.bulk(b"recorded-first-entry-id");
-    write_id(reply, numbers.first_id);
+    write_id(reply, metadata.first_id);
 }
 
 fn groups(_: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
@@ -126,19 +126,19 @@ fn groups(_: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outc
         reply.integer(group.consumer_len() as i64);
         reply.bulk(b"pending");
         reply.integer(group.pending_len() as i64);
-        write_position(reply, group, stream.numbers());
+        write_position(reply, group, stream.metadata());
     }
     Ok(())
 }
 
 /// Writes a group's `last-delivered-id`, `entries-read` and `lag` fields.
-pub(super) fn write_position(reply: &mut ReplyWriter<'_>, group: &Group, numbers: &Numbers) {
+pub(super) fn write_position(reply: &mut ReplyWriter<'_>, group: &Group, metadata: &Metadata) {
     reply.bulk(b"last-delivered-id");
     write_id(reply, group.last_id);
     reply.bulk(b"entries-read");
     integer_or_null(reply, group.entries_read.map(u64::cast_signed));
     reply.bulk(b"lag");
-    integer_or_null(reply, numbers.lag(group));
+    integer_or_null(reply, metadata.lag(group));
 }
 
 fn consumers(request: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {

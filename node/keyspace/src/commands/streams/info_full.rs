@@ -2,7 +2,7 @@
 
 use shoal_resp::ReplyWriter;
 
-use super::info::{write_numbers, write_position};
+use super::info::{write_metadata, write_position};
 use super::reply::{write_entries, write_id};
 use super::usage_error;
 use crate::commands::is_word;
@@ -37,7 +37,7 @@ pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Option<usize>, Refusal> {
 
 pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize) {
     reply.map(9);
-    write_numbers(reply, stream);
+    write_metadata(reply, stream);
     reply.bulk(b"entries");
     let entries = stream.entries().range(id::MIN, id::MAX);
     write_entries(reply, entries.take(count));
@@ -48,7 +48,7 @@ pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize) 
         reply.map(7);
         reply.bulk(b"name");
         reply.bulk(name);
-        write_position(reply, group, stream.numbers());
+        write_position(reply, group, stream.metadata());
         write_pending(reply, group, count);
         reply.bulk(b"consumers");
         reply.array(group.consumer_len());

@@ -18,7 +18,7 @@ fn try_xlen(ctx: &mut Ctx<'_>) -> Outcome {
     let location = stream_location(ctx, ctx.arg(1))?;
     let length = ctx
         .view_at::<Stream>(location)
-        .map_or(0, |stream| stream.numbers().length);
+        .map_or(0, |stream| stream.metadata().length);
     ctx.reply.integer(length.cast_signed());
     Ok(())
 }

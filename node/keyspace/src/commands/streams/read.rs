@@ -163,7 +163,7 @@ impl<'a> Options<'a> {
                  return an empty result set.",
             )),
             (b"$", None) => Ok(Start::After(
-                stream.map_or(id::MIN, |stream| stream.numbers().last_id),
+                stream.map_or(id::MIN, |stream| stream.metadata().last_id),
             )),
             (b"+", Some(_)) => Err(Refusal::Text(
                 "ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of this \
@@ -174,7 +174,7 @@ impl<'a> Options<'a> {
             // so start just before that entry's ID.
             (b"+", None) => {
                 let last = stream.and_then(Stream::top_id).and_then(id::previous);
-                let end = stream.map_or(id::MIN, |stream| stream.numbers().last_id);
+                let end = stream.map_or(id::MIN, |stream| stream.metadata().last_id);
                 Ok(Start::After(last.unwrap_or(end)))
             }
             (b">", Some(_)) => Ok(Start::New),

@@ -100,9 +100,9 @@ impl<'a> ReadGroup<'a> {
         let position = ctx
             .keyspace
             .update_metadata(location, |stream: &mut Stream| {
-                stream.edit_group(self.group, |group, _, numbers| {
+                stream.edit_group(self.group, |group, _, metadata| {
                     for id in &ids {
-                        group.advance(*id, numbers);
+                        group.advance(*id, metadata);
                         if !no_ack {
                             group.assign(*id, delivery);
                         }

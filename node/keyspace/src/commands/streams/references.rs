@@ -164,7 +164,7 @@ impl Deletions {
 
     /// Trims a stream under the DELREF or ACKED option. Returns the number of entries deleted.
     pub(super) fn trim(&mut self, stream: &mut Stream, trim: Trim, references: References) -> u64 {
-        let length = stream.numbers().length;
+        let length = stream.metadata().length;
         let (most, end) = match trim.keep {
             Keep::Length(max) => (length.saturating_sub(max), Some(id::MAX)),
             Keep::From(first) => (length, id::previous(first)),

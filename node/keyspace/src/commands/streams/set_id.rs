@@ -4,7 +4,7 @@ use super::args::strict_id;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
-use crate::encodings::stream::{Numbers, Stream, StreamId};
+use crate::encodings::stream::{Metadata, Stream, StreamId};
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
@@ -25,9 +25,11 @@ fn try_xsetid(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Stream>(key)?;
     let stream = ctx.view_at::<Stream>(location).ok_or(Refusal::NoSuchKey)?;
-    let numbers = request.applied_to(stream)?;
+    let metadata = request.applied_to(stream)?;
     ctx.keyspace
-        .update_metadata(location, |stream: &mut Stream| stream.set_numbers(numbers));
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.set_metadata(metadata)
+        });
     ctx.reply.ok();
     ctx.effects.changed(1);
     ctx.notify(EventClass::STREAM, "xsetid", key);
@@ -64,9 +66,9 @@ fn parse(ctx: &Ctx<'_>) -> Result<Request, Refusal> {
 
 impl Request {
     /// Validates the requested values against `stream`, and returns its updated metadata.
-    fn applied_to(&self, stream: &Stream) -> Result<Numbers, Refusal> {
-        let mut numbers = *stream.numbers();
-        if self.last_id < numbers.max_deleted_id {
+    fn applied_to(&self, stream: &Stream) -> Result<Metadata, Refusal> {
+        let mut metadata = *stream.metadata();
+        if self.last_id < metadata.max_deleted_id {
             return Err(Refusal::Text(
                 "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
             ));
@@ -77,17 +79,17 @@ impl Request {
             ));
         }
         if let Some(added) = self.entries_added {
-            if added < numbers.length {
+            if added < metadata.length {
                 return Err(Refusal::Text(
                     "ERR The entries_added specified in XSETID is smaller than the target stream length",
                 ));
             }
-            numbers.entries_added = added;
+            metadata.entries_added = added;
         }
-        numbers.last_id = self.last_id;
+        metadata.last_id = self.last_id;
         if self.max_deleted_id != id::MIN {
-            numbers.max_deleted_id = self.max_deleted_id;
+            metadata.max_deleted_id = self.max_deleted_id;
         }
-        Ok(numbers)
+        Ok(metadata)
     }
 }

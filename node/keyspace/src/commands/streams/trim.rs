@@ -231,7 +231,7 @@ impl ParsedTrim {
         let deleted = stream.trim(self.trim);
         let exact_threshold = match self.trim.keep {
             _ if !self.trim.approximate => Vec::new(),
-            Keep::Length(_) => stream.numbers().length.to_string().into_bytes(),
+            Keep::Length(_) => stream.metadata().length.to_string().into_bytes(),
             Keep::From(_) => IdText::new(stream.first_stored_id()).as_bytes().to_vec(),
         };
         Trimmed {

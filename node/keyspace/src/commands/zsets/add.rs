@@ -3,7 +3,7 @@
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::double;
-use crate::encodings::tools::Tools;
+use crate::encodings::context::EditContext;
 use crate::encodings::zset::{Full, Zset};
 use crate::events::EventClass;
 use crate::refusal::Refusal;
@@ -136,11 +136,11 @@ pub(crate) fn add_pairs(
     if location.exists() || !options.old_only {
         let args = ctx.args;
         let member = |at| args.get(member_at(at)).unwrap_or_default();
-        let updated = ctx.update(key, location, |zset: &mut Zset, tools| {
-            zset.expect(scores.len(), member(0).len(), tools);
+        let updated = ctx.update(key, location, |zset: &mut Zset, context| {
+            zset.prepare_for_insert(scores.len(), member(0).len(), context);
             let mut done = Added::default();
             for (at, &score) in scores.iter().enumerate() {
-                if let Err(error) = done.add(zset, member(at), score, options, tools) {
+                if let Err(error) = done.add(zset, member(at), score, options, context) {
                     done.error = Some(error);
                     break;
                 }
@@ -159,11 +159,11 @@ impl Added {
         member: &[u8],
         score: f64,
         options: ZaddOptions,
-        tools: Tools<'_>,
+        context: EditContext<'_>,
     ) -> Result<(), AddError> {
         let mut score = score;
         if !options.is_plain() {
-            let old = zset.as_ref().score(member, tools.hasher);
+            let old = zset.as_ref().score(member, context.hasher);
             if options.new_only && old.is_some() {
                 return Ok(());
             }
@@ -178,7 +178,7 @@ impl Added {
             }
         }
         self.score = Some(score);
-        match zset.set(member, score, tools)? {
+        match zset.set(member, score, context)? {
             None => self.added += 1,
             Some(old) => self.updated += u64::from(old != score),
         }

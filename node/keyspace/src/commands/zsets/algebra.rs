@@ -4,7 +4,7 @@ use shoal_rdb::listpack::Element;
 
 use super::inputs::Input;
 use crate::commands::is_word;
-use crate::encodings::tools::Tools;
+use crate::encodings::context::EditContext;
 use crate::encodings::zset::{Full, ZsetTree};
 use crate::hashing::KeyHasher;
 
@@ -63,16 +63,16 @@ impl<'a> Source<'a> {
 pub(super) fn union(
     sources: &[Source<'_>],
     aggregate: Aggregate,
-    tools: Tools<'_>,
+    context: EditContext<'_>,
 ) -> Result<ZsetTree, Full> {
     let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
     for source in sources {
         for (member, score) in source.iter() {
             let (text, mut score) = (member.text(&mut digits), nan_to_zero(source.weight * score));
-            if let Some(old) = result.score(text, tools.hasher) {
+            if let Some(old) = result.score(text, context.hasher) {
                 score = aggregate.apply(old, score);
             }
-            result.overwrite(text, score, tools.hasher)?;
+            result.overwrite(text, score, context.hasher)?;
         }
     }
     Ok(result)
@@ -81,7 +81,7 @@ pub(super) fn union(
 pub(super) fn intersection(
     sources: &[Source<'_>],
     aggregate: Aggregate,
-    tools: Tools<'_>,
+    context: EditContext<'_>,
 ) -> Result<ZsetTree, Full> {
     let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
     let Some((first, others)) = sources.split_first() else {
@@ -90,25 +90,28 @@ pub(super) fn intersection(
     for (member, score) in first.iter() {
         let start = nan_to_zero(first.weight * score);
         let combined = others.iter().try_fold(start, |sum, other| {
-            let score = other.score(member, tools.hasher)?;
+            let score = other.score(member, context.hasher)?;
             Some(aggregate.apply(sum, score * other.weight))
         });
         if let Some(score) = combined {
-            result.overwrite(member.text(&mut digits), score, tools.hasher)?;
+            result.overwrite(member.text(&mut digits), score, context.hasher)?;
         }
     }
     Ok(result)
 }
 
-pub(super) fn difference(sources: &[Source<'_>], tools: Tools<'_>) -> Result<ZsetTree, Full> {
+pub(super) fn difference(
+    sources: &[Source<'_>],
+    context: EditContext<'_>,
+) -> Result<ZsetTree, Full> {
     let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
     let Some((first, others)) = sources.split_first() else {
         return Ok(result);
     };
     for (member, score) in first.iter() {
-        let elsewhere = |other: &Source<'_>| other.score(member, tools.hasher).is_some();
+        let elsewhere = |other: &Source<'_>| other.score(member, context.hasher).is_some();
         if !others.iter().any(elsewhere) {
-            result.overwrite(member.text(&mut digits), score, tools.hasher)?;
+            result.overwrite(member.text(&mut digits), score, context.hasher)?;
         }
     }
     Ok(result)

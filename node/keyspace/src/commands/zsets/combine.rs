@@ -163,16 +163,16 @@ impl Request {
     /// Computes the union, intersection or difference. Even a small result uses the tree encoding,
     /// because the listpack encoding would turn a score of -0 into 0.
     pub(super) fn combine(&self, ctx: &Ctx<'_>) -> Result<ZsetTree, Refusal> {
-        let (mut sources, tools) = (self.sources(ctx), ctx.keyspace.tools());
+        let (mut sources, context) = (self.sources(ctx), ctx.keyspace.edit_context());
         if self.form.operation != Operation::Difference {
             // Process the inputs from smallest to largest, as Redis does. Floating-point addition
             // is not associative, so another order could round the scores differently.
             sources.sort_by_key(|source| source.len());
         }
         let result = match self.form.operation {
-            Operation::Union => union(&sources, self.aggregate, tools),
-            Operation::Intersection => intersection(&sources, self.aggregate, tools),
-            Operation::Difference => difference(&sources, tools),
+            Operation::Union => union(&sources, self.aggregate, context),
+            Operation::Intersection => intersection(&sources, self.aggregate, context),
+            Operation::Difference => difference(&sources, context),
         };
         Ok(result?)
     }

@@ -94,7 +94,7 @@ pub(super) fn pop(
     let reply = &mut ctx.reply;
     let updated = ctx
         .keyspace
-        .update(access, key, location, |zset: &mut Zset, tools| {
+        .update(access, key, location, |zset: &mut Zset, context| {
             let len = zset.as_ref().len();
             let ranks = match end {
                 End::Min => 0..count.min(len),
@@ -103,7 +103,7 @@ pub(super) fn pop(
             for (member, score) in zset.as_ref().walk(ranks.clone(), end == End::Max) {
                 layout.member(reply, member, score);
             }
-            zset.remove_ranks(ranks, tools.hasher)
+            zset.remove_ranks(ranks, context.hasher)
         });
     ctx.effects.changed(updated.result as u64);
     ctx.notify(EventClass::ZSET, end.event(), key);

@@ -5,7 +5,7 @@ use rand_core::Rng;
 use super::{Layout, read_location, zset_at};
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
-use crate::encodings::choice::{below, distinct_below};
+use crate::encodings::random::{below, distinct_below};
 use crate::encodings::zset::ZsetRef;
 use crate::refusal::Refusal;
 use shoal_resp::ReplyWriter;

@@ -17,10 +17,10 @@ fn try_zrem(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Zset>(key)?;
     let members = ctx.args.slice(2..);
-    let updated = ctx.update(key, location, |zset: &mut Zset, tools| {
+    let updated = ctx.update(key, location, |zset: &mut Zset, context| {
         let removed = members
             .iter()
-            .filter(|member| zset.remove(member, tools.hasher).is_some());
+            .filter(|member| zset.remove(member, context.hasher).is_some());
         removed.count()
     });
     conclude(ctx, updated, "zrem");
@@ -52,9 +52,9 @@ pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) {
 fn remove_range(ctx: &mut Ctx<'_>, range: &Range<'_>, event: &'static str) -> Outcome {
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Zset>(key)?;
-    let updated = ctx.update(key, location, |zset: &mut Zset, tools| {
+    let updated = ctx.update(key, location, |zset: &mut Zset, context| {
         let ranks = zset.as_ref().ranks(range);
-        zset.remove_ranks(ranks, tools.hasher)
+        zset.remove_ranks(ranks, context.hasher)
     });
     conclude(ctx, updated, event);
     Ok(())

@@ -25,13 +25,13 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     let location = read_location(ctx, ctx.arg(2))?;
     let mut result = Zset::default();
     if let Some(zset) = zset_at(ctx.keyspace, location) {
-        let (tools, mut digits) = (ctx.keyspace.tools(), itoa::Buffer::new());
+        let (context, mut digits) = (ctx.keyspace.edit_context(), itoa::Buffer::new());
         let members = query.select(zset);
         if query.is_by_rank() {
-            result = Zset::for_members(members.len(), tools);
+            result = Zset::for_members(members.len(), context);
         }
         for (member, score) in members {
-            result.set(member.text(&mut digits), score, tools)?;
+            result.set(member.text(&mut digits), score, context)?;
         }
     }
     store_result(ctx, ctx.arg(1), result, "zrangestore");
@@ -67,7 +67,7 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
         counts: false,
     };
     let result = Request::parse(ctx, form)?.combine(ctx)?;
-    let result = Zset::from_tree(result, ctx.keyspace.tools());
+    let result = Zset::from_tree(result, ctx.keyspace.edit_context());
     store_result(ctx, ctx.arg(1), result, name);
     Ok(())
 }

@@ -14,8 +14,8 @@ use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
 use super::collection::Collection;
+use super::context::EditContext;
 use super::pack::{Pack, PackRef};
-use super::tools::Tools;
 use crate::entry::{Entry, PackKind, Payload, View};
 use crate::hashing::KeyHasher;
 use crate::table::Table;
@@ -70,25 +70,25 @@ pub(crate) enum HashRef<'a> {
 
 /// Specifies how a write to a hash field changes the field's TTL.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Lifetime {
+pub(crate) enum TtlUpdate {
     /// Removes the TTL.
-    Forever,
+    Remove,
     /// Sets the expiry time, in milliseconds since the Unix epoch.
-    Until(i64),
+    ExpireAt(i64),
     /// Keeps the TTL, unless the field has already expired.
-    Kept,
+    Keep,
 }
 
 /// The state that a hash field was in before a write to it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Before {
+pub(crate) enum PreviousState {
     Missing,
     /// The field had expired, but was not yet removed.
     Expired,
     Present,
 }
 
-impl Before {
+impl PreviousState {
     /// Returns `true` if the write counts as adding a field, because the field was missing or had
     /// expired.
     pub(crate) const fn is_new(self) -> bool {
@@ -161,88 +161,93 @@ impl Hash {
     /// if `count` exceeds `hash-max-listpack-entries`. Duplicate fields count too.
     ///
     /// Does nothing when emulating Redis 7.0, which converts only once the hash exceeds the limit.
-    pub(crate) fn expect(&mut self, count: usize, tools: Tools<'_>) {
-        let options = tools.options;
+    pub(crate) fn prepare_for_insert(&mut self, count: usize, context: EditContext<'_>) {
+        let options = context.options;
         if count > options.hash_max_listpack_entries && !options.encodings_of_7_0 {
-            self.convert_to_table(tools.hasher);
+            self.convert_to_table(context.hasher);
         }
     }
 
     /// Sets a field and removes its TTL. Returns `true` if the field is new.
-    pub(crate) fn set(&mut self, name: &[u8], value: &[u8], tools: Tools<'_>) -> bool {
-        self.put(name, value, Lifetime::Forever, tools).is_new()
+    pub(crate) fn set(&mut self, name: &[u8], value: &[u8], context: EditContext<'_>) -> bool {
+        self.put(name, value, TtlUpdate::Remove, context).is_new()
     }
 
     pub(crate) fn put(
         &mut self,
         name: &[u8],
         value: &[u8],
-        lifetime: Lifetime,
-        tools: Tools<'_>,
-    ) -> Before {
-        self.make_room_for(name, value, tools);
-        let max = tools.options.hash_max_listpack_entries;
+        ttl: TtlUpdate,
+        context: EditContext<'_>,
+    ) -> PreviousState {
+        self.make_room_for(name, value, context);
+        let max = context.options.hash_max_listpack_entries;
         if let Self::Pack(pack) = self {
-            if !matches!(lifetime, Lifetime::Until(_)) {
+            if !matches!(ttl, TtlUpdate::ExpireAt(_)) {
                 let new = set_in_pack(pack, name, value);
                 if pack.has_more_than(max.saturating_mul(2)) {
-                    self.convert_to_table(tools.hasher);
+                    self.convert_to_table(context.hasher);
                 }
                 return if new {
-                    Before::Missing
+                    PreviousState::Missing
                 } else {
-                    Before::Present
+                    PreviousState::Present
                 };
             }
             *self = Self::Timed(TimedPack::of_pairs(pack.as_ref()));
         }
-        let old = self.as_ref().find(name, tools.hasher);
+        let old = self.as_ref().find(name, context.hasher);
         let before = match old {
-            None => Before::Missing,
-            Some(field) if field.is_alive(tools.now) => Before::Present,
-            Some(_) => Before::Expired,
+            None => PreviousState::Missing,
+            Some(field) if field.is_alive(context.now) => PreviousState::Present,
+            Some(_) => PreviousState::Expired,
         };
-        let expire_at = match lifetime {
-            Lifetime::Forever => None,
-            Lifetime::Until(time) => Some(time),
-            Lifetime::Kept => old
-                .filter(|_| before == Before::Present)
+        let expire_at = match ttl {
+            TtlUpdate::Remove => None,
+            TtlUpdate::ExpireAt(time) => Some(time),
+            TtlUpdate::Keep => old
+                .filter(|_| before == PreviousState::Present)
                 .and_then(|old| old.expire_at),
         };
         match self {
             Self::Timed(timed) => {
                 timed.put(name, value, expire_at);
                 if timed.pack().has_more_than(max.saturating_mul(3)) {
-                    self.convert_to_table(tools.hasher);
+                    self.convert_to_table(context.hasher);
                 } else if expire_at.is_none() {
                     self.drop_unused_ttls();
                 }
             }
-            Self::Table(table) => table.put(name, value, expire_at, tools.hasher),
+            Self::Table(table) => table.put(name, value, expire_at, context.hasher),
             Self::Pack(_) => {}
         }
         before
     }
 
     /// Sets or removes the expiry time of a field. Does nothing if the field does not exist.
-    pub(crate) fn set_expiry(&mut self, name: &[u8], expire_at: Option<i64>, tools: Tools<'_>) {
+    pub(crate) fn set_expiry(
+        &mut self,
+        name: &[u8],
+        expire_at: Option<i64>,
+        context: EditContext<'_>,
+    ) {
         let value = match (&*self, expire_at) {
             (Self::Table(_), _) | (Self::Pack(_), None) => None,
             _ => self
                 .as_ref()
-                .find(name, tools.hasher)
+                .find(name, context.hasher)
                 .map(|field| field.value.to_vec()),
         };
         match self {
             Self::Table(table) => {
-                if let Some(position) = table.0.find(tools.hasher.hash(name), name) {
+                if let Some(position) = table.0.find(context.hasher.hash(name), name) {
                     table.0.edit(position, |entry| entry.set_expiry(expire_at));
                 }
             }
             _ => {
                 if let Some(value) = value {
-                    let lifetime = expire_at.map_or(Lifetime::Forever, Lifetime::Until);
-                    self.put(name, &value, lifetime, tools);
+                    let ttl = expire_at.map_or(TtlUpdate::Remove, TtlUpdate::ExpireAt);
+                    self.put(name, &value, ttl, context);
                 }
             }
         }
@@ -250,15 +255,15 @@ impl Hash {
 
     /// Converts a listpack-encoded hash to a hash table if `field` or `value` is longer than
     /// `hash-max-listpack-value`, or if the buffer would exceed its hard size limit.
-    pub(crate) fn make_room_for(&mut self, field: &[u8], value: &[u8], tools: Tools<'_>) {
-        let max = tools.options.hash_max_listpack_value;
+    pub(crate) fn make_room_for(&mut self, field: &[u8], value: &[u8], context: EditContext<'_>) {
+        let max = context.options.hash_max_listpack_value;
         let pack = match self {
             Self::Pack(pack) => &*pack,
             Self::Timed(timed) => timed.pack(),
             Self::Table(_) => return,
         };
         if field.len() > max || value.len() > max || !pack.has_room_for(field.len() + value.len()) {
-            self.convert_to_table(tools.hasher);
+            self.convert_to_table(context.hasher);
         }
     }
 
@@ -288,7 +293,7 @@ impl Hash {
     ///
     /// An expired field counts as missing and is left in place, because only the primary's active
     /// expiry cycle may delete expired fields.
-    pub(crate) fn remove(&mut self, name: &[u8], tools: Tools<'_>) -> bool {
+    pub(crate) fn remove(&mut self, name: &[u8], context: EditContext<'_>) -> bool {
         if let Self::Pack(pack) = self {
             let found = pack.as_ref().find_pair(name).map(|pair| pair.key_at);
             if let Some(at) = found {
@@ -296,14 +301,17 @@ impl Hash {
             }
             return found.is_some();
         }
-        let found = self.as_ref().get(name, tools.hasher, tools.now).is_some();
+        let found = self
+            .as_ref()
+            .get(name, context.hasher, context.now)
+            .is_some();
         if found {
             match self {
                 Self::Timed(timed) => {
                     timed.remove(name);
                     self.drop_unused_ttls();
                 }
-                Self::Table(table) => drop(table.0.remove(tools.hasher.hash(name), name)),
+                Self::Table(table) => drop(table.0.remove(context.hasher.hash(name), name)),
                 Self::Pack(_) => {}
             }
         }
@@ -314,22 +322,22 @@ impl Hash {
     pub(crate) fn remove_all<'n>(
         &mut self,
         names: impl Iterator<Item = &'n [u8]>,
-        tools: Tools<'_>,
+        context: EditContext<'_>,
     ) -> usize {
-        names.filter(|name| self.remove(name, tools)).count()
+        names.filter(|name| self.remove(name, context)).count()
     }
 
     /// Creates a hash from the listpack elements loaded from RDB. Converts it to a hash table if it
     /// exceeds the `hash-max-listpack-*` limits.
-    pub(crate) fn from_pack(pack: Pack, tools: Tools<'_>) -> Self {
-        let options = tools.options;
+    pub(crate) fn from_pack(pack: Pack, context: EditContext<'_>) -> Self {
+        let options = context.options;
         let max = options.hash_max_listpack_value;
         let long = |element: Element<'_>| matches!(element, Element::Str(text) if text.len() > max);
         let fits =
             pack.len() / 2 <= options.hash_max_listpack_entries && !pack.as_ref().iter().any(long);
         let mut hash = Self::Pack(pack);
         if !fits {
-            hash.convert_to_table(tools.hasher);
+            hash.convert_to_table(context.hasher);
         }
         hash
     }

@@ -7,7 +7,7 @@ use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
 use super::{HashRef, field_of};
-use crate::encodings::choice::{below, draw_repeating, draw_some};
+use crate::encodings::random::{below, draw_repeating, draw_some};
 use crate::entry::Entry;
 
 pub(crate) type Pair<'h> = (Element<'h>, Element<'h>);

@@ -256,7 +256,7 @@ impl List {
     #[inline]
     fn try_pack(&mut self) {
         if let Self::Listpack(node) = self
-            && node.row().len() <= PACKED_LIST_MAX / 2
+            && node.as_bytes().len() <= PACKED_LIST_MAX / 2
         {
             *self = Self::Pack(node.to_pack());
         }

@@ -159,7 +159,7 @@ fn check(list: &List, model: &Model) {
 fn seen(list: &List, from: usize, direction: Direction) -> Vec<Vec<u8>> {
     let mut seen = Vec::new();
     list.as_ref()
-        .visit_range(from, usize::MAX, direction, |element| {
+        .for_each_in_range(from, usize::MAX, direction, |element| {
             seen.push(element.to_vec())
         });
     seen
@@ -264,7 +264,7 @@ fn repeated_insert_at_same_index_does_not_create_many_small_nodes() {
     let List::Quicklist(list) = &list else {
         panic!("a list of 22000 elements must be a quicklist");
     };
-    let bytes: usize = list.nodes().map(|node| node.row().len()).sum();
+    let bytes: usize = list.nodes().map(|node| node.as_bytes().len()).sum();
     assert!(
         list.nodes().len() < bytes / 3500,
         "{} nodes for {bytes} bytes",

@@ -49,7 +49,7 @@ impl<'a> ListRef<'a> {
     /// Calls `each` for the elements from index `from` onward in `direction`. Stops early if `each`
     /// returns `Break`.
     #[inline]
-    pub(crate) fn visit(
+    pub(crate) fn try_for_each(
         self,
         from: usize,
         direction: Direction,
@@ -74,7 +74,7 @@ impl<'a> ListRef<'a> {
 
     /// Calls `each` for up to `count` elements, starting at index `from`.
     #[inline]
-    pub(crate) fn visit_range(
+    pub(crate) fn for_each_in_range(
         self,
         from: usize,
         count: usize,
@@ -85,7 +85,7 @@ impl<'a> ListRef<'a> {
         if left == 0 {
             return;
         }
-        self.visit(from, direction, |element| {
+        self.try_for_each(from, direction, |element| {
             each(element);
             left -= 1;
             if left == 0 {

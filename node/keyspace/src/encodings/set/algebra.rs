@@ -9,8 +9,8 @@ use core::ops::ControlFlow;
 use shoal_rdb::listpack::Element;
 
 use super::{Set, SetRef, number_of};
+use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
-use crate::encodings::tools::Tools;
 use crate::hashing::KeyHasher;
 
 /// Sorts the inputs of an intersection by ascending size. Returns `None` if any input key does not
@@ -41,36 +41,36 @@ pub(crate) fn intersect<'k>(
 }
 
 /// Returns the intersection. The first set must be the smallest.
-pub(crate) fn intersection(sets: &[SetRef<'_>], tools: Tools<'_>) -> Set {
+pub(crate) fn intersection(sets: &[SetRef<'_>], context: EditContext<'_>) -> Set {
     let mut result = match sets.first() {
-        Some(SetRef::Pack(_) | SetRef::Table(_)) if !tools.options.encodings_of_7_0 => {
+        Some(SetRef::Pack(_) | SetRef::Table(_)) if !context.options.encodings_of_7_0 => {
             Set::Pack(Pack::default())
         }
         _ => Set::default(),
     };
     let mut integers = true;
-    intersect(sets, tools.hasher, |member| {
+    intersect(sets, context.hasher, |member| {
         integers = integers && number_of(member).is_some();
-        result.add(member, tools);
+        result.add(member, context);
         ControlFlow::Continue(())
     });
     if integers {
-        result = result.into_ints(tools.options);
+        result = result.into_ints(context.options);
     }
     result
 }
 
 /// Returns the union. Missing sets are treated as empty.
-pub(crate) fn union(sets: &[Option<SetRef<'_>>], tools: Tools<'_>) -> Set {
+pub(crate) fn union(sets: &[Option<SetRef<'_>>], context: EditContext<'_>) -> Set {
     let mut result = Set::default();
     for member in sets.iter().flatten().flat_map(|set| set.iter()) {
-        result.add(member, tools);
+        result.add(member, context);
     }
     result
 }
 
 /// Returns the members of the first set that are in none of the others.
-pub(crate) fn difference(sets: &[Option<SetRef<'_>>], tools: Tools<'_>) -> Set {
+pub(crate) fn difference(sets: &[Option<SetRef<'_>>], context: EditContext<'_>) -> Set {
     let Some((&Some(first), others)) = sets.split_first() else {
         return Set::default();
     };
@@ -80,18 +80,21 @@ pub(crate) fn difference(sets: &[Option<SetRef<'_>>], tools: Tools<'_>) -> Set {
     if lookup_cost <= all.saturating_add(first.len()) {
         // Check large sets first, because they are the most likely to contain a member.
         others.sort_by_key(|set| Reverse(set.len()));
-        difference_by_lookup(first, &others, tools)
+        difference_by_lookup(first, &others, context)
     } else {
-        difference_by_removal(first, &others, tools)
+        difference_by_removal(first, &others, context)
     }
 }
 
 /// Computes the difference by looking up each member of the first set in the others.
-fn difference_by_lookup(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> Set {
+fn difference_by_lookup(first: SetRef<'_>, others: &[SetRef<'_>], context: EditContext<'_>) -> Set {
     let mut result = Set::default();
     for member in first.iter() {
-        if !others.iter().any(|set| set.contains(member, tools.hasher)) {
-            result.add(member, tools);
+        if !others
+            .iter()
+            .any(|set| set.contains(member, context.hasher))
+        {
+            result.add(member, context);
         }
     }
     result
@@ -99,14 +102,18 @@ fn difference_by_lookup(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'
 
 /// Computes the difference by copying the first set and removing the members of `others` from the
 /// copy. The result keeps the copy's encoding, even if it would now fit a smaller one.
-fn difference_by_removal(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> Set {
-    let mut result = union(&[Some(first)], tools);
+fn difference_by_removal(
+    first: SetRef<'_>,
+    others: &[SetRef<'_>],
+    context: EditContext<'_>,
+) -> Set {
+    let mut result = union(&[Some(first)], context);
     for set in others {
         if result.len() == 0 {
             break;
         }
         for member in set.iter() {
-            result.remove(member, tools.hasher);
+            result.remove(member, context.hasher);
         }
     }
     result

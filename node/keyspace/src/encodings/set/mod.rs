@@ -23,8 +23,8 @@ pub(crate) use table::SetTable;
 use shoal_rdb::listpack::{Element, canonical_integer};
 
 use super::collection::Collection;
+use super::context::EditContext;
 use super::pack::{Pack, PackRef};
-use super::tools::Tools;
 use crate::entry::{Entry, PackKind, View};
 use crate::hashing::KeyHasher;
 use crate::options::Options;
@@ -122,45 +122,45 @@ impl Set {
 
     /// Prepares for a command that adds `count` members: converts the set to a hash table up front
     /// if `count` exceeds the limit of the current encoding. As in Redis, duplicates count too.
-    pub(crate) fn expect(&mut self, count: usize, tools: Tools<'_>) {
-        let options = tools.options;
+    pub(crate) fn prepare_for_insert(&mut self, count: usize, context: EditContext<'_>) {
+        let options = context.options;
         let max = match self {
             Self::Ints(_) => options.set_max_intset_entries,
             Self::Pack(_) => options.set_max_listpack_entries,
             Self::Table(_) => return,
         };
         if count > max && !options.encodings_of_7_0 {
-            self.convert_to_table(tools.hasher);
+            self.convert_to_table(context.hasher);
         }
     }
 
     /// Adds a member. Returns `true` if it is new.
-    pub(crate) fn add(&mut self, member: Element<'_>, tools: Tools<'_>) -> bool {
+    pub(crate) fn add(&mut self, member: Element<'_>, context: EditContext<'_>) -> bool {
         let mut digits = itoa::Buffer::new();
         if let Self::Ints(ints) = self {
             if let Some(number) = number_of(member) {
                 let new = ints.insert(number);
-                let max = tools.options.set_max_intset_entries.min(Ints::LEN_MAX);
+                let max = context.options.set_max_intset_entries.min(Ints::LEN_MAX);
                 if new && ints.view().len() > max {
-                    self.convert_to_table(tools.hasher);
+                    self.convert_to_table(context.hasher);
                 }
                 return new;
             }
-            self.make_room_for_text(member.text(&mut digits), tools);
+            self.make_room_for_text(member.text(&mut digits), context);
         }
         let text = member.text(&mut digits);
         if let Self::Pack(pack) = self {
             if pack.as_ref().find(text).is_some() {
                 return false;
             }
-            if fits_pack(pack.len(), text.len(), tools.options) && pack.has_room_for(text.len()) {
+            if fits_pack(pack.len(), text.len(), context.options) && pack.has_room_for(text.len()) {
                 pack.push(text);
                 return true;
             }
-            self.convert_to_table(tools.hasher);
+            self.convert_to_table(context.hasher);
         }
         match self {
-            Self::Table(table) => table.insert(text, tools.hasher),
+            Self::Table(table) => table.insert(text, context.hasher),
             Self::Ints(_) | Self::Pack(_) => false,
         }
     }
@@ -183,11 +183,11 @@ impl Set {
 
     /// Converts an intset to the listpack or hash table encoding, so that the non-integer member
     /// `text` can be added.
-    fn make_room_for_text(&mut self, text: &[u8], tools: Tools<'_>) {
+    fn make_room_for_text(&mut self, text: &[u8], context: EditContext<'_>) {
         let Self::Ints(ints) = self else {
             return;
         };
-        let (ints, options) = (ints.view(), tools.options);
+        let (ints, options) = (ints.view(), context.options);
         let digits = |number: i64| itoa::Buffer::new().format(number).len();
         let longest = ints
             .bounds()
@@ -199,7 +199,7 @@ impl Set {
             }
             *self = Self::Pack(pack);
         } else {
-            self.convert_to_table(tools.hasher);
+            self.convert_to_table(context.hasher);
         }
     }
 

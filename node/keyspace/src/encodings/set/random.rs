@@ -6,9 +6,9 @@ use rand_core::Rng;
 use shoal_rdb::listpack::Element;
 
 use super::{Ints, Set, SetRef, SetTable};
-use crate::encodings::choice::{Selection, below, distinct_below, draw_repeating, draw_some};
+use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
-use crate::encodings::tools::Tools;
+use crate::encodings::random::{Selection, below, distinct_below, draw_repeating, draw_some};
 
 impl<'a> SetRef<'a> {
     pub(crate) fn random<R: Rng>(self, rng: &mut R) -> Option<Element<'a>> {
@@ -100,7 +100,7 @@ impl Set {
         &mut self,
         count: usize,
         rng: &mut R,
-        tools: Tools<'_>,
+        context: EditContext<'_>,
         mut popped: impl FnMut(Element<'_>),
     ) -> Option<SetTable> {
         let staying = self.len().saturating_sub(count);
@@ -121,7 +121,7 @@ impl Set {
             }
             Self::Pack(pack) => *pack = pop_from_pack(pack, selection, rng, popped),
             Self::Table(table) if few_stay => {
-                let kept = move_to_new_set(table, staying, rng, tools);
+                let kept = move_to_new_set(table, staying, rng, context);
                 for entry in table.table().iter() {
                     popped(Element::Str(entry.key()));
                 }
@@ -163,19 +163,19 @@ fn move_to_new_set<R: Rng>(
     table: &mut SetTable,
     count: usize,
     rng: &mut R,
-    tools: Tools<'_>,
+    context: EditContext<'_>,
 ) -> Set {
     let mut kept: Option<Set> = None;
     for entry in (0..count).map_while(|_| table.take_random(rng)) {
         let member = Element::Str(entry.key());
         let form = || {
-            if tools.options.encodings_of_7_0 {
-                Set::for_members(member, 1, tools.options)
+            if context.options.encodings_of_7_0 {
+                Set::for_members(member, 1, context.options)
             } else {
                 Set::Pack(Pack::default())
             }
         };
-        kept.get_or_insert_with(form).add(member, tools);
+        kept.get_or_insert_with(form).add(member, context);
     }
     kept.unwrap_or_default()
 }

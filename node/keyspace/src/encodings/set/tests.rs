@@ -7,7 +7,7 @@ use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 
 use super::*;
-use crate::encodings::tools::BEFORE_ANY_EXPIRY;
+use crate::encodings::context::BEFORE_ANY_EXPIRY;
 
 /// Returns limits that are low enough for the tests to exceed.
 fn options(encodings_of_7_0: bool) -> Options {
@@ -50,12 +50,12 @@ proptest! {
         steps in proptest::collection::vec((0..3_u8, member()), 0..40),
     ) {
         let (hasher, options) = (KeyHasher::new(1), options(of_7_0));
-        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
+        let context = EditContext { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let (mut set, mut model) = (Set::default(), BTreeSet::new());
         for (op, member) in steps {
             let element = Element::Str(&member);
             if op > 0 {
-                prop_assert_eq!(set.add(element, tools), model.insert(member.clone()));
+                prop_assert_eq!(set.add(element, context), model.insert(member.clone()));
             } else {
                 prop_assert_eq!(set.remove(element, &hasher), model.remove(&member));
             }
@@ -69,14 +69,14 @@ proptest! {
     fn pop_removes_exactly_the_returned_members(seed in any::<u64>(), of_7_0 in any::<bool>(),
         all in proptest::collection::btree_set(member(), 1..60), share in 0..100_usize) {
         let (hasher, options) = (KeyHasher::new(1), options(of_7_0));
-        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
+        let context = EditContext { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let mut set = Set::default();
         for member in &all {
-            set.add(Element::Str(member), tools);
+            set.add(Element::Str(member), context);
         }
         let count = all.len() * share / 100;
         let (mut rng, mut popped) = (Pcg64Mcg::seed_from_u64(seed), BTreeSet::new());
-        set.pop_some(count, &mut rng, tools, |member| {
+        set.pop_some(count, &mut rng, context, |member| {
             assert!(popped.insert(member.to_vec()));
         });
         prop_assert_eq!(popped.len(), count);
@@ -92,21 +92,21 @@ proptest! {
         sets in proptest::collection::vec(proptest::collection::btree_set(member(), 0..14), 1..5),
     ) {
         let (hasher, options) = (KeyHasher::new(1), options(false));
-        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
+        let context = EditContext { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let made: Vec<Set> = sets.iter().map(|members| {
             let mut set = Set::default();
             for member in members {
-                set.add(Element::Str(member), tools);
+                set.add(Element::Str(member), context);
             }
             set
         }).collect();
         let views: Vec<_> = made.iter().map(|set| Some(set.as_ref()).filter(|_| set.len() > 0)).collect();
         let all = sets.iter().skip(1);
         let rest = all.clone().fold(BTreeSet::new(), |sum, set| &sum | set);
-        prop_assert_eq!(members(&union(&views, tools)), &rest | &sets[0]);
-        prop_assert_eq!(members(&difference(&views, tools)), &sets[0] - &rest);
+        prop_assert_eq!(members(&union(&views, context)), &rest | &sets[0]);
+        prop_assert_eq!(members(&difference(&views, context)), &sets[0] - &rest);
         let common = all.fold(sets[0].clone(), |common, set| &common & set);
-        let found = smallest_first(views.into_iter()).map_or_else(Set::default, |sets| intersection(&sets, tools));
+        let found = smallest_first(views.into_iter()).map_or_else(Set::default, |sets| intersection(&sets, context));
         prop_assert_eq!(members(&found), common);
     }
 }
@@ -114,15 +114,15 @@ proptest! {
 /// Builds a set as if by one `SADD` per member.
 fn built(texts: &[&str], options: &Options) -> Set {
     let hasher = KeyHasher::new(1);
-    let tools = Tools {
+    let context = EditContext {
         hasher: &hasher,
         options,
         now: BEFORE_ANY_EXPIRY,
     };
     let mut set = Set::for_members(Element::Str(texts[0].as_bytes()), 1, options);
     for text in texts {
-        set.expect(1, tools);
-        set.add(Element::Str(text.as_bytes()), tools);
+        set.prepare_for_insert(1, context);
+        set.add(Element::Str(text.as_bytes()), context);
     }
     set
 }
@@ -157,7 +157,7 @@ fn set_changes_encoding_at_same_thresholds_as_redis() {
 #[test]
 fn adding_many_members_at_once_selects_encoding_by_argument_count() {
     let (hasher, options) = (KeyHasher::new(1), options(false));
-    let tools = Tools {
+    let context = EditContext {
         hasher: &hasher,
         options: &options,
         now: BEFORE_ANY_EXPIRY,
@@ -181,7 +181,7 @@ fn adding_many_members_at_once_selects_encoding_by_argument_count() {
         (["a"], 9, "table"),
     ] {
         let mut set = built(&texts, &options);
-        set.expect(count, tools);
+        set.prepare_for_insert(count, context);
         assert_eq!(encoding(&set), after, "{texts:?} {count}");
     }
 }
@@ -190,7 +190,7 @@ fn adding_many_members_at_once_selects_encoding_by_argument_count() {
 fn set_difference_is_intset_when_built_by_lookup_but_listpack_when_built_by_removal() {
     let options = options(false);
     let hasher = KeyHasher::new(1);
-    let tools = Tools {
+    let context = EditContext {
         hasher: &hasher,
         options: &options,
         now: BEFORE_ANY_EXPIRY,
@@ -204,7 +204,7 @@ fn set_difference_is_intset_when_built_by_lookup_but_listpack_when_built_by_remo
     // With one set to subtract, the difference looks up each member and adds only those that
     // remain. The string "x" is never added, so the result is an intset.
     assert_eq!(
-        encoding(&difference(&[view(first), view(x)], tools)),
+        encoding(&difference(&[view(first), view(x)], context)),
         "ints"
     );
     // With many small sets to subtract, the difference copies the first set and removes members.
@@ -213,14 +213,14 @@ fn set_difference_is_intset_when_built_by_lookup_but_listpack_when_built_by_remo
         .into_iter()
         .chain((0..9).map(|_| view(x)))
         .collect();
-    assert_eq!(encoding(&difference(&many, tools)), "pack");
+    assert_eq!(encoding(&difference(&many, context)), "pack");
 }
 
 #[test]
 fn intersection_with_only_integer_members_is_encoded_as_intset() {
     let options = options(false);
     let hasher = KeyHasher::new(1);
-    let tools = Tools {
+    let context = EditContext {
         hasher: &hasher,
         options: &options,
         now: BEFORE_ANY_EXPIRY,
@@ -229,6 +229,6 @@ fn intersection_with_only_integer_members_is_encoded_as_intset() {
         built(&["1", "2", "x"], &options),
         built(&["2", "1", "y"], &options),
     );
-    let set = intersection(&[a.as_ref(), b.as_ref()], tools);
+    let set = intersection(&[a.as_ref(), b.as_ref()], context);
     assert_eq!((encoding(&set), members(&set).len()), ("ints", 2));
 }

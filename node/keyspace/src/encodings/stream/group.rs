@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::id::StreamId;
-use super::metadata::Numbers;
+use super::metadata::Metadata;
 
 /// The index of a consumer in its group. Indexes of deleted consumers are reused.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -122,10 +122,10 @@ impl Group {
     }
 
     /// Advances the last delivered ID to `id`. Returns `false` if it is already at or beyond `id`.
-    pub(crate) fn advance(&mut self, id: StreamId, numbers: &Numbers) -> bool {
+    pub(crate) fn advance(&mut self, id: StreamId, metadata: &Metadata) -> bool {
         let further = id > self.last_id;
         if further {
-            self.entries_read = numbers.count_read(self, id);
+            self.entries_read = metadata.count_read(self, id);
             self.last_id = id;
         }
         further

@@ -11,7 +11,7 @@ use super::id::{self, StreamId};
 
 /// The metadata of a stream.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub(crate) struct Numbers {
+pub(crate) struct Metadata {
     /// Number of entries.
     pub(crate) length: u64,
     /// The ID of the first entry, or 0-0 if the stream is empty.
@@ -24,7 +24,7 @@ pub(crate) struct Numbers {
     pub(crate) entries_added: u64,
 }
 
-impl Numbers {
+impl Metadata {
     /// Returns the number of entries that a group has yet to read, if it is known.
     pub(crate) fn lag(&self, group: &Group) -> Option<i64> {
         if self.entries_added == 0 || self.length == 0 {

@@ -26,7 +26,7 @@ use shoal_rdb::listpack::ListpackFull;
 pub(crate) use entry::Entry;
 pub(crate) use group::{Consumer, ConsumerKey, Group, Pending};
 pub(crate) use id::StreamId;
-pub(crate) use metadata::Numbers;
+pub(crate) use metadata::Metadata;
 pub(crate) use nodes::NodeLimits;
 pub(crate) use range::Entries;
 pub(crate) use trim::{Keep, Trim};
@@ -43,7 +43,7 @@ const TEXT_MAX: usize = 1 << 30;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stream {
     nodes: Nodes,
-    numbers: Numbers,
+    metadata: Metadata,
     groups: BTreeMap<Arc<[u8]>, Group>,
     /// Memory usage of all groups, in bytes.
     group_bytes: usize,
@@ -51,8 +51,8 @@ pub(crate) struct Stream {
 
 impl Stream {
     /// Returns the stream's metadata, such as its length and its first and last IDs.
-    pub(crate) const fn numbers(&self) -> &Numbers {
-        &self.numbers
+    pub(crate) const fn metadata(&self) -> &Metadata {
+        &self.metadata
     }
 
     pub(crate) fn node_count(&self) -> usize {
@@ -80,7 +80,7 @@ impl Stream {
 
     /// Returns `true` if the stream contains an entry with an ID greater than `id`.
     pub(crate) fn has_entries_after(&self, id: StreamId) -> bool {
-        id < self.numbers.last_id && self.top_id().is_some_and(|top| top > id)
+        id < self.metadata.last_id && self.top_id().is_some_and(|top| top > id)
     }
 
     /// Returns the ID of the last entry that is not deleted.
@@ -105,7 +105,7 @@ impl Stream {
         fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone,
         limits: NodeLimits,
     ) -> Result<(), ListpackFull> {
-        debug_assert!(id > self.numbers.last_id);
+        debug_assert!(id > self.metadata.last_id);
         let text_len = fields.clone().fold(0_usize, |sum, (field, value)| {
             sum.saturating_add(field.len() + value.len())
         });
@@ -113,12 +113,12 @@ impl Stream {
             return Err(ListpackFull);
         }
         self.nodes.append(id, fields, text_len, limits)?;
-        let numbers = &mut self.numbers;
-        numbers.length += 1;
-        numbers.entries_added = numbers.entries_added.wrapping_add(1);
-        numbers.last_id = id;
-        if numbers.length == 1 {
-            numbers.first_id = id;
+        let metadata = &mut self.metadata;
+        metadata.length += 1;
+        metadata.entries_added = metadata.entries_added.wrapping_add(1);
+        metadata.last_id = id;
+        if metadata.length == 1 {
+            metadata.first_id = id;
         }
         Ok(())
     }
@@ -138,12 +138,12 @@ impl Stream {
         let marked = [(entry.flags, entry.flags_at)];
         if node.live() == 1 {
             self.nodes.remove(from);
-            self.numbers.length = self.numbers.length.saturating_sub(1);
+            self.metadata.length = self.metadata.length.saturating_sub(1);
         } else {
             self.mark_deleted(from, &marked);
         }
-        self.numbers.max_deleted_id = self.numbers.max_deleted_id.max(id);
-        if self.numbers.length == 0 || id == self.numbers.first_id {
+        self.metadata.max_deleted_id = self.metadata.max_deleted_id.max(id);
+        if self.metadata.length == 0 || id == self.metadata.first_id {
             self.find_first_id();
         }
         true
@@ -152,12 +152,12 @@ impl Stream {
     /// Recomputes the first ID after a deletion.
     fn find_first_id(&mut self) {
         let first = self.entries().range(id::MIN, id::MAX).next();
-        self.numbers.first_id = first.map_or(id::MIN, |entry| entry.id);
+        self.metadata.first_id = first.map_or(id::MIN, |entry| entry.id);
     }
 
     /// Sets the metadata, for `XSETID` and loading. The last ID must not be below any entry's ID.
-    pub(crate) const fn set_numbers(&mut self, numbers: Numbers) {
-        self.numbers = numbers;
+    pub(crate) const fn set_metadata(&mut self, metadata: Metadata) {
+        self.metadata = metadata;
     }
 
     /// Returns the consumer groups, sorted by name.
@@ -188,11 +188,11 @@ impl Stream {
     pub(crate) fn edit_group<R>(
         &mut self,
         name: &[u8],
-        change: impl FnOnce(&mut Group, Entries<'_>, &Numbers) -> R,
+        change: impl FnOnce(&mut Group, Entries<'_>, &Metadata) -> R,
     ) -> Option<R> {
         let group = self.groups.get_mut(name)?;
         let before = group.heap_bytes();
-        let result = change(group, Entries::new(&self.nodes), &self.numbers);
+        let result = change(group, Entries::new(&self.nodes), &self.metadata);
         self.group_bytes = (self.group_bytes + group.heap_bytes()).saturating_sub(before);
         Some(result)
     }

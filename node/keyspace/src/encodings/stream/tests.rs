@@ -115,14 +115,14 @@ impl Model {
         let first = self.entries.first_key_value().map(|(id, _)| *id);
         let last = self.entries.last_key_value().map(|(id, _)| *id);
         assert_eq!(stream.top_id(), last);
-        let numbers = Numbers {
+        let metadata = Metadata {
             length: expected.len() as u64,
             first_id: first.unwrap_or(id::MIN),
             last_id: self.last_id,
             max_deleted_id: self.max_deleted_id,
             entries_added: self.added,
         };
-        assert_eq!(*stream.numbers(), numbers);
+        assert_eq!(*stream.metadata(), metadata);
     }
 }
 
@@ -130,7 +130,7 @@ impl Model {
 /// length and memory usage agree with its nodes.
 fn check(stream: &Stream) {
     let mut again = Stream::default();
-    again.set_numbers(*stream.numbers());
+    again.set_metadata(*stream.metadata());
     for (id, bytes) in stream.nodes_from(id::MIN) {
         again.push_node(id, bytes.to_vec()).unwrap();
     }
@@ -147,7 +147,7 @@ fn check(stream: &Stream) {
         .forward(id::MIN)
         .map(|(_, node)| node.live())
         .sum();
-    assert_eq!(live, stream.numbers().length);
+    assert_eq!(live, stream.metadata().length);
     let mut emptied = stream.clone();
     while emptied.nodes.pop_first().is_some() {}
     assert_eq!(emptied.nodes.heap_bytes(), 0);
@@ -330,7 +330,7 @@ fn node_is_removed_when_all_entries_are_deleted() {
     for ms in 15..=21 {
         assert!(stream.delete(StreamId { ms, seq: 0 }));
     }
-    assert_eq!((stream.node_count(), stream.numbers().length), (2, 14));
+    assert_eq!((stream.node_count(), stream.metadata().length), (2, 14));
     // With the third node removed, the second node is the last one. It is already full, so the next
     // append must create a new node.
     let fields = vec![(b"f".to_vec(), b"v".to_vec())];

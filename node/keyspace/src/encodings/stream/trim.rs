@@ -25,16 +25,16 @@ pub(crate) struct Trim {
 impl Stream {
     /// Deletes the oldest entries and returns their number.
     pub(crate) fn trim(&mut self, trim: Trim) -> u64 {
-        let before = self.numbers.length;
+        let before = self.metadata.length;
         while let Some((from, node)) = self.nodes.first() {
-            let (live, deleted) = (node.live(), before - self.numbers.length);
-            let done = matches!(trim.keep, Keep::Length(max) if self.numbers.length <= max);
+            let (live, deleted) = (node.live(), before - self.metadata.length);
+            let done = matches!(trim.keep, Keep::Length(max) if self.metadata.length <= max);
             if done || (trim.limit > 0 && deleted.saturating_add(live) > trim.limit) {
                 break;
             }
             if self.trims_whole_node(trim.keep, from, node) {
                 self.nodes.pop_first();
-                self.numbers.length = self.numbers.length.saturating_sub(live);
+                self.metadata.length = self.metadata.length.saturating_sub(live);
                 continue;
             }
             if !trim.approximate {
@@ -42,7 +42,7 @@ impl Stream {
             }
             break;
         }
-        let deleted = before - self.numbers.length;
+        let deleted = before - self.metadata.length;
         if deleted > 0 {
             self.find_first_id();
         }
@@ -52,7 +52,7 @@ impl Stream {
     /// Returns `true` if all entries of the first node are to be trimmed.
     fn trims_whole_node(&self, keep: Keep, from: StreamId, node: &Node) -> bool {
         match keep {
-            Keep::Length(max) => self.numbers.length.saturating_sub(node.live()) >= max,
+            Keep::Length(max) => self.metadata.length.saturating_sub(node.live()) >= max,
             Keep::From(first) => {
                 let last = node.entries_back(from).next();
                 last.map_or(id::MIN, |last| last.id) < first
@@ -66,7 +66,7 @@ impl Stream {
         let old = self.nodes.node_of(from).map(|(_, node)| {
             let live = node.entries(from).filter(|entry| !entry.is_deleted());
             let old = live.enumerate().take_while(|(index, entry)| match keep {
-                Keep::Length(max) => self.numbers.length.saturating_sub(*index as u64) > max,
+                Keep::Length(max) => self.metadata.length.saturating_sub(*index as u64) > max,
                 Keep::From(first) => entry.id < first,
             });
             old.map(|(_, entry)| (entry.flags, entry.flags_at))
@@ -81,6 +81,6 @@ impl Stream {
         // Marking entries fails only if the listpack is full. That cannot happen, because a node
         // always has room for the few bytes by which its header counters can grow.
         debug_assert!(matches!(marked, None | Some(Ok(()))));
-        self.numbers.length = self.numbers.length.saturating_sub(entries.len() as u64);
+        self.metadata.length = self.metadata.length.saturating_sub(entries.len() as u64);
     }
 }

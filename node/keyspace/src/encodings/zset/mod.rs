@@ -14,8 +14,8 @@ pub(crate) use tree::{END, Full, ZsetTree};
 pub(crate) use view::{ZsetRef, ZsetWalk};
 
 use super::collection::Collection;
+use super::context::EditContext;
 use super::pack::{Pack, PackRef};
-use super::tools::Tools;
 use crate::entry::{Entry, PackKind, View};
 use crate::hashing::KeyHasher;
 use crate::value::Value;
@@ -89,8 +89,13 @@ impl Zset {
     /// Prepares for a command that adds `count` members, counting duplicates: converts the sorted
     /// set to a tree up front whenever Redis would convert it to a skiplist. `first_len` is the
     /// length of the first member in bytes, which matters only if the set is empty.
-    pub(crate) fn expect(&mut self, count: usize, first_len: usize, tools: Tools<'_>) {
-        let options = tools.options;
+    pub(crate) fn prepare_for_insert(
+        &mut self,
+        count: usize,
+        first_len: usize,
+        context: EditContext<'_>,
+    ) {
+        let options = context.options;
         let most = options.zset_max_listpack_entries;
         let too_many = if options.encodings_of_7_0 {
             most == 0
@@ -99,13 +104,13 @@ impl Zset {
         };
         let too_long = self.is_empty() && first_len > options.zset_max_listpack_value;
         if too_many || too_long {
-            self.convert_to_tree(tools.hasher);
+            self.convert_to_tree(context.hasher);
         }
     }
 
     /// Creates an empty sorted set in the encoding that Redis uses for `count` expected members.
-    pub(crate) fn for_members(count: usize, tools: Tools<'_>) -> Self {
-        if count > tools.options.zset_max_listpack_entries {
+    pub(crate) fn for_members(count: usize, context: EditContext<'_>) -> Self {
+        if count > context.options.zset_max_listpack_entries {
             Self::Tree(Box::default())
         } else {
             Self::default()
@@ -114,8 +119,8 @@ impl Zset {
 
     /// Creates a sorted set from a fully built tree. Converts it to the listpack encoding if it is
     /// within the `zset-max-listpack-*` limits.
-    pub(crate) fn from_tree(tree: ZsetTree, tools: Tools<'_>) -> Self {
-        let options = tools.options;
+    pub(crate) fn from_tree(tree: ZsetTree, context: EditContext<'_>) -> Self {
+        let options = context.options;
         let fits = |(member, _): (&[u8], f64)| member.len() <= options.zset_max_listpack_value;
         if tree.len() > options.zset_max_listpack_entries || !tree.walk(0, false).all(fits) {
             return Self::Tree(Box::new(tree));
@@ -132,17 +137,17 @@ impl Zset {
         &mut self,
         member: &[u8],
         score: f64,
-        tools: Tools<'_>,
+        context: EditContext<'_>,
     ) -> Result<Option<f64>, Full> {
         if let Self::Pack(pack) = self {
             if let Some(old) = small::find(pack.as_ref(), member) {
                 if old.score != score {
                     pack.remove(old.at, 2);
-                    small::insert(pack, member, score, tools.options);
+                    small::insert(pack, member, score, context.options);
                 }
                 return Ok(Some(old.score));
             }
-            let options = tools.options;
+            let options = context.options;
             if pack.len() / 2 < options.zset_max_listpack_entries
                 && member.len() <= options.zset_max_listpack_value
                 && pack.has_room_for(member.len())
@@ -151,9 +156,9 @@ impl Zset {
                 return Ok(None);
             }
         }
-        self.convert_to_tree(tools.hasher);
+        self.convert_to_tree(context.hasher);
         match self {
-            Self::Tree(tree) => tree.set(member, score, tools.hasher),
+            Self::Tree(tree) => tree.set(member, score, context.hasher),
             Self::Pack(_) => Err(Full),
         }
     }
@@ -205,17 +210,17 @@ impl Zset {
 
     /// Creates a sorted set from the listpack elements loaded from RDB, sorting the members if
     /// necessary. Returns `None` if a score is invalid or a member is duplicated.
-    pub(crate) fn from_pack(pack: Pack, tools: Tools<'_>) -> Option<Self> {
+    pub(crate) fn from_pack(pack: Pack, context: EditContext<'_>) -> Option<Self> {
         let pairs = small::checked_pairs(pack.as_ref())?;
-        let most = tools.options.zset_max_listpack_entries;
+        let most = context.options.zset_max_listpack_entries;
         if pairs.len() <= most && small::is_sorted(&pairs) && !small::has_duplicates(&pairs) {
             return Some(Self::Pack(pack));
         }
         let mut zset = Self::default();
-        zset.expect(pairs.len(), 0, tools);
+        zset.prepare_for_insert(pairs.len(), 0, context);
         let mut digits = itoa::Buffer::new();
         for (member, score) in pairs {
-            if zset.set(member.text(&mut digits), score, tools) != Ok(None) {
+            if zset.set(member.text(&mut digits), score, context) != Ok(None) {
                 return None;
             }
         }

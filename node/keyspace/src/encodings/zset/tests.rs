@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use shoal_rdb::listpack::Element;
 
 use super::*;
-use crate::encodings::tools::BEFORE_ANY_EXPIRY;
+use crate::encodings::context::BEFORE_ANY_EXPIRY;
 use crate::options::Options;
 
 fn sorted(model: &BTreeMap<Vec<u8>, f64>) -> Vec<(Vec<u8>, f64)> {
@@ -36,12 +36,12 @@ proptest! {
     ) {
         let options = Options { zset_max_listpack_entries: limit, ..Options::default() };
         let hasher = KeyHasher::new(3);
-        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
+        let context = EditContext { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let (mut zset, mut model) = (Zset::default(), BTreeMap::new());
         for (kind, member, score) in steps {
             let (member, score) = (member.to_string().into_bytes(), f64::from(score) + 0.5);
             if kind < 4 {
-                prop_assert_eq!(zset.set(&member, score, tools), Ok(model.get(&member).copied()));
+                prop_assert_eq!(zset.set(&member, score, context), Ok(model.get(&member).copied()));
                 model.insert(member, score);
             } else {
                 prop_assert_eq!(zset.remove(&member, &hasher), model.remove(&member));
@@ -78,7 +78,7 @@ proptest! {
         let hasher = KeyHasher::new(3);
         let mut zset = Zset::default();
         for text in &texts {
-            zset.set(text.as_bytes(), 0.0, Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY }).unwrap();
+            zset.set(text.as_bytes(), 0.0, EditContext { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY }).unwrap();
         }
         let range = LexRange::parse(min.as_bytes(), max.as_bytes()).unwrap();
         let inside = |text: &&String| !range.is_below(text.as_bytes()) && range.is_not_above(text.as_bytes());
@@ -92,7 +92,7 @@ proptest! {
 #[test]
 fn loading_listpack_sorts_members_and_rejects_duplicates_and_invalid_scores() {
     let (hasher, options) = (KeyHasher::new(1), Options::default());
-    let tools = Tools {
+    let context = EditContext {
         hasher: &hasher,
         options: &options,
         now: BEFORE_ANY_EXPIRY,
@@ -100,7 +100,7 @@ fn loading_listpack_sorts_members_and_rejects_duplicates_and_invalid_scores() {
     let load = |texts: &[&str]| {
         let mut pack = Pack::default();
         texts.iter().for_each(|text| pack.push(text.as_bytes()));
-        Zset::from_pack(pack, tools).map(|zset| listed(zset.as_ref().iter()))
+        Zset::from_pack(pack, context).map(|zset| listed(zset.as_ref().iter()))
     };
     let expected = Some(vec![(b"a".to_vec(), 1.0), (b"b".to_vec(), 2.5)]);
     assert_eq!(load(&["a", "1", "b", "2.5"]), expected);
@@ -124,15 +124,15 @@ fn loading_listpack_sorts_members_and_rejects_duplicates_and_invalid_scores() {
 fn sorted_set_leaves_listpack_encoding_when_entry_or_value_limit_is_exceeded() {
     let hasher = KeyHasher::new(1);
     let is_tree = |options: &Options, texts: &[&[u8]]| {
-        let tools = Tools {
+        let context = EditContext {
             hasher: &hasher,
             options,
             now: BEFORE_ANY_EXPIRY,
         };
         let mut zset = Zset::default();
-        zset.expect(texts.len(), texts[0].len(), tools);
+        zset.prepare_for_insert(texts.len(), texts[0].len(), context);
         for text in texts {
-            zset.set(text, 0.0, tools).unwrap();
+            zset.set(text, 0.0, context).unwrap();
         }
         matches!(zset, Zset::Tree(_))
     };

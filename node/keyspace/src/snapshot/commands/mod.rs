@@ -126,7 +126,7 @@ impl CommandWriter {
             return;
         };
         let mut batcher = self.batcher(b"RPUSH", entry.key(), list.len(), 1);
-        list.visit_range(0, list.len(), Direction::Forward, |element| {
+        list.for_each_in_range(0, list.len(), Direction::Forward, |element| {
             batcher.element(element);
         });
     }

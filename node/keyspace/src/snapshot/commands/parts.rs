@@ -59,9 +59,14 @@ impl CommandWriter {
                 out.element(Element::Str(member));
             }
             Part::ListNode(node) => {
-                ListRef::Listpack(node).visit_range(0, node.len(), Direction::Forward, |element| {
-                    out.element(element);
-                });
+                ListRef::Listpack(node).for_each_in_range(
+                    0,
+                    node.len(),
+                    Direction::Forward,
+                    |element| {
+                        out.element(element);
+                    },
+                );
             }
             Part::StreamNode(..) => {}
         }

@@ -53,7 +53,7 @@ fn add(key: &[u8], entry: Entry<'_>, out: &mut CommandWriter) {
 }
 
 fn set_numbers(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
-    let numbers = stream.numbers();
+    let numbers = stream.metadata();
     let added = numbers.entries_added.cast_signed();
     out.command(&[
         b"XSETID",

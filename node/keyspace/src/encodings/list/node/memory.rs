@@ -9,9 +9,9 @@ const MIN_CAPACITY: usize = 64;
 impl Node {
     /// Releases the buffer's spare capacity if it exceeds 1/8 of the used size.
     pub(in crate::encodings::list) fn fit(&mut self) {
-        let len = self.row().len();
+        let len = self.as_bytes().len();
         if self.memory.len() - len > len / 8 {
-            *self = Self::from_buffer(self.row().into(), self.count, self.plain);
+            *self = Self::from_buffer(self.as_bytes().into(), self.count, self.plain);
         }
     }
 
@@ -97,7 +97,7 @@ impl Node {
         let len = self.end - self.start;
         let mut memory = vec![0; capacity].into_boxed_slice();
         if let Some(target) = memory.get_mut(in_front..in_front + len) {
-            target.copy_from_slice(self.row());
+            target.copy_from_slice(self.as_bytes());
         }
         self.memory = memory;
         self.start = in_front;

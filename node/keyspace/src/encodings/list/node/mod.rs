@@ -67,14 +67,14 @@ impl Node {
     }
 
     pub(in crate::encodings::list) fn to_pack(&self) -> Pack {
-        let mut encoded = Vec::with_capacity(self.row().len());
+        let mut encoded = Vec::with_capacity(self.as_bytes().len());
         self.for_each(|element| bare::encode_element(element, &mut encoded));
         Pack::from_bytes(encoded)
     }
 
     /// Returns the listpack-encoded elements, or the unencoded element of a plain node.
     #[inline]
-    pub(crate) fn row(&self) -> &[u8] {
+    pub(crate) fn as_bytes(&self) -> &[u8] {
         self.memory.get(self.start..self.end).unwrap_or_default()
     }
 
@@ -105,26 +105,26 @@ impl Node {
     #[inline]
     pub(in crate::encodings::list) fn peek(&self, end: End) -> Option<Element<'_>> {
         if self.plain {
-            return Some(Element::Str(self.row()));
+            return Some(Element::Str(self.as_bytes()));
         }
         let found = match end {
-            End::Left => first_element(self.row()),
-            End::Right => last_element(self.row()),
+            End::Left => first_element(self.as_bytes()),
+            End::Right => last_element(self.as_bytes()),
         };
         found.map(|(element, _)| element)
     }
 
     pub(in crate::encodings::list) fn get(&self, index: usize) -> Option<Element<'_>> {
         if self.plain {
-            return (index == 0).then(|| Element::Str(self.row()));
+            return (index == 0).then(|| Element::Str(self.as_bytes()));
         }
-        let after = self.row().get(self.offset_of(index)..)?;
+        let after = self.as_bytes().get(self.offset_of(index)..)?;
         first_element(after).map(|(element, _)| element)
     }
 
     /// Returns the byte offset of the element at `index`, or the end offset if there is none.
     pub(in crate::encodings::list) fn offset_of(&self, index: usize) -> usize {
-        let (encoded, len) = (self.row(), self.len());
+        let (encoded, len) = (self.as_bytes(), self.len());
         if index <= len / 2 {
             let mut offset = 0;
             for _ in 0..index {
@@ -152,12 +152,12 @@ impl Node {
         each: &mut impl FnMut(Element<'n>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         if self.plain {
-            return each(Element::Str(self.row()));
+            return each(Element::Str(self.as_bytes()));
         }
         match direction {
             Direction::Forward => {
                 let offset = if from == 0 { 0 } else { self.offset_of(from) };
-                let mut rest = self.row().get(offset..).unwrap_or_default();
+                let mut rest = self.as_bytes().get(offset..).unwrap_or_default();
                 while let Some((element, size)) = first_element(rest) {
                     each(element)?;
                     rest = rest.get(size..).unwrap_or_default();
@@ -165,7 +165,7 @@ impl Node {
             }
             Direction::Backward => {
                 let offset = self.offset_of(from.saturating_add(1).min(self.len()));
-                let mut rest = self.row().get(..offset).unwrap_or_default();
+                let mut rest = self.as_bytes().get(..offset).unwrap_or_default();
                 while let Some((element, start)) = last_element(rest) {
                     each(element)?;
                     rest = rest.get(..start).unwrap_or_default();
@@ -193,7 +193,7 @@ impl Node {
 
     #[inline]
     pub(in crate::encodings::list) fn remove_end(&mut self, end: End) {
-        let (encoded, plain) = (self.row(), self.plain);
+        let (encoded, plain) = (self.as_bytes(), self.plain);
         match end {
             End::Left if !plain => self.start += first_element(encoded).map_or(encoded.len(), size),
             End::Right if !plain => self.end = self.start + last_element(encoded).map_or(0, size),
@@ -213,7 +213,11 @@ impl Node {
 
     /// Replaces the element at byte offset `at`.
     pub(in crate::encodings::list) fn replace(&mut self, at: usize, text: &[u8]) {
-        let old = self.row().get(at..).and_then(first_element).map_or(0, size);
+        let old = self
+            .as_bytes()
+            .get(at..)
+            .and_then(first_element)
+            .map_or(0, size);
         let element = EncodedElement::new(text);
         element.write_to(self.reshape(at, old, element.len()));
     }
@@ -255,7 +259,7 @@ impl Node {
 
     fn retain(&mut self, mut keep: impl FnMut(Element<'_>) -> bool) {
         if self.plain {
-            if !keep(Element::Str(self.row())) {
+            if !keep(Element::Str(self.as_bytes())) {
                 self.remove_end(End::Left);
             }
             return;
@@ -278,7 +282,7 @@ impl Node {
     /// Splits the node, and returns the elements from `index` on as a new node.
     pub(in crate::encodings::list) fn split_off(&mut self, index: usize) -> Self {
         let (at, after) = (self.offset_of(index), self.len().saturating_sub(index));
-        let other = Self::from_encoded(self.row().get(at..).unwrap_or_default(), after as u32);
+        let other = Self::from_encoded(self.as_bytes().get(at..).unwrap_or_default(), after as u32);
         self.end = self.start + at;
         self.count -= other.count;
         self.shrink_if_sparse();
@@ -287,8 +291,8 @@ impl Node {
 
     pub(in crate::encodings::list) fn append(&mut self, other: &Self) {
         let at = self.end - self.start;
-        self.reshape(at, 0, other.row().len())
-            .copy_from_slice(other.row());
+        self.reshape(at, 0, other.as_bytes().len())
+            .copy_from_slice(other.as_bytes());
         self.count += other.count;
     }
 }

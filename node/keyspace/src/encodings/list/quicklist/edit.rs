@@ -229,6 +229,6 @@ impl Quicklist {
 /// Returns `true` if two nodes can be merged: both must be listpack-encoded rather than plain, and
 /// `allowed` must accept their combined size in bytes and element count.
 fn can_merge(a: &Node, b: &Node, allowed: impl Fn(usize, usize) -> bool) -> bool {
-    let bytes = a.listpack_bytes() + b.row().len();
+    let bytes = a.listpack_bytes() + b.as_bytes().len();
     !a.is_plain() && !b.is_plain() && allowed(bytes, a.len() + b.len())
 }

@@ -9,7 +9,7 @@ use crate::options::Options;
 /// The context that is needed to modify a collection: the hasher, the encoding limits and the
 /// current time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Tools<'a> {
+pub(crate) struct EditContext<'a> {
     pub(crate) hasher: &'a KeyHasher,
     pub(crate) options: &'a Options,
     /// Hash fields that expired before this time are treated as missing.
@@ -34,8 +34,8 @@ impl Access {
 
 impl Keyspace {
     /// Returns the context for building a collection that is not yet stored under a key.
-    pub(crate) const fn tools(&self) -> Tools<'_> {
-        Tools {
+    pub(crate) const fn edit_context(&self) -> EditContext<'_> {
+        EditContext {
             hasher: &self.hasher,
             options: &self.options,
             now: BEFORE_ANY_EXPIRY,
