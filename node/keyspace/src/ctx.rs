@@ -9,11 +9,11 @@ use crate::blocking::{BlockOn, Blocking, NullReply};
 use crate::commands::{Outcome, int_of};
 use crate::effects::Effects;
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::extended::Extended;
 use crate::keyspace::{Access, Keyspace, Location};
+use crate::long_double::Extended;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Maximum string length in a command from the primary, which has already applied its own limit.
 const LEN_MAX_FROM_PRIMARY: usize = 4 << 30;

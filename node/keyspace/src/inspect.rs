@@ -83,7 +83,7 @@ impl Keyspace {
         Some(KeyFacts {
             address: core::ptr::from_ref(entry) as usize,
             encoding: entry.encoding(&self.options),
-            serialized_len: crate::stored::dump(entry, version, self.options.family)
+            serialized_len: crate::rdb::dump(entry, version, self.options.family)
                 .len()
                 .saturating_sub(DUMP_FRAME),
             clock: entry.clock(),

@@ -13,8 +13,8 @@ use crate::events::EventClass;
 use crate::hashing::KeyHasher;
 use crate::lazy_free::Graveyard;
 use crate::options::Options;
+use crate::rdb::{Packing, Unpacking};
 use crate::signals::Signals;
-use crate::stored::{Packing, Unpacking};
 use crate::table::{END, Position, Table, mirrored};
 use crate::text::SharedInput;
 

@@ -5,8 +5,8 @@ use shoal_rdb::{Item, Limits, RdbError, Reader, VERSION_MAX, Writer, WriterConfi
 use shoal_slots::UnixMillis;
 
 use crate::keyspace::{Keyspace, KeyspaceConfig};
+use crate::rdb::Loaded;
 use crate::snapshot::{Output, SnapshotOptions, SnapshotWriter};
-use crate::stored::Loaded;
 
 /// Number of bytes that are buffered before they are passed to the reader.
 const CHUNK_SIZE: usize = 64 * 1024;

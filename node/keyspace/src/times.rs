@@ -6,8 +6,8 @@ use shoal_slots::UnixMillis;
 use crate::commands::is_word;
 use crate::commands::strings::Condition;
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// The unit and the origin of a time argument.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

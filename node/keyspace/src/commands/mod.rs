@@ -18,8 +18,8 @@ use shoal_rdb::listpack::Element;
 use shoal_resp::ReplyWriter;
 
 use crate::entry::{Entry, View};
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 use crate::value::Value;
 
 /// The result of a handler. The caller writes an `Err` as the error reply.

@@ -5,8 +5,8 @@ use shoal_resp::{Args, ReplyWriter};
 
 use super::{bulk_item, is_word};
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 use crate::table::{END, Table, mirrored};
 use crate::value::Kind;
 use shoal_commands::Glob;

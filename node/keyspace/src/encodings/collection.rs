@@ -5,9 +5,9 @@ use shoal_slots::UnixMillis;
 use super::context::{BEFORE_ANY_EXPIRY, EditContext};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::{Access, Keyspace, Location};
-use crate::refusal::Refusal;
 use crate::signals::Signals;
 use crate::value::Value;
 

@@ -10,7 +10,7 @@ use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 use crate::keyspace::is_expired;
 use crate::options::Options;
-use crate::stored::LargeValue;
+use crate::rdb::LargeValue;
 use crate::usage;
 
 /// The eviction data that is written for each key.

@@ -5,7 +5,7 @@ use shoal_rdb::{Attributes, Writer};
 use super::CommandWriter;
 use super::commands::OpenCollection;
 use crate::entry::Entry;
-use crate::stored::{self, LargeValue, PartCursor, PartWriter};
+use crate::rdb::{self, LargeValue, PartCursor, PartWriter};
 
 /// The writer of a snapshot, which determines its format.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl SnapshotWriter {
     /// Writes a key and its value. The command format omits the LRU or LFU data.
     pub(super) fn entry(&mut self, entry: &Entry, attributes: &Attributes) {
         match self {
-            Self::Rdb(writer) => stored::write_entry(entry, attributes, writer),
+            Self::Rdb(writer) => rdb::write_entry(entry, attributes, writer),
             Self::Commands(writer) => writer.entry(entry),
         }
     }

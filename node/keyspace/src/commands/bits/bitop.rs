@@ -3,8 +3,8 @@
 use crate::commands::strings::store_computed;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Operation {

@@ -6,9 +6,9 @@ use crate::commands::strings::zero_filled;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 use shoal_resp::ReplyWriter;
 
 /// One GET, SET or INCRBY subcommand of a BITFIELD command.

@@ -1,8 +1,8 @@
 //! Access to BITFIELD integers, which are stored most significant bit first.
 
 use crate::commands::is_word;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Maximum number of bytes that a field can overlap, reached by 64 bits that are not byte-aligned.
 const FIELD_BYTES_MAX: usize = 9;

@@ -16,8 +16,8 @@ pub(crate) use position::bitpos;
 pub(crate) use single::{getbit, setbit};
 
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Parses a bit offset argument. BITFIELD passes the field's `width` in bits, which also allows the
 /// form `#N` for the offset `N * width`.

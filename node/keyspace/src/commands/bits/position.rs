@@ -4,7 +4,7 @@ use super::range::{Unit, resolve};
 use super::words::find;
 use crate::commands::{Outcome, int_of, text_of};
 use crate::ctx::Ctx;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use shoal_resp::Args;
 
 /// Implements `BITPOS key bit [start [end [BYTE | BIT]]]`.

@@ -1,7 +1,7 @@
 //! Range arguments of BITCOUNT and BITPOS.
 
 use crate::commands::is_word;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Unit {

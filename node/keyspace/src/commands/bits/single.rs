@@ -4,9 +4,9 @@ use super::bit_offset;
 use crate::commands::strings::zero_filled;
 use crate::commands::{Outcome, text_of};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Implements `SETBIT key offset value`.
 pub(crate) fn setbit(ctx: &mut Ctx<'_>) {

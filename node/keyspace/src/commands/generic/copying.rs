@@ -2,9 +2,9 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Access;
-use crate::refusal::Refusal;
 
 /// Implements `RENAME key newkey`.
 pub(crate) fn rename(ctx: &mut Ctx<'_>) {

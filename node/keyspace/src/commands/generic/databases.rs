@@ -2,8 +2,8 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Implements `DBSIZE`.
 pub(crate) fn dbsize(ctx: &mut Ctx<'_>) {

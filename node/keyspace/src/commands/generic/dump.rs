@@ -6,11 +6,11 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::Hash;
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
-use crate::stored::{PORTABLE_VERSION, portable_payload};
+use crate::rdb::{PORTABLE_VERSION, portable_payload};
 use crate::times::{TimeForm, is_past};
 
 /// Implements `DUMP key`.
@@ -25,7 +25,7 @@ pub(crate) fn dump(ctx: &mut Ctx<'_>) {
         Some([head, body, footer]) => ctx.reply.bulk_of(&[&head, &body, &footer]),
         None => ctx
             .reply
-            .bulk(&crate::stored::dump(entry, PORTABLE_VERSION, family)),
+            .bulk(&crate::rdb::dump(entry, PORTABLE_VERSION, family)),
     }
 }
 

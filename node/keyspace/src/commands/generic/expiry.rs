@@ -2,8 +2,8 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 use crate::times::{TimeForm, is_past};
 
 /// Implements `EXPIRE key seconds [NX | XX | GT | LT]`.

@@ -3,7 +3,7 @@
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::entry::View;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use crate::usage;
 
 const HELP: [&str; 15] = [

@@ -4,7 +4,7 @@ use super::point_arg;
 use crate::commands::zsets::{ZaddOptions, add_pairs};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Number of arguments per member: longitude, latitude and name.
 const WIDTH: usize = 3;

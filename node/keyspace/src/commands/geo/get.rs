@@ -8,7 +8,7 @@ use crate::commands::Outcome;
 use crate::commands::zsets::{read_location, zset_at};
 use crate::ctx::Ctx;
 use crate::double;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `GEODIST key member1 member2 [unit]`.
 pub(crate) fn geodist(ctx: &mut Ctx<'_>) {

@@ -19,7 +19,7 @@ use shoal_resp::{ReplyWriter, Version};
 
 use crate::ctx::Ctx;
 use crate::double;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use geohash::Point;
 
 /// Parses the longitude at argument index `at` and the latitude that follows it.

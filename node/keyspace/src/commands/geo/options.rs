@@ -4,8 +4,8 @@ use super::distance::Shape;
 use super::geohash::Point;
 use super::reader::Reader;
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 /// The argument layout of a search command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

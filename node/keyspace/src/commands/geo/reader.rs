@@ -9,8 +9,8 @@ use crate::commands::{int_of, is_word};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::ZsetRef;
+use crate::error_reply::Refusal;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 pub(super) struct Reader<'c, 'a> {
     pub(super) ctx: &'c Ctx<'a>,

@@ -15,7 +15,7 @@ use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Range, ScoreRange, Zset, ZsetRef};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `GEORADIUS key longitude latitude radius unit [options]`.
 pub(crate) fn georadius(ctx: &mut Ctx<'_>) {

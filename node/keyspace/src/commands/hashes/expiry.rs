@@ -8,10 +8,10 @@ use crate::commands::Outcome;
 use crate::commands::generic::Conditions;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 use crate::times::{TimeForm, is_past};
 
 /// Reply code for a field that does not exist.

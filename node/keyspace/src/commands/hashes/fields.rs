@@ -3,7 +3,7 @@
 use shoal_resp::Args;
 
 use crate::commands::{int_of, is_word};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 const BAD_NUMFIELDS: Refusal =
     Refusal::Text("ERR numfields should be greater than 0 and match the provided number of fields");

@@ -5,11 +5,11 @@ use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, PreviousState, TtlUpdate};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::extended::Extended;
 use crate::keyspace::Location;
+use crate::long_double::Extended;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Implements `HINCRBY key field increment`.
 pub(crate) fn hincrby(ctx: &mut Ctx<'_>) {

@@ -24,7 +24,7 @@ pub(crate) use set::{hdel, hmset, hset, hsetnx};
 use crate::encodings::collection::Collection;
 use crate::encodings::hash::{Hash, HashRef};
 use crate::entry::Entry;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 fn hash_of(entry: &Entry) -> Result<HashRef<'_>, Refusal> {
     Hash::view(entry).ok_or(Refusal::WrongType)

@@ -8,7 +8,7 @@ use super::hash_of;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::hash::Pair;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `HRANDFIELD key [count [WITHVALUES]]`.
 pub(crate) fn hrandfield(ctx: &mut Ctx<'_>) {

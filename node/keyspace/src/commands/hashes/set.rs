@@ -4,9 +4,9 @@ use super::expiry::record_expired;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef, PreviousState, TtlUpdate};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 /// Implements `HSET key field value [field value ...]`.
 pub(crate) fn hset(ctx: &mut Ctx<'_>) {

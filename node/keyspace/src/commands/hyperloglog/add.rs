@@ -3,8 +3,8 @@
 use super::{change, hll_of};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 /// Implements `PFADD key [element ...]`.
 pub(crate) fn pfadd(ctx: &mut Ctx<'_>) {

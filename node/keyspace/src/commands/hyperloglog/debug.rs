@@ -5,9 +5,9 @@ use core::fmt::Write as _;
 use super::{change, hll_of, make_raw};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::hyperloglog::{Encoding, Registers};
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 /// Implements `PFDEBUG GETREG | DECODE | ENCODING | TODENSE key`.
 pub(crate) fn pfdebug(ctx: &mut Ctx<'_>) {

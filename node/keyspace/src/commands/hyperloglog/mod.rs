@@ -14,9 +14,9 @@ pub(crate) use selftest::pfselftest;
 
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload, View};
+use crate::error_reply::Refusal;
 use crate::hyperloglog::{Corrupt, Hll, HllMut};
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 use crate::value::Value;
 
 impl From<Corrupt> for Refusal {

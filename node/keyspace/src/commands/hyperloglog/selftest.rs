@@ -8,8 +8,8 @@ use rand_core::Rng;
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::hyperloglog::{Corrupt, Encoding, Hll, HllMut, REGISTERS, Registers};
-use crate::refusal::Refusal;
 
 const ELEMENTS: u64 = 100_000;
 /// Maximum relative error in parts per million: six times the standard error of 1.04 / sqrt(2^14).

@@ -6,7 +6,7 @@ use crate::blocking::{Awaited, BlockOn, NullReply};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, List};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `BLPOP key [key ...] timeout`.
 pub(crate) fn blpop(ctx: &mut Ctx<'_>) {

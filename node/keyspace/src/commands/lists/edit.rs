@@ -7,8 +7,8 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List, ListRef};
 use crate::encodings::pack::Needle;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 /// Implements `LSET key index element`.
 pub(crate) fn lset(ctx: &mut Ctx<'_>) {

@@ -23,8 +23,8 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection;
 use crate::encodings::list::{End, List, ListRef};
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 fn list_of(entry: &Entry) -> Result<ListRef<'_>, Refusal> {
     List::view(entry).ok_or(Refusal::WrongType)

@@ -4,9 +4,9 @@ use super::record_popped;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List};
+use crate::error_reply::Refusal;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 const COUNT_NOT_POSITIVE: Refusal = Refusal::Text("ERR count should be greater than 0");
 

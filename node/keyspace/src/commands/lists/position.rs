@@ -7,8 +7,8 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, ListRef};
 use crate::encodings::pack::Needle;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Implements `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]`.
 pub(crate) fn lpos(ctx: &mut Ctx<'_>) {

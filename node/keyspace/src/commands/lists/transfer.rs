@@ -3,9 +3,9 @@
 use super::{end_arg, record_popped};
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 /// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(ctx: &mut Ctx<'_>) {

@@ -3,7 +3,7 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `MEMORY USAGE key [SAMPLES count]`.
 pub(crate) fn memory_usage(ctx: &mut Ctx<'_>) {

@@ -4,9 +4,9 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::set::{Set, SetRef, fits_pack};
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 use shoal_rdb::listpack::Element;
 
 /// Implements `SADD key member [member ...]`.

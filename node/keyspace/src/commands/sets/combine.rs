@@ -7,9 +7,9 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::set::{Set, SetRef, difference, intersect, smallest_first, union};
+use crate::error_reply::Refusal;
 use crate::keyspace::{Keyspace, Location};
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 use crate::value::Value;
 use shoal_resp::Args;
 

@@ -4,7 +4,7 @@ use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use shoal_rdb::listpack::Element;
 
 /// Returns the set at the command's key, or `None` if the key does not exist.

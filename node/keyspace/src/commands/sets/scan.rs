@@ -5,7 +5,7 @@ use crate::commands::scanning::{Cursor, ScanOptions, Scanned, reply_page, scan_t
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use shoal_rdb::listpack::Element;
 
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.

@@ -11,7 +11,7 @@ use crate::encodings::collection::Collection;
 use crate::encodings::list::{Direction, List, ListRef};
 use crate::encodings::set::{Set, SetRef};
 use crate::encodings::zset::{Zset, ZsetRef};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// A sequence of byte strings stored in one buffer.
 #[derive(Clone, Debug, Default)]

@@ -8,7 +8,7 @@ use super::Request;
 use super::elements::{Elements, Texts};
 use crate::ctx::Ctx;
 use crate::double;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// With `BY pattern ALPHA`, a looked-up value longer than this many bytes is stored once and shared
 /// by all equal elements, instead of being copied for each.

@@ -5,8 +5,8 @@ use shoal_slots::Slot;
 use super::Pattern;
 use crate::commands::is_word;
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 #[derive(Clone, Debug)]
 pub(super) struct Request<'a> {

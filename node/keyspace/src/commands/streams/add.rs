@@ -5,9 +5,9 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed, Seq};
 use crate::encodings::stream::{NodeLimits, Stream, StreamId};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 /// Implements `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [MAXLEN | MINID [= | ~] threshold
 /// [LIMIT count]] * | id field value [field value ...]`.

@@ -2,7 +2,7 @@
 
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, StreamId, until_nul};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 pub(super) const BAD_ID: Refusal =
     Refusal::Text("ERR Invalid stream ID specified as stream command argument");

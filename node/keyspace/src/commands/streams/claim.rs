@@ -10,8 +10,8 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
 use crate::encodings::stream::{ConsumerKey, Entries, Group, Pending, Stream, StreamId};
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Implements `XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms]
 /// [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`.

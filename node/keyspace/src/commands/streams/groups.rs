@@ -6,9 +6,9 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
 use crate::encodings::stream::{Group, Stream, StreamId};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 const HELP: [&str; 14] = [
     "XGROUP <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

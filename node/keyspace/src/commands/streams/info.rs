@@ -8,7 +8,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Consumer, Entry, Group, Metadata, Stream};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 const HELP: [&str; 9] = [
     "XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",

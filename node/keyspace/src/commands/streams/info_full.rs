@@ -9,7 +9,7 @@ use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Consumer, Group, Pending, Stream};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Default limit on the length of each list of entries in the reply.
 const COUNT: usize = 10;

@@ -42,9 +42,9 @@ use crate::encodings::collection::Collection;
 use crate::encodings::stream::id::until_nul;
 use crate::encodings::stream::{ConsumerKey, Group, Stream};
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 /// Looks up a stream and checks its type. As in Redis, the lookup counts as a keyspace hit or miss
 /// even if the command goes on to modify the stream.

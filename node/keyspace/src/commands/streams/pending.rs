@@ -8,7 +8,7 @@ use super::reply::write_id;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::{Group, Pending, StreamId};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`.
 pub(crate) fn xpending(ctx: &mut Ctx<'_>) {

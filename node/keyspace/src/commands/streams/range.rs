@@ -6,7 +6,7 @@ use super::stream_location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::Stream;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `XLEN key`.
 pub(crate) fn xlen(ctx: &mut Ctx<'_>) {

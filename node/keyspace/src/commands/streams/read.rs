@@ -14,7 +14,7 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, until_nul};
 use crate::encodings::stream::{Stream, StreamId};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xread(ctx: &mut Ctx<'_>) {

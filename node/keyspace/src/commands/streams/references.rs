@@ -9,8 +9,8 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText};
 use crate::encodings::stream::{Keep, Stream, StreamId, Trim};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 /// The KEEPREF, DELREF or ACKED option, which specifies how deleting a stream entry treats consumer
 /// groups that still refer to it.

@@ -5,8 +5,8 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Metadata, Stream, StreamId};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 /// Implements `XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]`.
 pub(crate) fn xsetid(ctx: &mut Ctx<'_>) {

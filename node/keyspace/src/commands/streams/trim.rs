@@ -6,8 +6,8 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed};
 use crate::encodings::stream::{Keep, Stream, Trim};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 /// Implements `XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count]
 /// [KEEPREF | DELREF | ACKED]`.

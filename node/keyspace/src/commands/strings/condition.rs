@@ -6,9 +6,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 
 /// An IFEQ, IFNE, IFDEQ or IFDNE option with its operand.
 #[derive(Clone, Copy, Debug)]

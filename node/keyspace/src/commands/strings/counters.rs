@@ -3,10 +3,10 @@
 use crate::commands::{Outcome, text_of};
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload, View};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::extended::Extended;
+use crate::long_double::Extended;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Implements `INCR key`.
 pub(crate) fn incr(ctx: &mut Ctx<'_>) {

@@ -3,8 +3,8 @@
 use crate::commands::{Outcome, len_of};
 use crate::ctx::Ctx;
 use crate::entry::{Entry, View};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 use crate::times::{SetOptions, Target, is_past};
 use crate::value::Value;
 use shoal_resp::ReplyWriter;

@@ -5,9 +5,9 @@ use shoal_resp::{ReplyWriter, Version};
 use crate::commands::{Outcome, int_of, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::extended::Extended;
-use crate::refusal::Refusal;
+use crate::long_double::Extended;
 use crate::times::{SetOptions, Target};
 
 /// Implements `INCREX key [NX | XX] [BYINT number | BYFLOAT number] [LBOUND number] [UBOUND number]

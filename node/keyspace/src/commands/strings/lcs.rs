@@ -6,8 +6,8 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
+use crate::error_reply::Refusal;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 /// Size in bytes of one cell of the dynamic programming table in Redis. Shoal needs less memory,
 /// but uses this size to reject the same oversized inputs as Redis.

@@ -4,7 +4,7 @@ use super::get::reply_with;
 use super::store::store;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use crate::times::{SetOptions, Target};
 
 /// Implements `MGET key [key ...]`.

@@ -4,8 +4,8 @@ use super::store::{payload_of, zero_filled};
 use crate::commands::{Outcome, len_of, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 /// Implements `APPEND key value`.
 pub(crate) fn append(ctx: &mut Ctx<'_>) {

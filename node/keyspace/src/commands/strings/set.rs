@@ -4,7 +4,7 @@ use super::get::reply_value;
 use super::store::store;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use crate::times::{SetOptions, Target, TimeForm};
 
 /// Implements `SET key value [NX | XX] [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]

@@ -5,8 +5,8 @@ use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::context::EditContext;
 use crate::encodings::zset::{Full, Zset};
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
-use crate::refusal::Refusal;
 
 /// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]`.
 pub(crate) fn zadd(ctx: &mut Ctx<'_>) {

@@ -6,8 +6,8 @@ use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Zset, ZsetTree};
+use crate::error_reply::Refusal;
 use crate::keyspace::Location;
-use crate::refusal::Refusal;
 use crate::value::Value;
 
 /// Implements `ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]

@@ -4,7 +4,7 @@ use super::{lex_range, read_location, score_range, zset_at};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::zset::Range;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Implements `ZCARD key`.
 pub(crate) fn zcard(ctx: &mut Ctx<'_>) {

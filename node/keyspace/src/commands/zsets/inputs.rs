@@ -8,9 +8,9 @@ use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef};
 use crate::encodings::zset::{Zset, ZsetRef};
 use crate::entry::Entry;
+use crate::error_reply::Refusal;
 use crate::hashing::KeyHasher;
 use crate::keyspace::{Keyspace, Location};
-use crate::refusal::Refusal;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Input<'a> {

@@ -34,8 +34,8 @@ use crate::commands::bulk_item;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::zset::{Full, LexRange, ScoreRange, Zset, ZsetRef};
+use crate::error_reply::Refusal;
 use crate::keyspace::{Keyspace, Location};
-use crate::refusal::Refusal;
 
 const INVALID_SCORE_BOUND: Refusal = Refusal::Text("ERR min or max is not a float");
 /// The error for a lexicographic bound other than `-`, `+`, `[text` or `(text`.

@@ -6,10 +6,10 @@ use super::{Layout, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
+use crate::error_reply::Refusal;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum End {

@@ -6,9 +6,9 @@ use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
+use crate::error_reply::Refusal;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
-use crate::refusal::Refusal;
 use shoal_resp::Args;
 
 /// Implements `BZPOPMIN key [key ...] timeout`.

@@ -6,7 +6,7 @@ use super::{lex_range, score_range};
 use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::encodings::zset::{Range, ZsetRef, ZsetWalk};
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 
 /// Whether a range's bounds are ranks, scores (BYSCORE) or strings (BYLEX).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

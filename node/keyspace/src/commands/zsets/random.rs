@@ -7,7 +7,7 @@ use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::random::{below, distinct_below};
 use crate::encodings::zset::ZsetRef;
-use crate::refusal::Refusal;
+use crate::error_reply::Refusal;
 use shoal_resp::ReplyWriter;
 
 /// Implements `ZRANDMEMBER key [count [WITHSCORES]]`.

@@ -6,7 +6,7 @@ use super::batcher::{BatchState, Batcher};
 use super::{CommandWriter, stream};
 use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;
-use crate::stored::{LargeValue, Part};
+use crate::rdb::{LargeValue, Part};
 
 /// The state of a collection that is partly written as commands.
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,7 @@ use super::Snapshot;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::keyspace::Location;
-use crate::stored::LargeValue;
+use crate::rdb::LargeValue;
 use crate::table::Table;
 
 /// A key with a large value that is queued to be written in parts.

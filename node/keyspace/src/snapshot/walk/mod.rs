@@ -23,7 +23,7 @@ use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Location;
 use crate::lazy_free::Graveyard;
-use crate::stored::LargeValue;
+use crate::rdb::LargeValue;
 use crate::table::{self, END, Table};
 use large::QueuedValue;
 

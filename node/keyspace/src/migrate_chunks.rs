@@ -12,8 +12,8 @@ use shoal_slots::UnixMillis;
 use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, is_expired};
-use crate::parcel::Parcel;
-use crate::stored::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};
+use crate::migrate::Parcel;
+use crate::rdb::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};
 use crate::value::Kind;
 
 /// Minimum memory usage in bytes of a value that is migrated in chunks. Smaller values are sent

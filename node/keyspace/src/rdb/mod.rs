@@ -1,17 +1,17 @@
 //! Conversion between entries and RDB: loading keys, writing keys, and `DUMP` payloads.
 
 mod hash;
+mod incremental_dump;
+mod incremental_restore;
 mod list;
-mod packing;
 mod parts;
 mod set;
 mod stream;
-mod unpacking;
 mod zset;
 
-pub use packing::Packing;
+pub use incremental_dump::Packing;
+pub use incremental_restore::Unpacking;
 pub(crate) use parts::{LargeValue, Part, PartCursor, PartWriter};
-pub use unpacking::Unpacking;
 
 use shoal_rdb::{Attributes, Family, Value as Stored, ValueWriter, Writer, dump as payload};
 use shoal_slots::UnixMillis;
@@ -151,9 +151,9 @@ impl Keyspace {
     /// Creates an entry from a value, or its first part, that `shoal_rdb` has parsed and validated.
     pub(crate) fn entry_of(&self, key: &[u8], value: Stored, expiry: Option<i64>) -> Option<Entry> {
         if let Stored::String(text) = value {
-            return Some(unpacking::entry_of_text(key, &text, expiry));
+            return Some(incremental_restore::entry_of_text(key, &text, expiry));
         }
-        let value = unpacking::collection(value, self.edit_context())?;
+        let value = incremental_restore::collection(value, self.edit_context())?;
         Some(Entry::of_value(key, value, expiry))
     }
 }

@@ -5,7 +5,7 @@ use shoal_slots::UnixMillis;
 
 use crate::effects::Effects;
 use crate::keyspace::{Access, Keyspace, is_expired};
-use crate::stored::{self, PORTABLE_VERSION};
+use crate::rdb::{self, PORTABLE_VERSION};
 
 /// A serialized value and its expiry time, as arguments for `RESTORE`.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -47,7 +47,7 @@ impl Keyspace {
     ) -> Option<Parcel> {
         let entry = self.entry(self.locate(Access::plain(db, now), key))?;
         (!is_expired(entry, now)).then(|| Parcel {
-            payload: stored::dump(entry, PORTABLE_VERSION, family),
+            payload: rdb::dump(entry, PORTABLE_VERSION, family),
             expire_at: entry.expiry(),
         })
     }
