@@ -46,7 +46,7 @@ fn main() {
     let dropped = keyspace.drop_slots([slot()]);
     println!("dropping {dropped} keys: {:?}", start.elapsed());
     let start = Instant::now();
-    drop(keyspace.graveyard_mut().take());
+    drop(keyspace.lazy_free_queue_mut().take());
     println!("freeing their memory: {:?}", start.elapsed());
 }
 

@@ -9,10 +9,10 @@ use crate::blocking::{BlockOn, Blocking, NullReply};
 use crate::commands::{Outcome, int_of};
 use crate::effects::Effects;
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::{Access, Keyspace, Location};
-use crate::long_double::Extended;
+use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 
 /// Maximum string length in a command from the primary, which has already applied its own limit.
@@ -34,7 +34,7 @@ pub struct Ctx<'a> {
     /// The slot of the command's keys, if routing has already computed it.
     pub slot: Option<Slot>,
     /// The hash of the command's only key, if the caller has already computed it with
-    /// [`Keyspace::know`].
+    /// [`Keyspace::hash_key`].
     pub hash: Option<u64>,
     /// The current wall-clock time.
     pub now: UnixMillis,
@@ -93,16 +93,16 @@ impl<'a> Ctx<'a> {
     }
 
     #[inline]
-    pub(crate) fn conclude(&mut self, outcome: Outcome) {
-        if let Err(refusal) = outcome {
-            self.refuse(&refusal);
+    pub(crate) fn reply_if_error(&mut self, outcome: Outcome) {
+        if let Err(error) = outcome {
+            self.write_error(&error);
         }
     }
 
     #[cold]
-    pub(crate) fn refuse(&mut self, refusal: &Refusal) {
-        match refusal {
-            Refusal::Quoting(text) => {
+    pub(crate) fn write_error(&mut self, error: &ErrorReply) {
+        match error {
+            ErrorReply::Quoting(text) => {
                 // Trim trailing newlines from the message. The reply writer replaces any remaining
                 // newlines with spaces.
                 let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
@@ -114,23 +114,23 @@ impl<'a> Ctx<'a> {
         }
     }
 
-    pub(crate) fn int_arg(&self, index: usize) -> Result<i64, Refusal> {
+    pub(crate) fn int_arg(&self, index: usize) -> Result<i64, ErrorReply> {
         int_of(self.arg(index))
     }
 
     /// Parses a non-negative count. A non-integer yields the same error as a negative value.
-    pub(crate) fn positive_arg(&self, index: usize) -> Result<u64, Refusal> {
+    pub(crate) fn positive_arg(&self, index: usize) -> Result<u64, ErrorReply> {
         parse_int(self.arg(index))
             .and_then(|count| u64::try_from(count).ok())
-            .ok_or(Refusal::NotPositive)
+            .ok_or(ErrorReply::NotPositive)
     }
 
     /// Parses the count of a command such as `SRANDMEMBER`, where a negative value allows
     /// repetition. Rejects `i64::MIN`, so the result can be negated.
-    pub(crate) fn random_count_arg(&self, index: usize) -> Result<i64, Refusal> {
+    pub(crate) fn random_count_arg(&self, index: usize) -> Result<i64, ErrorReply> {
         let count = self.int_arg(index)?;
         if count == i64::MIN {
-            return Err(Refusal::NotBetween(-i64::MAX, i64::MAX));
+            return Err(ErrorReply::NotBetween(-i64::MAX, i64::MAX));
         }
         Ok(count)
     }
@@ -157,33 +157,34 @@ impl<'a> Ctx<'a> {
 
     /// Wakes the clients that are blocked on an existing key, which has received new data.
     pub(crate) fn signal(&mut self, key: &[u8]) {
-        if self.keyspace.is_attended() {
+        if self.keyspace.has_interests() {
             let hash = self.keyspace.hasher.hash(key);
             self.keyspace.signal(hash, self.db, key);
         }
     }
 
     /// Parses a timeout in seconds, which may be fractional. Returns `None` for zero (no timeout).
-    pub(crate) fn timeout_arg(&self, index: usize) -> Result<Option<Duration>, Refusal> {
+    pub(crate) fn timeout_arg(&self, index: usize) -> Result<Option<Duration>, ErrorReply> {
         let text = self.arg(index);
-        let number = Extended::parse(text)
-            .ok_or(Refusal::Text("ERR timeout is not a float or out of range"))?;
-        self.timeout_of(number.ceil_thousandfold())
+        let number = LongDouble::parse(text).ok_or(ErrorReply::Text(
+            "ERR timeout is not a float or out of range",
+        ))?;
+        self.timeout_of(number.ceil_times_1000())
     }
 
     /// Parses a timeout in milliseconds. Returns `None` for zero (no timeout).
-    pub(crate) fn timeout_millis_arg(&self, index: usize) -> Result<Option<Duration>, Refusal> {
-        let millis = parse_int(self.arg(index)).ok_or(Refusal::Text(
+    pub(crate) fn timeout_millis_arg(&self, index: usize) -> Result<Option<Duration>, ErrorReply> {
+        let millis = parse_int(self.arg(index)).ok_or(ErrorReply::Text(
             "ERR timeout is not an integer or out of range",
         ))?;
         self.timeout_of(Some(millis))
     }
 
-    fn timeout_of(&self, millis: Option<i64>) -> Result<Option<Duration>, Refusal> {
-        const OUT_OF_RANGE: Refusal = Refusal::Text("ERR timeout is out of range");
+    fn timeout_of(&self, millis: Option<i64>) -> Result<Option<Duration>, ErrorReply> {
+        const OUT_OF_RANGE: ErrorReply = ErrorReply::Text("ERR timeout is out of range");
         let millis = millis.ok_or(OUT_OF_RANGE)?;
         let millis_long =
-            u64::try_from(millis).map_err(|_| Refusal::Text("ERR timeout is negative"))?;
+            u64::try_from(millis).map_err(|_| ErrorReply::Text("ERR timeout is negative"))?;
         if self.now.0.checked_add(millis).is_none() {
             return Err(OUT_OF_RANGE);
         }

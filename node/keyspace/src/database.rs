@@ -117,15 +117,15 @@ impl Database {
         target.insert(hash, entry, hasher);
         self.table_bytes = self.table_bytes + target.bytes() - before;
         if target.timed() != timed {
-            self.key_counts.change_timed(table, 1);
+            self.key_counts.change_field_ttl_count(table, 1);
         }
     }
 
     /// Reserves capacity for `keys` keys, if the database has a single, empty table.
-    pub(crate) fn expect(&mut self, keys: usize) {
+    pub(crate) fn reserve(&mut self, keys: usize) {
         if let [table] = &mut *self.tables {
             let before = table.bytes();
-            table.expect(keys);
+            table.reserve(keys);
             self.table_bytes = self.table_bytes + table.bytes() - before;
         }
     }
@@ -137,8 +137,8 @@ impl Database {
         self.table_bytes = self.table_bytes + target.bytes() - before;
         self.key_counts
             .change(table, -1, -i32::from(entry.has_expiry()));
-        if entry.has_timed_fields() {
-            self.key_counts.change_timed(table, -1);
+        if entry.has_field_ttls() {
+            self.key_counts.change_field_ttl_count(table, -1);
         }
         self.entry_bytes = self.entry_bytes.saturating_sub(entry.memory());
         Some(entry)
@@ -163,7 +163,7 @@ impl Database {
         }
         if target.timed() != timed {
             let more = if target.timed() > timed { 1 } else { -1 };
-            self.key_counts.change_timed(table, more);
+            self.key_counts.change_field_ttl_count(table, more);
         }
         Some(result)
     }
@@ -179,7 +179,8 @@ impl Database {
         self.key_counts
             .change(index, fewer(table.len()), fewer(table.expiring()));
         if table.timed() > 0 {
-            self.key_counts.change_timed(index, fewer(table.timed()));
+            self.key_counts
+                .change_field_ttl_count(index, fewer(table.timed()));
         }
         self.entry_bytes = self.entry_bytes.saturating_sub(table.entry_bytes());
         self.table_bytes = self.table_bytes.saturating_sub(table.bytes());

@@ -9,7 +9,7 @@ use crate::database::Database;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Location;
-use crate::lazy_free::Graveyard;
+use crate::lazy_free::LazyFreeQueue;
 use crate::snapshot::{Marks, Snapshot};
 
 /// All databases. Dereferences to a slice for read access.
@@ -60,9 +60,9 @@ impl Databases {
     }
 
     /// Reserves capacity for `keys` keys in a database.
-    pub(crate) fn expect(&mut self, db: usize, keys: usize) {
+    pub(crate) fn reserve(&mut self, db: usize, keys: usize) {
         if let Some(db) = self.all.get_mut(db) {
-            db.expect(keys);
+            db.reserve(keys);
         }
     }
 
@@ -124,7 +124,12 @@ impl Databases {
 
     /// Removes a whole table in constant time and returns its number of keys. The table goes to the
     /// lazy-free queue, unless a snapshot in progress has yet to write it and keeps it until then.
-    pub(crate) fn detach(&mut self, db: usize, table: usize, graveyard: &mut Graveyard) -> usize {
+    pub(crate) fn detach(
+        &mut self,
+        db: usize,
+        table: usize,
+        lazy_free_queue: &mut LazyFreeQueue,
+    ) -> usize {
         let Some(database) = self.all.get_mut(db) else {
             return 0;
         };
@@ -135,26 +140,26 @@ impl Databases {
             None => Some(detached),
         };
         if let Some(unneeded) = unneeded {
-            graveyard.lazy_free_table(unneeded);
+            lazy_free_queue.lazy_free_table(unneeded);
         }
         keys
     }
 
     /// Removes all tables of a database and returns their total number of keys.
-    pub(crate) fn clear(&mut self, db: usize, graveyard: &mut Graveyard) -> usize {
+    pub(crate) fn clear(&mut self, db: usize, lazy_free_queue: &mut LazyFreeQueue) -> usize {
         let (mut keys, mut next) = (0, 0);
         while let Some(table) = self.all.get(db).and_then(|db| db.next_occupied(next)) {
-            keys += self.detach(db, table, graveyard);
+            keys += self.detach(db, table, lazy_free_queue);
             next = table + 1;
         }
         keys
     }
 
     /// Defragments about `budget` bytes of hash table memory in each database that needs it.
-    pub(crate) fn compact(&mut self, budget: usize, graveyard: &mut Graveyard) {
+    pub(crate) fn compact(&mut self, budget: usize, lazy_free_queue: &mut LazyFreeQueue) {
         // Compaction changes neither entries nor their positions, so the snapshot is unaffected.
         for db in &mut self.all {
-            graveyard.lazy_free_cells(db.compact(budget));
+            lazy_free_queue.lazy_free_cells(db.compact(budget));
         }
     }
 
@@ -174,7 +179,7 @@ impl Databases {
     ///
     /// `old` must have been cleared. Clearing hands the unwritten tables to the snapshot, which
     /// then writes only those tables and ignores the new data.
-    pub(crate) fn succeed(&mut self, old: &mut Self) {
+    pub(crate) fn take_over_from(&mut self, old: &mut Self) {
         self.snapshot = old.snapshot.take();
         if let Some(snapshot) = &mut self.snapshot {
             snapshot.leave_databases();

@@ -57,16 +57,16 @@ impl FieldCycleReport {
 impl Keyspace {
     /// Returns the number of hashes with field TTLs in a database.
     #[must_use]
-    pub fn timed_hashes(&self, db: usize) -> usize {
+    pub fn hashes_with_field_ttls(&self, db: usize) -> usize {
         self.databases
             .get(db)
-            .map_or(0, |db| db.count(KeyFilter::Timed))
+            .map_or(0, |db| db.count(KeyFilter::FieldTtls))
     }
 
     /// Returns `true` if any hash in any database has a field with a TTL.
     #[must_use]
-    pub fn has_timed_fields(&self) -> bool {
-        (0..self.databases.len()).any(|db| self.timed_hashes(db) > 0)
+    pub fn has_field_ttls(&self) -> bool {
+        (0..self.databases.len()).any(|db| self.hashes_with_field_ttls(db) > 0)
     }
 
     /// Removes expired hash fields, resuming a scan over all hashes with field TTLs. Propagate
@@ -80,10 +80,10 @@ impl Keyspace {
         effects: &mut Effects,
     ) -> FieldCycleReport {
         let databases = self.databases.len();
-        if self.replica || !self.has_timed_fields() {
+        if self.replica || !self.has_field_ttls() {
             return FieldCycleReport::default();
         }
-        while self.timed_hashes(self.field_cycle.db) == 0 {
+        while self.hashes_with_field_ttls(self.field_cycle.db) == 0 {
             self.field_cycle = FieldCycle {
                 db: (self.field_cycle.db + 1) % databases,
                 ..FieldCycle::default()
@@ -97,7 +97,7 @@ impl Keyspace {
         while report.checked < budget && self.snapshot_memory() <= snapshot_limit {
             let (checked, expired) = match self.field_cycle.hashes.pop() {
                 Some(key) => self.expire_fields_of(key, now, effects),
-                None if self.find_timed_hashes() => (1, 0),
+                None if self.find_hashes_with_field_ttls() => (1, 0),
                 None => break,
             };
             report.checked += checked + expired;
@@ -107,10 +107,10 @@ impl Keyspace {
     }
 
     /// Collects the next few hashes with field TTLs. Returns `false` at the end of the database.
-    fn find_timed_hashes(&mut self) -> bool {
+    fn find_hashes_with_field_ttls(&mut self) -> bool {
         let cycle = &mut self.field_cycle;
         let db = self.databases.get(cycle.db);
-        let next = db.and_then(|db| Some((db, db.next_with(cycle.table, KeyFilter::Timed)?)));
+        let next = db.and_then(|db| Some((db, db.next_with(cycle.table, KeyFilter::FieldTtls)?)));
         let Some((db, table)) = next else {
             *cycle = FieldCycle {
                 db: (cycle.db + 1) % self.databases.len(),
@@ -123,7 +123,7 @@ impl Keyspace {
         }
         let hashes = &mut cycle.hashes;
         let next = db.table(table).map_or(END, |table| {
-            table.scan_filtered(cycle.position, KeyFilter::Timed, &mut |entry| {
+            table.scan_filtered(cycle.position, KeyFilter::FieldTtls, &mut |entry| {
                 hashes.push(entry.key().to_vec());
             })
         });

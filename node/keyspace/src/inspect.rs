@@ -20,7 +20,7 @@ const LISTPACK_FRAME: usize = 7;
 /// Information about a key, for `DEBUG OBJECT`.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
-pub struct KeyFacts {
+pub struct KeyInfo {
     /// The memory address of the entry.
     pub address: usize,
     /// The name of the encoding.
@@ -32,13 +32,13 @@ pub struct KeyFacts {
     /// Seconds since the last access.
     pub idle_secs: u64,
     /// Statistics about the nodes, if the value is a quicklist.
-    pub nodes: Option<NodeFacts>,
+    pub nodes: Option<QuicklistStats>,
 }
 
 /// Statistics about the nodes of a quicklist.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
-pub struct NodeFacts {
+pub struct QuicklistStats {
     /// Number of nodes.
     pub count: usize,
     /// Total number of elements.
@@ -50,7 +50,7 @@ pub struct NodeFacts {
 /// The sizes of a string key in bytes, for `DEBUG SDSLEN`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
-pub struct StringFacts {
+pub struct StringInfo {
     /// The length of the key.
     pub key_len: usize,
     /// The length of the value.
@@ -63,12 +63,12 @@ impl Keyspace {
     /// Returns the sizes of a string key. Returns `None` if the key does not exist, and
     /// `Some(None)` if its value is not a string stored inside the entry, or is integer-encoded.
     #[must_use]
-    pub fn string_facts(&self, db: usize, key: &[u8]) -> Option<Option<StringFacts>> {
+    pub fn string_info(&self, db: usize, key: &[u8]) -> Option<Option<StringInfo>> {
         let entry = self.raw_entry(db, key)?;
         let View::Bytes(value) = entry.view() else {
             return Some(None);
         };
-        Some(Some(StringFacts {
+        Some(Some(StringInfo {
             key_len: key.len(),
             value_len: value.len(),
             memory: entry.memory(),
@@ -77,10 +77,10 @@ impl Keyspace {
 
     /// Returns information about a key, even if it has expired.
     #[must_use]
-    pub fn key_facts(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<KeyFacts> {
+    pub fn key_info(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<KeyInfo> {
         let entry = self.raw_entry(db, key)?;
         let version = shoal_rdb::VERSION_MAX;
-        Some(KeyFacts {
+        Some(KeyInfo {
             address: core::ptr::from_ref(entry) as usize,
             encoding: entry.encoding(&self.options),
             serialized_len: crate::rdb::dump(entry, version, self.options.family)
@@ -162,15 +162,15 @@ impl Keyspace {
     }
 }
 
-fn nodes_of(entry: &Entry) -> Option<NodeFacts> {
+fn nodes_of(entry: &Entry) -> Option<QuicklistStats> {
     let View::Boxed(Value::List(List::Quicklist(list))) = entry.view() else {
         return None;
     };
     Some(node_stats(list))
 }
 
-fn node_stats(list: &Quicklist) -> NodeFacts {
-    NodeFacts {
+fn node_stats(list: &Quicklist) -> QuicklistStats {
+    QuicklistStats {
         count: list.nodes().len(),
         elements: list.len(),
         bytes: list

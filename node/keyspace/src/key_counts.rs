@@ -19,7 +19,7 @@ pub(crate) enum KeyFilter {
     /// Keys with a TTL.
     Expiring,
     /// Hashes with field TTLs.
-    Timed,
+    FieldTtls,
 }
 
 impl KeyFilter {
@@ -30,7 +30,7 @@ impl KeyFilter {
         match self {
             Self::All => true,
             Self::Expiring => entry.has_expiry(),
-            Self::Timed => entry.has_timed_fields(),
+            Self::FieldTtls => entry.has_field_ttls(),
         }
     }
 }
@@ -47,7 +47,7 @@ impl Count {
         match filter {
             KeyFilter::All => self.keys as usize,
             KeyFilter::Expiring => self.expiring as usize,
-            KeyFilter::Timed => self.timed as usize,
+            KeyFilter::FieldTtls => self.timed as usize,
         }
     }
 
@@ -93,7 +93,7 @@ impl KeyCounts {
     /// Adds a signed delta to a table's number of hashes with field TTLs. Marked cold, because few
     /// datasets have such hashes.
     #[cold]
-    pub(crate) fn change_timed(&mut self, table: usize, timed: i32) {
+    pub(crate) fn change_field_ttl_count(&mut self, table: usize, timed: i32) {
         let (block, group) = (table / BLOCK, table / GROUP);
         let sums = self
             .blocks

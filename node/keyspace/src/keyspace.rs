@@ -11,11 +11,11 @@ use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::hashing::KeyHasher;
-use crate::lazy_free::Graveyard;
+use crate::lazy_free::LazyFreeQueue;
 use crate::options::Options;
-use crate::rdb::{Packing, Unpacking};
+use crate::rdb::{IncrementalDump, IncrementalRestore};
 use crate::signals::Signals;
-use crate::table::{END, Position, Table, mirrored};
+use crate::table::{END, Position, Table, reverse_cursor_bits};
 use crate::text::SharedInput;
 
 /// The configuration of a [`Keyspace`].
@@ -133,19 +133,19 @@ pub struct Keyspace {
     pub(crate) rng: Pcg64Mcg,
     pub(crate) options: Options,
     pub(crate) stats: KeyspaceStats,
-    pub(crate) graveyard: Graveyard,
+    pub(crate) lazy_free_queue: LazyFreeQueue,
     pub(crate) replica: bool,
     /// Whether accesses leave the LRU or LFU clock unchanged (`CLIENT NO-TOUCH`).
-    pub(crate) untouched: bool,
+    pub(crate) no_touch: bool,
     /// Reusable buffer for modifying collections that are stored inside their entries.
     pub(crate) scratch: Vec<u8>,
     /// Large input buffers of the current command. A string value can keep a reference to one of
     /// them instead of copying its bytes.
     pub(crate) shared_input: SharedInput,
     /// A payload that was deserialized in advance for the next `RESTORE`.
-    pub(crate) prepared_restore: Option<Unpacking>,
+    pub(crate) prepared_restore: Option<IncrementalRestore>,
     /// A payload that was serialized in advance for the next `DUMP`.
-    pub(crate) packed: Option<Box<Packing>>,
+    pub(crate) prepared_dump: Option<Box<IncrementalDump>>,
     pub(crate) cycle: crate::expiry::CyclePosition,
     pub(crate) field_cycle: crate::field_expiry::FieldCycle,
     /// The keys that clients are blocked on, watch or track, and the pending changes of those keys.
@@ -165,13 +165,13 @@ impl Keyspace {
             rng: Pcg64Mcg::seed_from_u64(seed),
             options: config.options,
             stats: KeyspaceStats::default(),
-            graveyard: Graveyard::default(),
+            lazy_free_queue: LazyFreeQueue::default(),
             replica: false,
-            untouched: false,
+            no_touch: false,
             scratch: Vec::new(),
             shared_input: SharedInput::default(),
             prepared_restore: None,
-            packed: None,
+            prepared_dump: None,
             cycle: crate::expiry::CyclePosition::default(),
             field_cycle: crate::field_expiry::FieldCycle::default(),
             signals: Signals::default(),
@@ -200,13 +200,13 @@ impl Keyspace {
     ///
     /// A string that makes up nearly all of the buffer is stored without copying, and keeps the
     /// buffer alive. This pays off only for buffers of several megabytes.
-    pub fn lend_input(&mut self, input: Option<Bytes>) {
+    pub fn share_input(&mut self, input: Option<Bytes>) {
         self.shared_input.set(input);
     }
 
     /// Provides further buffers that a stored string may share, in addition to the one from
-    /// [`Self::lend_input`]. Use this for large arguments that have their own allocations.
-    pub fn lend_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
+    /// [`Self::share_input`]. Use this for large arguments that have their own allocations.
+    pub fn share_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
         self.shared_input.add(arguments);
     }
 
@@ -225,7 +225,7 @@ impl Keyspace {
     /// Resets the counters (`CONFIG RESETSTAT`).
     pub fn reset_stats(&mut self) {
         self.stats = KeyspaceStats::default();
-        self.graveyard.reset_freed();
+        self.lazy_free_queue.reset_freed();
     }
 
     /// Returns `true` in cluster mode, in which each slot has its own table.
@@ -321,12 +321,12 @@ impl Keyspace {
     ) -> Option<u64> {
         let database = self.databases.get(db).filter(|_| self.cluster)?;
         let table = database.table(slot.index())?;
-        let next = table.scan(mirrored(position), &mut |entry| {
+        let next = table.scan(reverse_cursor_bits(position), &mut |entry| {
             if !is_expired(entry, now) {
                 f(entry.key(), entry.kind().name());
             }
         });
-        (next < END).then(|| mirrored(next))
+        (next < END).then(|| reverse_cursor_bits(next))
     }
 
     /// Removes all keys of `slots` (cluster mode) in constant time per slot, and returns the number
@@ -340,8 +340,8 @@ impl Keyspace {
         let mut dropped = 0;
         for db in 0..self.databases.len() {
             for slot in slots.iter() {
-                let (databases, graveyard) = (&mut self.databases, &mut self.graveyard);
-                dropped += databases.detach(db, slot.index(), graveyard);
+                let (databases, lazy_free_queue) = (&mut self.databases, &mut self.lazy_free_queue);
+                dropped += databases.detach(db, slot.index(), lazy_free_queue);
             }
         }
         dropped
@@ -356,47 +356,47 @@ impl Keyspace {
             Some(db) => db..db.saturating_add(1),
             None => 0..self.databases.len(),
         };
-        let mut clear = |db| self.databases.clear(db, &mut self.graveyard);
+        let mut clear = |db| self.databases.clear(db, &mut self.lazy_free_queue);
         cleared.map(&mut clear).sum()
     }
 
     /// Defragments about `budget` bytes of hash table memory, if the tables have grown or shrunk.
-    /// Call this periodically. The old memory goes to the [lazy-free queue](Self::graveyard).
+    /// Call this periodically. The old memory goes to the [lazy-free queue](Self::lazy_free_queue).
     pub fn compact(&mut self, budget: usize) {
-        self.databases.compact(budget, &mut self.graveyard);
+        self.databases.compact(budget, &mut self.lazy_free_queue);
     }
 
     /// Frees about `budget` removed keys or elements. Returns `true` if more remain. Call this once
     /// per event-loop iteration until it returns `false`.
     pub fn free_some(&mut self, budget: usize) -> bool {
-        self.graveyard.free_some(budget)
+        self.lazy_free_queue.free_some(budget)
     }
 
     /// Makes this keyspace the replacement of `old`, as after a full resync. Takes over the
     /// statistics and any snapshot in progress from `old`, and frees the old data lazily.
-    pub fn succeed(&mut self, mut old: Self) {
+    pub fn take_over_from(&mut self, mut old: Self) {
         old.flush(None);
-        self.databases.succeed(&mut old.databases);
+        self.databases.take_over_from(&mut old.databases);
         self.stats = old.stats;
-        self.graveyard.adopt(old.graveyard.take());
+        self.lazy_free_queue.adopt(old.lazy_free_queue.take());
     }
 
     /// Moves all data of `other` to this keyspace's lazy-free queue.
-    pub fn bury(&mut self, mut other: Self) {
+    pub fn free_lazily(&mut self, mut other: Self) {
         other.flush(None);
-        self.graveyard.adopt(other.graveyard.take());
+        self.lazy_free_queue.adopt(other.lazy_free_queue.take());
     }
 
     /// Returns the lazy-free queue.
     #[must_use]
-    pub const fn graveyard(&self) -> &Graveyard {
-        &self.graveyard
+    pub const fn lazy_free_queue(&self) -> &LazyFreeQueue {
+        &self.lazy_free_queue
     }
 
     /// Returns the lazy-free queue, whose contents can be [taken](Graveyard::take) and dropped on
     /// another thread.
-    pub const fn graveyard_mut(&mut self) -> &mut Graveyard {
-        &mut self.graveyard
+    pub const fn lazy_free_queue_mut(&mut self) -> &mut LazyFreeQueue {
+        &mut self.lazy_free_queue
     }
 
     /// Swaps two databases. Returns `false` if either index is out of range.
@@ -631,7 +631,7 @@ impl Keyspace {
         let removed = self.remove(location);
         let existed = removed.is_some();
         if let Some(entry) = removed {
-            self.graveyard.lazy_free_entry(entry);
+            self.lazy_free_queue.lazy_free_entry(entry);
         }
         existed
     }

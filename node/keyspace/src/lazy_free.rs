@@ -22,7 +22,7 @@ use crate::value::Value;
 
 /// A queue of deleted tables and values that are freed lazily. Dropping the queue frees them all.
 #[derive(Debug, Default)]
-pub struct Graveyard {
+pub struct LazyFreeQueue {
     jobs: Vec<Job>,
     counters: Arc<Counters>,
 }
@@ -37,7 +37,7 @@ pub(crate) trait LazyFree: Debug + Send {
     fn count(&self) -> usize;
 }
 
-impl Graveyard {
+impl LazyFreeQueue {
     /// Returns `true` if the queue is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -176,7 +176,7 @@ impl Graveyard {
     }
 }
 
-impl Drop for Graveyard {
+impl Drop for LazyFreeQueue {
     fn drop(&mut self) {
         const BUDGET: usize = 4096;
         while self.free_some(BUDGET) {}
@@ -252,8 +252,8 @@ impl Amount {
     }
 }
 
-/// The numbers of pending and freed objects. Queues created by [`Graveyard::take`] share them with
-/// the original queue.
+/// The numbers of pending and freed objects. Queues created by [`LazyFreeQueue::take`] share them
+/// with the original queue.
 #[derive(Debug, Default)]
 struct Counters {
     objects: AtomicU64,
@@ -385,34 +385,37 @@ mod tests {
 
     #[test]
     fn long_list_is_freed_incrementally() {
-        let mut graveyard = Graveyard::default();
-        graveyard.lazy_free_value(long_list());
+        let mut lazy_free_queue = LazyFreeQueue::default();
+        lazy_free_queue.lazy_free_value(long_list());
         let mut calls = 1;
-        while graveyard.free_some(10) {
+        while lazy_free_queue.free_some(10) {
             calls += 1;
         }
         assert!((20..=40).contains(&calls), "{calls}");
-        assert!(graveyard.is_empty());
-        assert_eq!(graveyard.pending_bytes(), 0);
+        assert!(lazy_free_queue.is_empty());
+        assert_eq!(lazy_free_queue.pending_bytes(), 0);
     }
 
     #[test]
     fn pending_counters_decrease_to_zero_while_freeing() {
-        let mut graveyard = Graveyard::default();
-        graveyard.lazy_free_table(table(1000));
-        graveyard.lazy_free_value(long_list());
-        assert_eq!(graveyard.pending_objects(), 1001);
-        let mut before = graveyard.pending_bytes();
+        let mut lazy_free_queue = LazyFreeQueue::default();
+        lazy_free_queue.lazy_free_table(table(1000));
+        lazy_free_queue.lazy_free_value(long_list());
+        assert_eq!(lazy_free_queue.pending_objects(), 1001);
+        let mut before = lazy_free_queue.pending_bytes();
         assert!(before > 2_000_000);
-        while graveyard.free_some(100) {
-            assert!(graveyard.pending_bytes() < before);
-            before = graveyard.pending_bytes();
+        while lazy_free_queue.free_some(100) {
+            assert!(lazy_free_queue.pending_bytes() < before);
+            before = lazy_free_queue.pending_bytes();
         }
         assert_eq!(
-            (graveyard.pending_objects(), graveyard.pending_bytes()),
+            (
+                lazy_free_queue.pending_objects(),
+                lazy_free_queue.pending_bytes()
+            ),
             (0, 0)
         );
-        assert_eq!(graveyard.freed_objects(), 1001);
+        assert_eq!(lazy_free_queue.freed_objects(), 1001);
     }
 
     #[test]
@@ -421,27 +424,27 @@ mod tests {
         let mut keys = table(10);
         let entry = Entry::new(b"list", Payload::Boxed(Box::new(long_list())), None);
         keys.insert(hasher.hash(b"list"), entry, &hasher);
-        let mut graveyard = Graveyard::default();
-        graveyard.lazy_free_table(keys);
-        assert!(graveyard.free_some(11), "the list is not freed yet");
-        assert_eq!(graveyard.pending_objects(), 1);
-        while graveyard.free_some(10) {}
-        assert_eq!(graveyard.pending_bytes(), 0);
+        let mut lazy_free_queue = LazyFreeQueue::default();
+        lazy_free_queue.lazy_free_table(keys);
+        assert!(lazy_free_queue.free_some(11), "the list is not freed yet");
+        assert_eq!(lazy_free_queue.pending_objects(), 1);
+        while lazy_free_queue.free_some(10) {}
+        assert_eq!(lazy_free_queue.pending_bytes(), 0);
     }
 
     #[test]
     fn queue_split_off_with_take_shares_counters_with_original() {
-        let mut graveyard = Graveyard::default();
-        graveyard.lazy_free_table(table(300));
-        let taken = graveyard.take();
-        assert!(graveyard.is_empty());
-        assert_eq!(graveyard.pending_objects(), 300);
-        let mut other = Graveyard::default();
+        let mut lazy_free_queue = LazyFreeQueue::default();
+        lazy_free_queue.lazy_free_table(table(300));
+        let taken = lazy_free_queue.take();
+        assert!(lazy_free_queue.is_empty());
+        assert_eq!(lazy_free_queue.pending_objects(), 300);
+        let mut other = LazyFreeQueue::default();
         other.lazy_free_table(table(5));
-        graveyard.adopt(other);
-        assert_eq!(graveyard.pending_objects(), 305);
+        lazy_free_queue.adopt(other);
+        assert_eq!(lazy_free_queue.pending_objects(), 305);
         drop(taken);
-        assert_eq!(graveyard.pending_objects(), 5);
-        assert_eq!(graveyard.freed_objects(), 300);
+        assert_eq!(lazy_free_queue.pending_objects(), 5);
+        assert_eq!(lazy_free_queue.freed_objects(), 300);
     }
 }

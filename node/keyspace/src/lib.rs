@@ -45,24 +45,26 @@ mod usage;
 mod value;
 
 pub use blocking::{Awaited, BlockOn, Blocking, NullReply};
+#[doc(hidden)]
+pub use compat::*;
 pub use ctx::Ctx;
 pub use effects::{Effects, ExpiredKey, Propagation};
 pub use events::{EventClass, KeyEvent};
 pub use eviction::{Eviction, EvictionPolicy};
 pub use expiry::CycleReport;
 pub use field_expiry::FieldCycleReport;
-pub use inspect::{KeyFacts, NodeFacts, StringFacts};
+pub use inspect::{KeyInfo, QuicklistStats, StringInfo};
 pub use keyspace::{Keyspace, KeyspaceConfig, KeyspaceStats};
-pub use lazy_free::Graveyard;
-pub use migrate::Parcel;
-pub use migrate_chunks::{Piece, Pieces};
+pub use lazy_free::LazyFreeQueue;
+pub use migrate::DumpedValue;
+pub use migrate_chunks::{ChunkCursor, NextChunk};
 pub use options::Options;
-pub use prefetch::{KeyAhead, KnownKey};
-pub use rdb::{Loaded, Packing, Unpacking};
+pub use prefetch::{HashedKey, PrefetchHint};
+pub use rdb::{IncrementalDump, IncrementalRestore, Loaded};
 pub use reload::ReloadError;
 pub use shoal_commands::glob_matches;
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,
 };
-pub use tracking::{CopyCounts, Readers};
+pub use tracking::{TrackingClients, TrackingStats};

@@ -9,7 +9,7 @@ use crate::rdb::{self, PORTABLE_VERSION};
 
 /// A serialized value and its expiry time, as arguments for `RESTORE`.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Parcel {
+pub struct DumpedValue {
     /// The value in `DUMP` format.
     pub payload: Vec<u8>,
     /// The expiry time in milliseconds since the Unix epoch.
@@ -31,22 +31,22 @@ impl Keyspace {
 
     /// Serializes a key for `RESTORE`. Returns `None` if the key is missing or has expired.
     #[must_use]
-    pub fn pack(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<Parcel> {
-        self.pack_for(self.options().family, db, key, now)
+    pub fn dump_key(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<DumpedValue> {
+        self.dump_key_for(self.options().family, db, key, now)
     }
 
-    /// Like [`Self::pack`], but serializes hashes with field TTLs in the format of `family` (Redis
-    /// or Valkey) instead of the configured one.
+    /// Like [`Self::dump_key`], but serializes hashes with field TTLs in the format of `family`
+    /// (Redis or Valkey) instead of the configured one.
     #[must_use]
-    pub fn pack_for(
+    pub fn dump_key_for(
         &self,
         family: Family,
         db: usize,
         key: &[u8],
         now: UnixMillis,
-    ) -> Option<Parcel> {
+    ) -> Option<DumpedValue> {
         let entry = self.entry(self.locate(Access::plain(db, now), key))?;
-        (!is_expired(entry, now)).then(|| Parcel {
+        (!is_expired(entry, now)).then(|| DumpedValue {
             payload: rdb::dump(entry, PORTABLE_VERSION, family),
             expire_at: entry.expiry(),
         })

@@ -12,7 +12,7 @@ use shoal_slots::UnixMillis;
 use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, is_expired};
-use crate::migrate::Parcel;
+use crate::migrate::DumpedValue;
 use crate::rdb::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};
 use crate::value::Kind;
 
@@ -24,7 +24,7 @@ const CHUNK_SIZE: usize = 16 * 1024;
 
 /// A cursor over the remaining chunks of a large value.
 #[derive(Clone, Copy, Debug)]
-pub struct Pieces {
+pub struct ChunkCursor {
     next: Option<Next>,
 }
 
@@ -35,9 +35,9 @@ enum Next {
     Part(PartCursor),
 }
 
-/// The result of [`Keyspace::next_piece`].
+/// The result of [`Keyspace::dump_next_chunk`].
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Piece {
+pub enum NextChunk {
     /// A RESP-encoded command that appends the next chunk.
     Command(Vec<u8>),
     /// There are no more chunks.
@@ -48,41 +48,52 @@ pub enum Piece {
 
 impl Keyspace {
     /// Starts serializing a large value in chunks. Returns the first chunk as a `RESTORE` payload,
-    /// and a cursor for [`Self::next_piece`].
+    /// and a cursor for [`Self::dump_next_chunk`].
     ///
-    /// Returns `None` if the key is missing or should be [serialized](Self::pack) as a whole. Small
-    /// values, streams and hashes with field TTLs are never split.
+    /// Returns `None` if the key is missing or should be [serialized](Self::dump_key) as a whole.
+    /// Small values, streams and hashes with field TTLs are never split.
     #[must_use]
-    pub fn divide(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<(Parcel, Pieces)> {
+    pub fn dump_first_chunk(
+        &self,
+        db: usize,
+        key: &[u8],
+        now: UnixMillis,
+    ) -> Option<(DumpedValue, ChunkCursor)> {
         let entry = self.unexpired_entry(db, key, now)?;
-        if !is_divisible(entry) {
+        if !can_dump_in_chunks(entry) {
             return None;
         }
         let (payload, next) = match entry.kind() {
             Kind::String => first_text(entry),
             _ => first_parts(LargeValue::large(entry)?)?,
         };
-        let parcel = Parcel {
+        let first_chunk = DumpedValue {
             payload,
             expire_at: entry.expiry(),
         };
-        Some((parcel, Pieces { next }))
+        Some((first_chunk, ChunkCursor { next }))
     }
 
-    /// Returns `true` if [`Self::divide`] would split the value of `key`.
+    /// Returns `true` if [`Self::dump_first_chunk`] would split the value of `key`.
     #[must_use]
-    pub fn is_divisible(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
+    pub fn can_dump_in_chunks(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         self.unexpired_entry(db, key, now)
-            .is_some_and(|entry| is_divisible(entry) && entry.kind() != Kind::Stream)
+            .is_some_and(|entry| can_dump_in_chunks(entry) && entry.kind() != Kind::Stream)
     }
 
     /// Returns the next chunk of a value and advances the cursor.
-    pub fn next_piece(&self, db: usize, key: &[u8], cursor: &mut Pieces, now: UnixMillis) -> Piece {
+    pub fn dump_next_chunk(
+        &self,
+        db: usize,
+        key: &[u8],
+        cursor: &mut ChunkCursor,
+        now: UnixMillis,
+    ) -> NextChunk {
         let Some(next) = cursor.next else {
-            return Piece::End;
+            return NextChunk::End;
         };
         let Some(entry) = self.unexpired_entry(db, key, now) else {
-            return Piece::Gone;
+            return NextChunk::Gone;
         };
         let mut out = Vec::with_capacity(CHUNK_SIZE + CHUNK_SIZE / 4);
         cursor.next = match next {
@@ -95,13 +106,13 @@ impl Keyspace {
             }
             Next::Part(at) => match LargeValue::large(entry) {
                 Some(whole) => add_parts(whole, at, key, &mut out),
-                None => return Piece::Gone,
+                None => return NextChunk::Gone,
             },
         };
         if out.is_empty() {
-            return Piece::End;
+            return NextChunk::End;
         }
-        Piece::Command(out)
+        NextChunk::Command(out)
     }
 
     fn unexpired_entry(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<&Entry> {
@@ -112,8 +123,8 @@ impl Keyspace {
 
 /// Returns `true` if the value is large enough to be migrated in chunks. Hashes with field TTLs are
 /// never split, because no single command adds fields with different TTLs.
-fn is_divisible(entry: &Entry) -> bool {
-    entry.memory() >= SPLIT_MIN && !entry.has_timed_fields()
+fn can_dump_in_chunks(entry: &Entry) -> bool {
+    entry.memory() >= SPLIT_MIN && !entry.has_field_ttls()
 }
 
 /// Returns the chunk of `text` that starts at `from`, and the position of the next chunk.

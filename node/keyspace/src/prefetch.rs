@@ -27,12 +27,12 @@ const COMMAND_BATCH: usize = 16;
 
 /// The precomputed slot and hash of a key.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct KnownKey {
+pub struct HashedKey {
     slot: Option<Slot>,
     hash: u64,
 }
 
-impl KnownKey {
+impl HashedKey {
     /// Returns the key's slot, or `None` outside of cluster mode.
     #[inline]
     #[must_use]
@@ -50,9 +50,9 @@ impl KnownKey {
 
 /// The key of an upcoming command, as input for [`Keyspace::prefetch`].
 #[derive(Clone, Copy, Debug)]
-pub struct KeyAhead {
+pub struct PrefetchHint {
     db: usize,
-    key: KnownKey,
+    key: HashedKey,
     /// For a command on a collection, the hash of the element that the command accesses.
     element: Option<u64>,
 }
@@ -61,8 +61,8 @@ impl Keyspace {
     /// Computes the slot and the hash of `key`.
     #[inline(always)]
     #[must_use]
-    pub fn know(&self, key: &[u8]) -> KnownKey {
-        KnownKey {
+    pub fn hash_key(&self, key: &[u8]) -> HashedKey {
+        HashedKey {
             slot: self.slot_of(key),
             hash: self.hasher.hash(key),
         }
@@ -76,7 +76,7 @@ impl Keyspace {
     /// Prefetches the header of the hash table that `key` belongs to. This is the first round of
     /// prefetching; [`Self::prefetch_cells`] is the second.
     #[inline]
-    pub fn prefetch_table(&self, db: usize, key: KnownKey) {
+    pub fn prefetch_table(&self, db: usize, key: HashedKey) {
         if let Some(table) = self.table_of(db, key) {
             prefetch(core::ptr::from_ref(table));
         }
@@ -85,7 +85,7 @@ impl Keyspace {
     /// Prefetches the hash table cells (buckets) that may point to `key`. This is the second round
     /// of prefetching, after [`Self::prefetch_table`].
     #[inline]
-    pub fn prefetch_cells(&self, db: usize, key: KnownKey) {
+    pub fn prefetch_cells(&self, db: usize, key: HashedKey) {
         if let Some(table) = self.table_of(db, key) {
             table.prefetch_cells(key.hash);
         }
@@ -95,13 +95,13 @@ impl Keyspace {
     /// `key`, and for a collection the element that the arguments name.
     #[inline(always)]
     #[must_use]
-    pub fn foresee(
+    pub fn prefetch_hint(
         &self,
         db: usize,
-        key: KnownKey,
+        key: HashedKey,
         spec: &CommandSpec,
         args: Args<'_>,
-    ) -> KeyAhead {
+    ) -> PrefetchHint {
         let element = match spec.group {
             Group::Hash | Group::Set => args.get(2),
             Group::SortedSet => args.last(),
@@ -109,11 +109,11 @@ impl Keyspace {
             _ => None,
         };
         let element = element.map(|element| self.hasher.hash(element));
-        KeyAhead { db, key, element }
+        PrefetchHint { db, key, element }
     }
 
     /// Prefetches the tables, entries and collection elements that upcoming commands will access.
-    pub fn prefetch(&self, keys: &[KeyAhead]) {
+    pub fn prefetch(&self, keys: &[PrefetchHint]) {
         for keys in keys.chunks(PIPELINE_BATCH) {
             for hint in keys {
                 self.prefetch_table(hint.db, hint.key);
@@ -139,12 +139,12 @@ impl Keyspace {
     /// Prefetches the entry that probably holds `key`. This is the last round of prefetching a key,
     /// after its hash table and the table's cells.
     #[inline]
-    fn prefetch_entry(&self, db: usize, key: KnownKey) -> Option<&Entry> {
+    fn prefetch_entry(&self, db: usize, key: HashedKey) -> Option<&Entry> {
         self.table_of(db, key)?.prefetch_entry(key.hash)
     }
 
     #[inline]
-    fn table_of(&self, db: usize, key: KnownKey) -> Option<&Table> {
+    fn table_of(&self, db: usize, key: HashedKey) -> Option<&Table> {
         let index = key.slot.map_or(0, Slot::index);
         self.databases.get(db)?.table(index)
     }
@@ -186,8 +186,8 @@ impl Ctx<'_> {
         let mut next = first;
         while next < end {
             let indexes = (next..end).step_by(step).take(COMMAND_BATCH);
-            let known = self.prefetch_keys(indexes.clone(), &mut group);
-            for (index, access) in indexes.zip(known) {
+            let hashed = self.prefetch_keys(indexes.clone(), &mut group);
+            for (index, access) in indexes.zip(hashed) {
                 each(self, *access, index);
             }
             next += step * COMMAND_BATCH;
@@ -200,21 +200,21 @@ impl Ctx<'_> {
         indexes: impl Iterator<Item = usize>,
         group: &'g mut [Access; COMMAND_BATCH],
     ) -> &'g [Access] {
-        let mut known = [KnownKey::default(); COMMAND_BATCH];
+        let mut hashed = [HashedKey::default(); COMMAND_BATCH];
         let mut count = 0;
-        for ((known, access), index) in known.iter_mut().zip(&mut *group).zip(indexes) {
+        for ((hashed, access), index) in hashed.iter_mut().zip(&mut *group).zip(indexes) {
             let key = self.arg(index);
             // In cluster mode, all keys of a command share one slot, which routing has computed.
-            known.slot = self.slot.or_else(|| self.keyspace.slot_of(key));
-            known.hash = self.keyspace.hasher.hash(key);
-            (access.slot, access.hash) = (known.slot, Some(known.hash));
+            hashed.slot = self.slot.or_else(|| self.keyspace.slot_of(key));
+            hashed.hash = self.keyspace.hasher.hash(key);
+            (access.slot, access.hash) = (hashed.slot, Some(hashed.hash));
             count += 1;
         }
-        let known = &known[..count];
-        known
+        let hashed = &hashed[..count];
+        hashed
             .iter()
             .for_each(|&key| self.keyspace.prefetch_cells(self.db, key));
-        for &key in known {
+        for &key in hashed {
             self.keyspace.prefetch_entry(self.db, key);
         }
         &group[..count]

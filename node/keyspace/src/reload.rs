@@ -63,7 +63,7 @@ impl Keyspace {
         fresh.load_parsed_items(&mut reader, &mut db, now)?;
         reader.finish()?;
         self.flush(None);
-        fresh.databases.succeed(&mut self.databases);
+        fresh.databases.take_over_from(&mut self.databases);
         self.databases = fresh.databases;
         Ok(())
     }

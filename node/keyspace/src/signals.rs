@@ -36,7 +36,7 @@ pub enum Interest {
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
     pub(crate) interests: InterestTable,
-    pub(crate) copies: TrackingTable,
+    pub(crate) tracking: TrackingTable,
     /// Whether changes of all keys are recorded, as `CLIENT TRACKING` with `BCAST` requires.
     tracks_all: bool,
     /// Whether keys are being migrated to another server.
@@ -59,7 +59,7 @@ impl Signals {
     /// Returns `true` if no changes need to be recorded.
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
-        self.interests.is_empty() && self.copies.is_empty() && !self.tracks_all && !self.migrating
+        self.interests.is_empty() && self.tracking.is_empty() && !self.tracks_all && !self.migrating
     }
 
     /// Queues a key as ready, if clients are blocked on it.
@@ -106,7 +106,7 @@ impl Signals {
         let observed = record.is_some_and(KeyInterest::is_watched)
             || self.tracks_all
             || self.migrating
-            || self.copies.contains(hash, db, key);
+            || self.tracking.contains(hash, db, key);
         observed.then(|| KeyName {
             db,
             key: key.to_vec(),
@@ -161,26 +161,26 @@ fn push_deduplicated(names: &mut Vec<KeyName>, name: KeyName) {
 
 impl Keyspace {
     /// Registers an interest in `key`, so that its changes are reported. Registrations are counted;
-    /// each needs a matching call of [`Keyspace::neglect`].
-    pub fn attend(&mut self, db: usize, key: &[u8], interest: Interest) {
+    /// each needs a matching call of [`Keyspace::unregister_interest`].
+    pub fn register_interest(&mut self, db: usize, key: &[u8], interest: Interest) {
         let hash = self.hasher.hash(key);
         self.signals.interests.register(hash, db, key, interest);
     }
 
-    /// Removes one registration made by [`Keyspace::attend`].
-    pub fn neglect(&mut self, db: usize, key: &[u8], interest: Interest) {
+    /// Removes one registration made by [`Keyspace::register_interest`].
+    pub fn unregister_interest(&mut self, db: usize, key: &[u8], interest: Interest) {
         let hash = self.hasher.hash(key);
         self.signals.interests.unregister(hash, db, key, interest);
     }
 
     /// Sets whether changes of all keys are reported, as `CLIENT TRACKING` with `BCAST` requires.
-    pub fn attend_everything(&mut self, on: bool) {
+    pub fn set_report_all_changes(&mut self, on: bool) {
         self.signals.tracks_all = on;
     }
 
     /// Sets whether a migration is in progress. If so, changes of all keys and of their metadata
     /// are reported, so that they can be sent to the target.
-    pub fn attend_moving(&mut self, on: bool) {
+    pub fn set_migrating(&mut self, on: bool) {
         self.signals.migrating = on;
     }
 
@@ -192,7 +192,7 @@ impl Keyspace {
     /// Returns `true` if any key is blocked on, watched, tracked or being migrated.
     #[inline]
     #[must_use]
-    pub fn is_attended(&self) -> bool {
+    pub fn has_interests(&self) -> bool {
         !self.signals.is_idle()
     }
 
@@ -229,7 +229,7 @@ impl Keyspace {
     /// Returns the keys whose metadata (the consumer groups of a stream) but not whose value
     /// changed since the last call. Such keys are recorded only during a migration. Call this after
     /// every command, with `changed` set if the command changed data.
-    pub fn take_tended(&mut self, changed: bool) -> Vec<KeyName> {
+    pub fn take_metadata_touched(&mut self, changed: bool) -> Vec<KeyName> {
         let metadata_touched = core::mem::take(&mut self.signals.metadata_touched);
         if changed {
             metadata_touched
@@ -260,8 +260,8 @@ impl Keyspace {
     /// Call this before and after the operation, because a key may exist at only one of these
     /// times.
     pub(crate) fn signal_all(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
-        if !self.signals.copies.is_empty() {
-            for name in self.signals.copies.names(&filter) {
+        if !self.signals.tracking.is_empty() {
+            for name in self.signals.tracking.names(&filter) {
                 let location = self.locate(Access::plain(name.db, UnixMillis(0)), &name.key);
                 if location.exists() {
                     push_deduplicated(&mut self.signals.touched, name);

@@ -6,7 +6,7 @@ use shoal_slots::UnixMillis;
 use crate::commands::is_word;
 use crate::commands::strings::Condition;
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// The unit and the origin of a time argument.
@@ -55,10 +55,10 @@ impl TimeForm {
         arg: &[u8],
         now: UnixMillis,
         command: &'static str,
-    ) -> Result<i64, Refusal> {
-        let amount = parse_int(arg).ok_or(Refusal::NotInteger)?;
+    ) -> Result<i64, ErrorReply> {
+        let amount = parse_int(arg).ok_or(ErrorReply::NotInteger)?;
         let when = (amount >= 0).then(|| self.resolve(amount, now)).flatten();
-        when.ok_or(Refusal::ExpireTime(command))
+        when.ok_or(ErrorReply::ExpireTime(command))
     }
 
     /// Parses and [resolves](Self::resolve) a time argument that must be positive.
@@ -67,14 +67,14 @@ impl TimeForm {
         arg: &[u8],
         now: UnixMillis,
         command: &'static str,
-    ) -> Result<i64, Refusal> {
-        let amount = parse_int(arg).ok_or(Refusal::NotInteger)?;
+    ) -> Result<i64, ErrorReply> {
+        let amount = parse_int(arg).ok_or(ErrorReply::NotInteger)?;
         let when = if amount > 0 {
             self.resolve(amount, now)
         } else {
             None
         };
-        when.ok_or(Refusal::ExpireTime(command))
+        when.ok_or(ErrorReply::ExpireTime(command))
     }
 }
 
@@ -112,12 +112,12 @@ pub(crate) struct SetOptions<'a> {
 }
 
 impl<'a> SetOptions<'a> {
-    pub(crate) fn parse(args: Args<'a>, target: Target) -> Result<Self, Refusal> {
+    pub(crate) fn parse(args: Args<'a>, target: Target) -> Result<Self, ErrorReply> {
         let mut options = Self::default();
         let mut args = args.iter();
         while let Some(token) = args.next() {
             if !options.take(token, &mut args, target)? {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
         }
         Ok(options)
@@ -130,7 +130,7 @@ impl<'a> SetOptions<'a> {
         token: &[u8],
         args: &mut impl Iterator<Item = &'a [u8]>,
         target: Target,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, ErrorReply> {
         let form = [
             ("EX", TimeForm::SECONDS),
             ("PX", TimeForm::MILLIS),
@@ -139,7 +139,7 @@ impl<'a> SetOptions<'a> {
         ];
         if let Some((_, form)) = form.into_iter().find(|(name, _)| is_word(token, name)) {
             let fits = self.time.is_none_or(|(earlier, _)| earlier == form);
-            self.time = Some((form, args.next().ok_or(Refusal::Syntax)?));
+            self.time = Some((form, args.next().ok_or(ErrorReply::Syntax)?));
             return Ok(fits && !self.keep_ttl && !self.persist);
         }
         Ok(match target {
@@ -194,7 +194,7 @@ impl<'a> SetOptions<'a> {
         &self,
         now: UnixMillis,
         command: &'static str,
-    ) -> Result<Option<i64>, Refusal> {
+    ) -> Result<Option<i64>, ErrorReply> {
         self.time
             .map(|(form, arg)| form.resolve_positive(arg, now, command))
             .transpose()
@@ -205,7 +205,7 @@ impl<'a> SetOptions<'a> {
         &self,
         now: UnixMillis,
         command: &'static str,
-    ) -> Result<Option<i64>, Refusal> {
+    ) -> Result<Option<i64>, ErrorReply> {
         self.time
             .map(|(form, arg)| form.resolve_from_zero(arg, now, command))
             .transpose()

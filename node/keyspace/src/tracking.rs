@@ -16,28 +16,28 @@ use crate::signals::KeyName;
 /// The IDs of the clients that have cached a key, in ascending order. The common case of a single
 /// client needs no allocation.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub struct Readers {
+pub struct TrackingClients {
     /// The smallest ID.
     first: Option<u64>,
     others: Others,
 }
 
-/// All client IDs except the smallest. The set is optional and boxed to keep [`Readers`] small,
-/// because a million keys may be tracked and most have only one client.
+/// All client IDs except the smallest. The set is optional and boxed to keep [`TrackingClients`]
+/// small, because a million keys may be tracked and most have only one client.
 type Others = Option<Box<BTreeSet<u64>>>;
 
-impl Readers {
+impl TrackingClients {
     /// Adds a client ID. Returns `false` if it was already present.
-    pub(crate) fn insert(&mut self, reader: u64) -> bool {
+    pub(crate) fn insert(&mut self, client: u64) -> bool {
         match self.first {
-            None => self.first = Some(reader),
-            Some(first) if first == reader => return false,
-            Some(first) if first < reader => {
-                return self.others.get_or_insert_default().insert(reader);
+            None => self.first = Some(client),
+            Some(first) if first == client => return false,
+            Some(first) if first < client => {
+                return self.others.get_or_insert_default().insert(client);
             }
             Some(first) => {
                 self.others.get_or_insert_default().insert(first);
-                self.first = Some(reader);
+                self.first = Some(client);
             }
         }
         true
@@ -47,7 +47,7 @@ impl Readers {
     /// remain.
     fn retain(&mut self, is_connected: impl Fn(u64) -> bool) -> usize {
         if let Some(others) = &mut self.others {
-            others.retain(|reader| is_connected(*reader));
+            others.retain(|client| is_connected(*client));
         }
         if !self.first.is_some_and(&is_connected) {
             self.first = self.others.as_mut().and_then(|others| others.pop_first());
@@ -82,7 +82,7 @@ impl Readers {
 struct TrackedKey {
     /// The database index (four bytes, little-endian), followed by the key.
     name: Box<[u8]>,
-    readers: Readers,
+    readers: TrackingClients,
 }
 
 /// Length of the database index in `name`, in bytes.
@@ -92,7 +92,7 @@ impl TrackedKey {
     fn new(db: usize, key: &[u8]) -> Self {
         Self {
             name: [&Self::number(db)[..], key].concat().into(),
-            readers: Readers::default(),
+            readers: TrackingClients::default(),
         }
     }
 
@@ -125,7 +125,7 @@ impl TrackedKey {
 #[derive(Debug, Default)]
 pub(crate) struct TrackingTable {
     table: HashTable<TrackedKey>,
-    counts: CopyCounts,
+    counts: TrackingStats,
     /// The bucket at which the search for the next key resumes.
     cursor: usize,
     sweep: Sweep,
@@ -150,7 +150,7 @@ impl TrackingTable {
         found.is_some()
     }
 
-    fn track(&mut self, db: usize, key: &[u8], reader: u64, hasher: &KeyHasher) {
+    fn track(&mut self, db: usize, key: &[u8], client: u64, hasher: &KeyHasher) {
         let found = self.table.entry(
             hasher.hash(key),
             |tracked| tracked.is(db, key),
@@ -161,14 +161,17 @@ impl TrackingTable {
             Entry::Vacant(entry) => entry.insert(TrackedKey::new(db, key)).into_mut(),
         };
         let is_first = tracked.readers.is_empty();
-        let is_new = tracked.readers.insert(reader);
+        let is_new = tracked.readers.insert(client);
         self.counts.keys += usize::from(is_first);
         self.counts.readers += usize::from(is_new);
     }
 
-    fn untrack(&mut self, hash: u64, db: usize, key: &[u8]) -> Readers {
+    fn untrack(&mut self, hash: u64, db: usize, key: &[u8]) -> TrackingClients {
         let found = self.table.find_entry(hash, |tracked| tracked.is(db, key));
-        let readers = found.map_or_else(|_| Readers::default(), |entry| entry.remove().0.readers);
+        let readers = found.map_or_else(
+            |_| TrackingClients::default(),
+            |entry| entry.remove().0.readers,
+        );
         self.counts.keys -= usize::from(!readers.is_empty());
         self.counts.readers -= readers.len();
         readers
@@ -244,7 +247,7 @@ impl LazyFree for TrackingTable {
 
 /// The size of the tracking table for client-side caching.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct CopyCounts {
+pub struct TrackingStats {
     /// Number of tracked keys.
     pub keys: usize,
     /// Number of tracked keys summed over all clients. A key that two clients have cached counts
@@ -253,61 +256,61 @@ pub struct CopyCounts {
 }
 
 impl Keyspace {
-    /// Records that the client with the ID `reader` has cached `key`. [`Self::take_touched`] then
+    /// Records that the client with the ID `client` has cached `key`. [`Self::take_touched`] then
     /// reports changes of the key.
     ///
     /// ```
     /// use shoal_keyspace::{Keyspace, KeyspaceConfig};
     ///
     /// let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(1), 0);
-    /// keyspace.remember_copy(0, b"session:1", 42);
-    /// assert_eq!(keyspace.copy_counts().keys, 1);
+    /// keyspace.track_key(0, b"session:1", 42);
+    /// assert_eq!(keyspace.tracking_stats().keys, 1);
     /// // When the key changes, each client that has cached it is returned once.
-    /// let clients = keyspace.forget_copies(0, b"session:1");
+    /// let clients = keyspace.untrack_key(0, b"session:1");
     /// assert!(clients.iter().eq([42]));
-    /// assert!(keyspace.forget_copies(0, b"session:1").is_empty());
+    /// assert!(keyspace.untrack_key(0, b"session:1").is_empty());
     /// ```
-    pub fn remember_copy(&mut self, db: usize, key: &[u8], reader: u64) {
-        let copies = &mut self.signals.copies;
-        copies.track(db, key, reader, &self.hasher);
+    pub fn track_key(&mut self, db: usize, key: &[u8], client: u64) {
+        let tracking = &mut self.signals.tracking;
+        tracking.track(db, key, client, &self.hasher);
     }
 
     /// Stops tracking `key`, and returns the clients that had cached it.
-    pub fn forget_copies(&mut self, db: usize, key: &[u8]) -> Readers {
+    pub fn untrack_key(&mut self, db: usize, key: &[u8]) -> TrackingClients {
         let hash = self.hasher.hash(key);
-        self.signals.copies.untrack(hash, db, key)
+        self.signals.tracking.untrack(hash, db, key)
     }
 
-    /// Clears the tracking table. Its memory goes to the [lazy-free queue](Self::graveyard).
-    pub fn forget_all_copies(&mut self) {
-        let copies = core::mem::take(&mut self.signals.copies);
-        self.graveyard.lazy_free_tracking(TrackingTable {
+    /// Clears the tracking table. Its memory goes to the [lazy-free queue](Self::lazy_free_queue).
+    pub fn clear_tracking(&mut self) {
+        let tracking = core::mem::take(&mut self.signals.tracking);
+        self.lazy_free_queue.lazy_free_tracking(TrackingTable {
             cursor: 0,
-            ..copies
+            ..tracking
         });
     }
 
     /// Scans about `budget` buckets of the tracking table and removes the clients for which
     /// `is_connected` returns `false`. Returns `true` if the scan is incomplete.
-    pub fn forget_gone_readers(
+    pub fn untrack_disconnected_clients(
         &mut self,
         budget: usize,
         is_connected: impl Fn(u64) -> bool,
     ) -> bool {
         self.signals
-            .copies
+            .tracking
             .remove_disconnected(budget, is_connected)
     }
 
     /// Returns a tracked key. Successive calls cycle through all tracked keys.
-    pub fn next_copied(&mut self) -> Option<KeyName> {
-        self.signals.copies.next()
+    pub fn next_tracked_key(&mut self) -> Option<KeyName> {
+        self.signals.tracking.next()
     }
 
     /// Returns the size of the tracking table.
     #[must_use]
-    pub const fn copy_counts(&self) -> CopyCounts {
-        self.signals.copies.counts
+    pub const fn tracking_stats(&self) -> TrackingStats {
+        self.signals.tracking.counts
     }
 }
 
@@ -317,9 +320,9 @@ mod tests {
 
     #[test]
     fn tracking_client_ids_are_sorted_and_deduplicated() {
-        let mut readers = Readers::default();
+        let mut readers = TrackingClients::default();
         assert!(readers.is_empty());
-        for (reader, new) in [
+        for (client, new) in [
             (5, true),
             (9, true),
             (5, false),
@@ -327,7 +330,7 @@ mod tests {
             (9, false),
             (5, false),
         ] {
-            assert_eq!(readers.insert(reader), new, "{reader}");
+            assert_eq!(readers.insert(client), new, "{client}");
         }
         assert_eq!(readers.len(), 3);
         assert!(readers.iter().eq([2, 5, 9]));

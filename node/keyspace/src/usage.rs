@@ -35,7 +35,7 @@ impl Keyspace {
     /// Initializes the LRU or LFU clock of a new entry.
     #[inline]
     pub(crate) fn init_clock(&self, entry: &Entry, now: UnixMillis) {
-        let clock = if self.options.policy.counts_uses() {
+        let clock = if self.options.policy.is_lfu() {
             (minutes(now) << 8) | LFU_INIT
         } else {
             lru_clock(now)
@@ -45,17 +45,17 @@ impl Keyspace {
 
     /// Sets whether accesses leave the LRU or LFU data of keys unchanged (`CLIENT NO-TOUCH`).
     #[inline]
-    pub const fn set_untouched(&mut self, untouched: bool) {
-        self.untouched = untouched;
+    pub const fn set_no_touch(&mut self, no_touch: bool) {
+        self.no_touch = no_touch;
     }
 
     /// Records an access in the entry's LRU or LFU clock.
     #[inline]
     pub(crate) fn record_access(&mut self, location: crate::keyspace::Location, now: UnixMillis) {
-        if self.untouched {
+        if self.no_touch {
             return;
         }
-        if self.options.policy.counts_uses() {
+        if self.options.policy.is_lfu() {
             self.count_use(location, now);
         } else if let Some(entry) = self.entry(location) {
             entry.set_clock(lru_clock(now));
@@ -92,7 +92,7 @@ impl Keyspace {
         freq: Option<u8>,
     ) {
         self.init_clock(entry, now);
-        match (self.options.policy.counts_uses(), idle_secs, freq) {
+        match (self.options.policy.is_lfu(), idle_secs, freq) {
             (true, _, Some(freq)) => entry.set_clock((minutes(now) << 8) | u32::from(freq)),
             (false, Some(secs), _) => {
                 let idle = u32::try_from(secs).unwrap_or(u32::MAX).min(IDLE_MAX_SECS);

@@ -97,7 +97,7 @@ impl Value {
     }
 
     /// Returns `true` if the value is a hash with field TTLs.
-    pub(crate) const fn has_timed_fields(&self) -> bool {
+    pub(crate) const fn has_field_ttls(&self) -> bool {
         matches!(self, Self::Hash(hash) if hash.as_ref().has_ttls())
     }
 

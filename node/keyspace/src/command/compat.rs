@@ -15,6 +15,10 @@ pub(super) mod enums {
     };
 }
 
+#[doc(hidden)]
+#[deprecated = "renamed to `COMMAND_COUNT`"]
+pub const NUMBERS: usize = super::COMMAND_COUNT;
+
 /// Returns the `Handler` of a command that the server executes outside of the keyspace. `kind` and
 /// `name` are the two identifiers that name its executor in the command table.
 pub(super) const fn node_handler(kind: &str, name: &str) -> Handler {
@@ -27,6 +31,7 @@ pub(super) const fn node_handler(kind: &str, name: &str) -> Handler {
 }
 
 /// Executes `COMMAND` or one of its subcommands, given the whole request.
+#[doc(hidden)]
 #[deprecated(note = "call the function of the subcommand, such as `reply::info`")]
 pub fn command(which: CommandCommand, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     match which {

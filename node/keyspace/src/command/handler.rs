@@ -1,6 +1,6 @@
 //! Maps each command to the function that executes it.
 
-use shoal_commands::{NUMBERS, Table};
+use shoal_commands::{COMMAND_COUNT, Table};
 
 use super::compat;
 use crate::ctx::Ctx;
@@ -52,7 +52,7 @@ macro_rules! handler {
 
 macro_rules! handlers {
     ($(#[doc = $summary:literal] $executor:ident $name:ident $syntax:literal $block:tt)*) => {
-        const HANDLERS: [Handler; NUMBERS] = [$(handler!($executor $name)),*];
+        const HANDLERS: [Handler; COMMAND_COUNT] = [$(handler!($executor $name)),*];
     };
 }
 

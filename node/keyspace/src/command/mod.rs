@@ -9,11 +9,14 @@ pub(crate) mod used_keys;
 use shoal_commands::Command;
 use shoal_resp::Args;
 
+#[expect(deprecated, reason = "re-exported for compatibility")]
+#[doc(hidden)]
+pub use compat::NUMBERS;
 pub use compat::enums::*;
 pub use handler::{Handler, KeyspaceHandler};
 pub use shoal_commands::{
-    AclCategories, ArgFlags, ArgKind, ArgSpec, Attributes, BeginSearch, CommandError, CommandFlags,
-    FindKeys, Group, KeyFinder, KeyFlags, KeyPosition, KeySpec, Keys, NUMBERS,
+    AclCategories, ArgFlags, ArgKind, ArgSpec, Attributes, BeginSearch, COMMAND_COUNT,
+    CommandError, CommandFlags, FindKeys, Group, KeyFinder, KeyFlags, KeyPosition, KeySpec, Keys,
 };
 
 use handler::TABLE;
@@ -41,7 +44,7 @@ pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
 }
 
 /// Returns the index of a command or subcommand, for use in arrays and bit sets. The index is less
-/// than [`NUMBERS`] and is stable only within one process.
+/// than [`COMMAND_COUNT`] and is stable only within one process.
 #[inline]
 #[must_use]
 pub fn number_of(spec: &CommandSpec) -> usize {

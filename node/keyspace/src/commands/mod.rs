@@ -18,12 +18,12 @@ use shoal_rdb::listpack::Element;
 use shoal_resp::ReplyWriter;
 
 use crate::entry::{Entry, View};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 use crate::value::Value;
 
 /// The result of a handler. The caller writes an `Err` as the error reply.
-pub(crate) type Outcome = Result<(), Refusal>;
+pub(crate) type Outcome = Result<(), ErrorReply>;
 
 /// Writes an element of a collection as a bulk string.
 #[inline]
@@ -34,8 +34,8 @@ pub(crate) fn bulk_item(reply: &mut ReplyWriter<'_>, item: Element<'_>) {
     }
 }
 
-pub(crate) fn int_of(arg: &[u8]) -> Result<i64, Refusal> {
-    parse_int(arg).ok_or(Refusal::NotInteger)
+pub(crate) fn int_of(arg: &[u8]) -> Result<i64, ErrorReply> {
+    parse_int(arg).ok_or(ErrorReply::NotInteger)
 }
 
 /// Returns whether `arg` equals the keyword `word`, ignoring ASCII case.
@@ -47,16 +47,16 @@ pub(crate) fn is_word(arg: &[u8], word: &str) -> bool {
 pub(crate) fn text_of<'e>(
     entry: &'e Entry,
     digits: &'e mut itoa::Buffer,
-) -> Result<&'e [u8], Refusal> {
-    entry.string(digits).ok_or(Refusal::WrongType)
+) -> Result<&'e [u8], ErrorReply> {
+    entry.string(digits).ok_or(ErrorReply::WrongType)
 }
 
 /// Returns the length of a string entry in bytes.
-pub(crate) fn len_of(entry: &Entry) -> Result<usize, Refusal> {
+pub(crate) fn len_of(entry: &Entry) -> Result<usize, ErrorReply> {
     match entry.view() {
         View::Bytes(bytes) => Ok(bytes.len()),
         View::Int(value) => Ok(itoa::Buffer::new().format(value).len()),
         View::Boxed(Value::String(text)) => Ok(text.len()),
-        View::Packed(..) | View::Boxed(_) => Err(Refusal::WrongType),
+        View::Packed(..) | View::Boxed(_) => Err(ErrorReply::WrongType),
     }
 }

@@ -5,9 +5,9 @@ use shoal_resp::{Args, ReplyWriter};
 
 use super::{bulk_item, is_word};
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
-use crate::table::{END, Table, mirrored};
+use crate::table::{END, Table, reverse_cursor_bits};
 use crate::value::Kind;
 use shoal_commands::Glob;
 
@@ -24,20 +24,20 @@ impl Cursor {
 
     /// Parses a cursor argument as C's `strtoul` would, except that leading whitespace is rejected.
     /// Any 64-bit value is accepted; one that is not a valid position simply ends the scan.
-    pub(crate) fn parse(arg: &[u8]) -> Result<Self, Refusal> {
+    pub(crate) fn parse(arg: &[u8]) -> Result<Self, ErrorReply> {
         let (negative, digits) = match arg {
             [b'-', digits @ ..] => (true, digits),
             [b'+', digits @ ..] => (false, digits),
             digits => (false, digits),
         };
         if digits.is_empty() && !arg.is_empty() {
-            return Err(Refusal::Cursor);
+            return Err(ErrorReply::Cursor);
         }
         let value = digits.iter().try_fold(0u64, |sum, &digit| {
             let digit = digit.is_ascii_digit().then(|| u64::from(digit - b'0'))?;
             sum.checked_mul(10)?.checked_add(digit)
         });
-        let value = value.ok_or(Refusal::Cursor)?;
+        let value = value.ok_or(ErrorReply::Cursor)?;
         Ok(Self(if negative {
             value.wrapping_neg()
         } else {
@@ -66,7 +66,7 @@ pub(crate) struct ScanOptions<'a> {
 }
 
 impl<'a> ScanOptions<'a> {
-    pub(crate) fn parse(args: Args<'a>, scanned: Scanned) -> Result<Self, Refusal> {
+    pub(crate) fn parse(args: Args<'a>, scanned: Scanned) -> Result<Self, ErrorReply> {
         let mut options = Self {
             count: COUNT,
             names_only: false,
@@ -81,7 +81,7 @@ impl<'a> ScanOptions<'a> {
                 options
                     .names_only
                     .then_some(())
-                    .ok_or(Refusal::Text(text))?;
+                    .ok_or(ErrorReply::Text(text))?;
                 continue;
             }
             if is_word(word, "NOSCORES") {
@@ -90,22 +90,22 @@ impl<'a> ScanOptions<'a> {
                 options
                     .names_only
                     .then_some(())
-                    .ok_or(Refusal::Text(text))?;
+                    .ok_or(ErrorReply::Text(text))?;
                 continue;
             }
-            let value = args.next().ok_or(Refusal::Syntax)?;
+            let value = args.next().ok_or(ErrorReply::Syntax)?;
             if is_word(word, "COUNT") {
-                let count = parse_int(value).ok_or(Refusal::NotInteger)?;
+                let count = parse_int(value).ok_or(ErrorReply::NotInteger)?;
                 options.count = usize::try_from(count)
                     .ok()
                     .filter(|&count| count > 0)
-                    .ok_or(Refusal::Syntax)?;
+                    .ok_or(ErrorReply::Syntax)?;
             } else if is_word(word, "MATCH") {
                 options.pattern = Some(Glob::new(value));
             } else if is_word(word, "TYPE") && scanned == Scanned::Keys {
                 options.kind = Some(value);
             } else {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
         }
         Ok(options)
@@ -140,7 +140,7 @@ pub(crate) fn scan_table<'t>(
     f: &mut dyn FnMut(&'t Entry),
 ) -> Cursor {
     let mut position = match cursor.0 {
-        known @ 0..END => mirrored(known),
+        known @ 0..END => reverse_cursor_bits(known),
         _ => END,
     };
     let mut examined = 0;
@@ -152,7 +152,7 @@ pub(crate) fn scan_table<'t>(
         });
     }
     if position < END {
-        Cursor(mirrored(position))
+        Cursor(reverse_cursor_bits(position))
     } else {
         Cursor::END
     }

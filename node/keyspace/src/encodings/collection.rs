@@ -5,7 +5,7 @@ use shoal_slots::UnixMillis;
 use super::context::{BEFORE_ANY_EXPIRY, EditContext};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::{Access, Keyspace, Location};
 use crate::signals::Signals;
@@ -170,10 +170,10 @@ impl Ctx<'_> {
     pub(crate) fn read_as<C: Collection>(
         &mut self,
         key: &[u8],
-    ) -> Result<Option<C::View<'_>>, Refusal> {
+    ) -> Result<Option<C::View<'_>>, ErrorReply> {
         let access = self.access();
         match self.keyspace.read(access, key, self.effects) {
-            Some(entry) => C::view(entry).map(Some).ok_or(Refusal::WrongType),
+            Some(entry) => C::view(entry).map(Some).ok_or(ErrorReply::WrongType),
             None => Ok(None),
         }
     }
@@ -184,11 +184,11 @@ impl Ctx<'_> {
     pub(crate) fn locate_for_write<C: Collection>(
         &mut self,
         key: &[u8],
-    ) -> Result<Location, Refusal> {
+    ) -> Result<Location, ErrorReply> {
         let access = self.access();
         let location = self.keyspace.find_for_write(access, key, self.effects);
         if let Some(entry) = self.keyspace.entry(location) {
-            C::view(entry).ok_or(Refusal::WrongType)?;
+            C::view(entry).ok_or(ErrorReply::WrongType)?;
             self.keyspace.record_access(location, access.now);
         }
         Ok(location)

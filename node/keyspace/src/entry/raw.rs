@@ -30,7 +30,7 @@ pub(super) const STEP: usize = 16;
 const ALIGN: usize = 8;
 const ADDRESS: usize = 0x0000_ffff_ffff_fff8;
 const EXPIRES: usize = 1;
-const TIMED_FIELDS: usize = 2;
+const FIELD_TTLS: usize = 2;
 const TAG_SHIFT: u32 = 48;
 
 /// The first eight bytes of every entry.
@@ -304,24 +304,24 @@ impl Entry {
     }
 
     /// Returns `true` if the value is a hash with field TTLs, as last determined by
-    /// [`Self::note_timed_fields`]. Reads a flag in the pointer, not the allocation.
+    /// [`Self::update_field_ttl_flag`]. Reads a flag in the pointer, not the allocation.
     #[inline]
-    pub(crate) fn has_timed_fields(&self) -> bool {
-        self.0.addr().get() & TIMED_FIELDS != 0
+    pub(crate) fn has_field_ttls(&self) -> bool {
+        self.0.addr().get() & FIELD_TTLS != 0
     }
 
     /// Checks whether the value is a hash with field TTLs, and caches the result in a flag of the
     /// pointer.
     #[inline]
-    pub(crate) fn note_timed_fields(&mut self) -> bool {
+    pub(crate) fn update_field_ttl_flag(&mut self) -> bool {
         let timed = match self.repr() {
             Repr::PackedTimedHash => true,
-            Repr::Boxed => matches!(self.view(), View::Boxed(value) if value.has_timed_fields()),
+            Repr::Boxed => matches!(self.view(), View::Boxed(value) if value.has_field_ttls()),
             _ => false,
         };
-        if timed != self.has_timed_fields() {
+        if timed != self.has_field_ttls() {
             // SAFETY: this flag is neither an address bit nor `EXPIRES`.
-            unsafe { self.set_pointer_bits(TIMED_FIELDS, usize::from(timed) * TIMED_FIELDS) };
+            unsafe { self.set_pointer_bits(FIELD_TTLS, usize::from(timed) * FIELD_TTLS) };
         }
         timed
     }

@@ -191,7 +191,7 @@ impl Keyspace {
             return Eviction::Searching;
         };
         let key = entry.key().to_vec();
-        self.graveyard.lazy_free_entry(entry);
+        self.lazy_free_queue.lazy_free_entry(entry);
         if !self.signals.is_idle() {
             self.signals.touched(location.hash, location.db, &key);
         }

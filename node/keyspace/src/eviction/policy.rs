@@ -36,15 +36,15 @@ pub(super) enum Order {
 impl EvictionPolicy {
     /// Returns `true` for the LFU policies, which track access frequency instead of recency.
     #[must_use]
-    pub const fn counts_uses(self) -> bool {
+    pub const fn is_lfu(self) -> bool {
         matches!(self, Self::VolatileLfu | Self::AllKeysLfu)
     }
 
     /// Returns `true` for the LRU and LFU policies, which depend on the access time or frequency
     /// that is stored with each key.
     #[must_use]
-    pub const fn needs_clocks(self) -> bool {
-        self.counts_uses() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
+    pub const fn is_lru_or_lfu(self) -> bool {
+        self.is_lfu() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
     }
 
     /// Returns the keys that may be evicted and their order, or `None` for `noeviction`.

@@ -15,7 +15,7 @@ const EXPONENT_MAX: i32 = 16384;
 const FRACTION_DIGITS: usize = 17;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) struct Extended {
+pub(crate) struct LongDouble {
     negative: bool,
     /// The highest bit is set, unless the number is zero.
     mantissa: u64,
@@ -24,7 +24,7 @@ pub(crate) struct Extended {
     infinite: bool,
 }
 
-impl Extended {
+impl LongDouble {
     pub(crate) const ZERO: Self = Self {
         negative: false,
         mantissa: 0,
@@ -136,7 +136,7 @@ impl Extended {
     }
 
     /// Returns `ceil(self * 1000)`, or `None` if it exceeds `i64::MAX`. Saturates at `i64::MIN`.
-    pub(crate) fn ceil_thousandfold(self) -> Option<i64> {
+    pub(crate) fn ceil_times_1000(self) -> Option<i64> {
         let product = Self::round(
             self.negative,
             u128::from(self.mantissa) * 1000,
@@ -201,8 +201,8 @@ mod tests {
 
     fn sum(a: &str, b: &str) -> Option<String> {
         let (a, b) = (
-            Extended::parse(a.as_bytes()).unwrap(),
-            Extended::parse(b.as_bytes()).unwrap(),
+            LongDouble::parse(a.as_bytes()).unwrap(),
+            LongDouble::parse(b.as_bytes()).unwrap(),
         );
         a.add(b)
             .map(|sum| String::from_utf8(sum.to_text()).unwrap())
@@ -211,9 +211,9 @@ mod tests {
     #[test]
     fn seconds_round_up_to_milliseconds() {
         let millis = |text: &str| {
-            Extended::parse(text.as_bytes())
+            LongDouble::parse(text.as_bytes())
                 .unwrap()
-                .ceil_thousandfold()
+                .ceil_times_1000()
         };
         for (seconds, expected) in [
             ("0", 0),
@@ -266,8 +266,8 @@ mod tests {
         for text in [
             "", " 1", "1 ", "nan", "1e5000", "1e-5000", "abc", "1.2.3", "--1", "1e", "0x", ".", "+",
         ] {
-            assert_eq!(Extended::parse(text.as_bytes()), None, "{text}");
+            assert_eq!(LongDouble::parse(text.as_bytes()), None, "{text}");
         }
-        assert_eq!(Extended::parse(&[b'1'; 5120]), None);
+        assert_eq!(LongDouble::parse(&[b'1'; 5120]), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Parsing of `long double` values, compatible with Redis' use of `strtold`.
 
-use super::Extended;
+use super::LongDouble;
 use super::big::Big;
 
 /// Input of at least this many bytes is rejected.
@@ -8,7 +8,7 @@ const TEXT_MAX: usize = 5 * 1024;
 /// Decimal exponents outside of this range always overflow or underflow.
 const DECIMAL_RANGE: core::ops::Range<i64> = -4940..4940;
 
-impl Extended {
+impl LongDouble {
     /// Parses all of `text`. Returns `None` on invalid syntax, overflow or underflow.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         if text.len() >= TEXT_MAX {
@@ -73,7 +73,7 @@ fn split_exponent(text: &[u8], letter: u8) -> Option<(&[u8], i64)> {
     Some((digits, if negative { -magnitude } else { magnitude }))
 }
 
-fn parse_decimal(text: &[u8]) -> Option<Extended> {
+fn parse_decimal(text: &[u8]) -> Option<LongDouble> {
     let (digits, exponent) = split_exponent(text, b'e')?;
     let (digits, places) = split_point(digits, |byte| byte.is_ascii_digit())?;
     let exponent = exponent - places;
@@ -85,7 +85,7 @@ fn parse_decimal(text: &[u8]) -> Option<Extended> {
         number.mul_add(10u32.pow(group.len() as u32), value);
     }
     if number.bits() == 0 {
-        return Some(Extended::ZERO);
+        return Some(LongDouble::ZERO);
     }
     let significant = digits.iter().skip_while(|&&digit| digit == b'0').count() as i64;
     if !DECIMAL_RANGE.contains(&(significant + exponent)) {
@@ -96,7 +96,7 @@ fn parse_decimal(text: &[u8]) -> Option<Extended> {
         number.mul_power_of_ten(scale);
         let down = number.bits().saturating_sub(96);
         let (value, lost) = number.shifted_right(down);
-        return Some(Extended::round(
+        return Some(LongDouble::round(
             false,
             value | u128::from(lost),
             down as i32,
@@ -111,14 +111,14 @@ fn parse_decimal(text: &[u8]) -> Option<Extended> {
         number.bits().saturating_sub(wanted),
     );
     let (quotient, rest) = number.shifted_left(up).divide(&divisor.shifted_left(down));
-    Some(Extended::round(
+    Some(LongDouble::round(
         false,
         quotient | u128::from(rest),
         down as i32 - up as i32,
     ))
 }
 
-fn parse_hex(text: &[u8]) -> Option<Extended> {
+fn parse_hex(text: &[u8]) -> Option<LongDouble> {
     let (digits, exponent) = split_exponent(text, b'p')?;
     let (digits, places) = split_point(digits, |byte| byte.is_ascii_hexdigit())?;
     let mut number = Big::from(0);
@@ -128,5 +128,5 @@ fn parse_hex(text: &[u8]) -> Option<Extended> {
     let down = number.bits().saturating_sub(96);
     let (value, lost) = number.shifted_right(down);
     let exponent = i32::try_from(exponent - 4 * places + i64::from(down)).ok()?;
-    Some(Extended::round(false, value | u128::from(lost), exponent))
+    Some(LongDouble::round(false, value | u128::from(lost), exponent))
 }

@@ -1,25 +1,25 @@
 //! RDB loading and saving of hashes, as a listpack or as field-value pairs.
 
 use shoal_rdb::listpack::ListpackRef;
-use shoal_rdb::{Value as Stored, ValueWriter};
+use shoal_rdb::{Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, PREFETCHED, Storable};
+use super::{LargeValue, PREFETCHED, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::hash::{Hash, HashRef, PreviousState, TtlUpdate};
 use crate::encodings::pack::Pack;
 
-impl Storable for Hash {
-    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
+impl RdbCollection for Hash {
+    fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
         match part {
-            Stored::HashListpack(bytes) if self.is_empty() => {
+            RdbValue::HashListpack(bytes) if self.is_empty() => {
                 let Ok(list) = ListpackRef::parse(&bytes) else {
                     return false;
                 };
                 *self = Self::from_pack(Pack::from_listpack(list), context);
                 true
             }
-            Stored::Hash(pairs) => pairs.chunks(PREFETCHED).all(|pairs| {
+            RdbValue::Hash(pairs) => pairs.chunks(PREFETCHED).all(|pairs| {
                 if let Self::Table(hash) = self {
                     for (field, _) in pairs {
                         hash.table().prefetch_cells(context.hasher.hash(field));
@@ -29,7 +29,7 @@ impl Storable for Hash {
                     .iter()
                     .all(|(field, value)| self.set(field, value, context))
             }),
-            Stored::TimedHash(fields) => fields.iter().all(|timed| {
+            RdbValue::TimedHash(fields) => fields.iter().all(|timed| {
                 let ttl = timed
                     .expire_at
                     .map_or(TtlUpdate::Remove, TtlUpdate::ExpireAt);

@@ -14,11 +14,11 @@ use crate::value::Value;
 /// The string is shared with its key. If a client modifies the key in the meantime, the key gets a
 /// copy and this payload is discarded.
 #[derive(Debug)]
-pub struct Packing(LongString);
+pub struct IncrementalDump(LongString);
 
-impl Packing {
+impl IncrementalDump {
     /// Processes the next 256 KiB of the string. Returns `true` if more remains.
-    pub fn go_on(&mut self) -> bool {
+    pub fn advance(&mut self) -> bool {
         self.0.go_on()
     }
 
@@ -41,7 +41,12 @@ impl Keyspace {
 
     /// Starts serializing the long string at `key`, if there is one, for an upcoming `DUMP`.
     #[must_use]
-    pub fn begin_packing(&mut self, db: usize, key: &[u8], now: UnixMillis) -> Option<Packing> {
+    pub fn begin_dump(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        now: UnixMillis,
+    ) -> Option<IncrementalDump> {
         let location = self.locate(Access::plain(db, now), key);
         // Sharing the buffer does not change the value. Edit the database directly, so that `WATCH`
         // and client tracking do not see a modification.
@@ -51,13 +56,13 @@ impl Keyspace {
                 Some(Value::String(text)) => Some(text.share()),
                 _ => None,
             });
-        Some(Packing(LongString::new(text??, PORTABLE_VERSION)))
+        Some(IncrementalDump(LongString::new(text??, PORTABLE_VERSION)))
     }
 
     /// Provides a payload that was serialized in advance, which the next `DUMP` of the same string
     /// then returns. `None` discards the stored payload.
-    pub fn offer_packed(&mut self, packing: Option<Packing>) {
-        self.packed = packing.map(Box::new);
+    pub fn set_prepared_dump(&mut self, dump: Option<IncrementalDump>) {
+        self.prepared_dump = dump.map(Box::new);
     }
 }
 

@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
-use shoal_rdb::{Limits, RdbErrorKind, Value as Stored};
+use shoal_rdb::{Limits, RdbErrorKind, Value as RdbValue};
 
-use super::Storable;
+use super::RdbCollection;
 use crate::encodings::context::EditContext;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::List;
@@ -21,9 +21,9 @@ use crate::value::Value;
 
 /// A partly deserialized `DUMP` payload. Valid only for the keyspace that created it.
 #[derive(Debug)]
-pub struct Unpacking {
+pub struct IncrementalRestore {
     parts: Parts,
-    unpacked: Option<Unpacked>,
+    value: Option<PartialValue>,
     /// The error that ended deserialization.
     failure: Option<DumpError>,
     /// The footer (which includes the checksum) and the length of the payload. `RESTORE` compares
@@ -36,16 +36,16 @@ const FOOTER_LEN: usize = 10;
 
 /// The part of a value that has been deserialized so far.
 #[derive(Debug)]
-enum Unpacked {
+enum PartialValue {
     Text(Bytes),
     Collection(Value),
 }
 
-impl Unpacking {
+impl IncrementalRestore {
     fn new(payload: &[u8], limits: &Limits) -> Result<Self, DumpError> {
         Ok(Self {
             parts: Parts::new(payload, limits)?,
-            unpacked: None,
+            value: None,
             failure: None,
             fingerprint: fingerprint_of(payload),
         })
@@ -68,16 +68,16 @@ impl Unpacking {
             return Ok(false);
         };
         let duplicate_error = match part {
-            Stored::Hash(_) | Stored::TimedHash(_) => RdbErrorKind::DuplicateField,
+            RdbValue::Hash(_) | RdbValue::TimedHash(_) => RdbErrorKind::DuplicateField,
             _ => RdbErrorKind::DuplicateMember,
         };
-        let added = match &mut self.unpacked {
+        let added = match &mut self.value {
             None => {
-                self.unpacked = from_first_part(part, context);
-                self.unpacked.is_some()
+                self.value = from_first_part(part, context);
+                self.value.is_some()
             }
-            Some(Unpacked::Text(_)) => false,
-            Some(Unpacked::Collection(value)) => extend(value, part, context),
+            Some(PartialValue::Text(_)) => false,
+            Some(PartialValue::Collection(value)) => extend(value, part, context),
         };
         if added {
             Ok(!self.parts.is_empty())
@@ -88,10 +88,12 @@ impl Unpacking {
 
     /// Converts the completely deserialized value to an entry.
     fn into_entry(self, key: &[u8], expiry: Option<i64>) -> Result<Entry, DumpError> {
-        match (self.failure, self.unpacked) {
+        match (self.failure, self.value) {
             (Some(error), _) => Err(error),
-            (None, Some(Unpacked::Text(text))) => Ok(entry_of_text(key, &text, expiry)),
-            (None, Some(Unpacked::Collection(value))) => Ok(Entry::of_value(key, value, expiry)),
+            (None, Some(PartialValue::Text(text))) => Ok(entry_of_text(key, &text, expiry)),
+            (None, Some(PartialValue::Collection(value))) => {
+                Ok(Entry::of_value(key, value, expiry))
+            }
             (None, None) => Err(DumpError::BadFormat(RdbErrorKind::EmptyAggregate)),
         }
     }
@@ -106,43 +108,43 @@ impl Keyspace {
     /// Starts deserializing a `DUMP` payload for an upcoming `RESTORE`. Returns `None` if the
     /// payload is invalid; `RESTORE` then reports the error.
     #[must_use]
-    pub fn begin_unpacking(&self, payload: &[u8]) -> Option<Unpacking> {
-        Unpacking::new(payload, &self.payload_limits()).ok()
+    pub fn begin_restore(&self, payload: &[u8]) -> Option<IncrementalRestore> {
+        IncrementalRestore::new(payload, &self.payload_limits()).ok()
     }
 
     /// Deserializes about 1000 more elements. Returns `true` if more may remain.
-    pub fn unpack_some(&self, unpacking: &mut Unpacking) -> bool {
-        unpacking.advance(self.edit_context())
+    pub fn advance_restore(&self, restore: &mut IncrementalRestore) -> bool {
+        restore.advance(self.edit_context())
     }
 
     /// Provides a value that was deserialized in advance, which the next `RESTORE` of the same
     /// payload then uses. `None` discards the stored value.
-    pub fn offer_unpacked(&mut self, unpacking: Option<Unpacking>) {
-        let old = core::mem::replace(&mut self.prepared_restore, unpacking);
-        if let Some(Unpacked::Collection(value)) = old.and_then(|old| old.unpacked) {
-            self.graveyard.lazy_free_value(value);
+    pub fn set_prepared_restore(&mut self, restore: Option<IncrementalRestore>) {
+        let old = core::mem::replace(&mut self.prepared_restore, restore);
+        if let Some(PartialValue::Collection(value)) = old.and_then(|old| old.value) {
+            self.lazy_free_queue.lazy_free_value(value);
         }
     }
 
     /// Creates an entry from a `DUMP` payload. If the same payload was deserialized in advance and
-    /// passed to [`Self::offer_unpacked`], uses that result.
-    pub(crate) fn unpack(
+    /// passed to [`Self::set_prepared_restore`], uses that result.
+    pub(crate) fn restore_entry(
         &mut self,
         key: &[u8],
         payload: &[u8],
         expiry: Option<i64>,
     ) -> Result<Entry, DumpError> {
-        let mut unpacking = match self
+        let mut restore = match self
             .prepared_restore
             .take_if(|it| it.fingerprint == fingerprint_of(payload))
         {
             Some(prepared_restore) => prepared_restore,
-            None => Unpacking::new(payload, &self.payload_limits())?,
+            None => IncrementalRestore::new(payload, &self.payload_limits())?,
         };
-        while unpacking.failure.is_none() && !unpacking.parts.is_empty() {
-            unpacking.advance(self.edit_context());
+        while restore.failure.is_none() && !restore.parts.is_empty() {
+            restore.advance(self.edit_context());
         }
-        unpacking.into_entry(key, expiry)
+        restore.into_entry(key, expiry)
     }
 
     const fn payload_limits(&self) -> Limits {
@@ -159,42 +161,42 @@ pub(super) fn entry_of_text(key: &[u8], text: &[u8], expiry: Option<i64>) -> Ent
     Entry::new(key, payload, expiry)
 }
 
-fn from_first_part(part: Stored, context: EditContext<'_>) -> Option<Unpacked> {
-    if let Stored::String(text) = part {
-        return Some(Unpacked::Text(text));
+fn from_first_part(part: RdbValue, context: EditContext<'_>) -> Option<PartialValue> {
+    if let RdbValue::String(text) = part {
+        return Some(PartialValue::Text(text));
     }
-    collection(part, context).map(Unpacked::Collection)
+    collection(part, context).map(PartialValue::Collection)
 }
 
 /// Creates a collection from an RDB value, or from the first part of a large one. Returns `None` if
 /// the value has a duplicate element or is not a collection.
-pub(super) fn collection(part: Stored, context: EditContext<'_>) -> Option<Value> {
-    fn loaded<C: Storable>(part: Stored, context: EditContext<'_>) -> Option<Value> {
+pub(super) fn collection(part: RdbValue, context: EditContext<'_>) -> Option<Value> {
+    fn loaded<C: RdbCollection>(part: RdbValue, context: EditContext<'_>) -> Option<Value> {
         let mut collection = C::default();
         collection
             .add(part, context)
             .then(|| collection.into_value())
     }
     match part {
-        Stored::Hash(_) | Stored::HashListpack(_) | Stored::TimedHash(_) => {
+        RdbValue::Hash(_) | RdbValue::HashListpack(_) | RdbValue::TimedHash(_) => {
             loaded::<Hash>(part, context)
         }
-        Stored::List(_) => loaded::<List>(part, context),
-        Stored::Set(_) | Stored::SetIntset(_) | Stored::SetListpack(_) => {
+        RdbValue::List(_) => loaded::<List>(part, context),
+        RdbValue::Set(_) | RdbValue::SetIntset(_) | RdbValue::SetListpack(_) => {
             loaded::<Set>(part, context)
         }
-        Stored::Zset(_) | Stored::ZsetListpack(_) => loaded::<Zset>(part, context),
-        Stored::Stream(_) | Stored::StreamNodes(_) => loaded::<Stream>(part, context),
+        RdbValue::Zset(_) | RdbValue::ZsetListpack(_) => loaded::<Zset>(part, context),
+        RdbValue::Stream(_) | RdbValue::StreamNodes(_) => loaded::<Stream>(part, context),
         _ => None,
     }
 }
 
 /// Adds another part to a collection. Returns `false` on a duplicate element.
-fn extend(value: &mut Value, part: Stored, context: EditContext<'_>) -> bool {
+fn extend(value: &mut Value, part: RdbValue, context: EditContext<'_>) -> bool {
     match value {
         Value::Hash(hash) => hash.add(part, context),
         Value::List(list) => list.add(part, context),
-        Value::Set(set) => Storable::add(set, part, context),
+        Value::Set(set) => RdbCollection::add(set, part, context),
         Value::Zset(zset) => zset.add(part, context),
         Value::Stream(stream) => stream.add(part, context),
         Value::String(_) => false,

@@ -1,15 +1,15 @@
 //! RDB loading and saving of lists, whose nodes are listpacks or single large elements.
 
 use shoal_rdb::listpack::{ListpackRef, framed};
-use shoal_rdb::{ListNode, RowWriter, Value as Stored, ValueWriter};
+use shoal_rdb::{ListNode, RowWriter, Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, Storable};
+use super::{LargeValue, RdbCollection};
 use crate::encodings::context::EditContext;
 use crate::encodings::list::{Limits, List, ListRef, Node};
 
-impl Storable for List {
-    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
-        let Stored::List(nodes) = part else {
+impl RdbCollection for List {
+    fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
+        let RdbValue::List(nodes) = part else {
             return false;
         };
         let limits = Limits::of(context.options);

@@ -9,11 +9,11 @@ mod set;
 mod stream;
 mod zset;
 
-pub use incremental_dump::Packing;
-pub use incremental_restore::Unpacking;
+pub use incremental_dump::IncrementalDump;
+pub use incremental_restore::IncrementalRestore;
 pub(crate) use parts::{LargeValue, Part, PartCursor, PartWriter};
 
-use shoal_rdb::{Attributes, Family, Value as Stored, ValueWriter, Writer, dump as payload};
+use shoal_rdb::{Attributes, Family, Value as RdbValue, ValueWriter, Writer, dump as payload};
 use shoal_slots::UnixMillis;
 
 use crate::encodings::collection::Collection;
@@ -25,7 +25,7 @@ use crate::encodings::stream::Stream;
 use crate::encodings::zset::Zset;
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, Location};
-use crate::prefetch::KnownKey;
+use crate::prefetch::HashedKey;
 use crate::value::Kind;
 
 /// The RDB version that Shoal uses for `DUMP` payloads, so that Redis 7.0 can read them. This
@@ -52,9 +52,9 @@ pub enum Loaded {
 impl Keyspace {
     /// Reserves capacity for the number of keys that an RDB file announces. The number is
     /// untrusted, so the reservation is capped.
-    pub fn expect_keys(&mut self, db: usize, keys: u64) {
+    pub fn reserve_keys(&mut self, db: usize, keys: u64) {
         let keys = usize::try_from(keys).unwrap_or(usize::MAX);
-        self.databases.expect(db, keys);
+        self.databases.reserve(db, keys);
     }
 
     /// Inserts a key from an RDB file or a full resync. A replica keeps expired keys, because it
@@ -63,22 +63,22 @@ impl Keyspace {
         &mut self,
         db: usize,
         key: &[u8],
-        value: Stored,
+        value: RdbValue,
         attributes: &Attributes,
         now: UnixMillis,
     ) -> Loaded {
-        let known = self.know(key);
-        self.insert_known(db, key, known, value, attributes, now)
+        let hashed = self.hash_key(key);
+        self.insert_hashed(db, key, hashed, value, attributes, now)
     }
 
     /// Like [`Self::insert_loaded`], but takes the key's slot and hash, which the caller has
-    /// already computed with [`Self::know`].
-    pub fn insert_known(
+    /// already computed with [`Self::hash_key`].
+    pub fn insert_hashed(
         &mut self,
         db: usize,
         key: &[u8],
-        known: KnownKey,
-        value: Stored,
+        hashed: HashedKey,
+        value: RdbValue,
         attributes: &Attributes,
         now: UnixMillis,
     ) -> Loaded {
@@ -91,8 +91,8 @@ impl Keyspace {
         };
         self.restore_clock(&entry, now, attributes.idle_secs, attributes.freq);
         let access = Access {
-            slot: known.slot(),
-            hash: Some(known.hash()),
+            slot: hashed.slot(),
+            hash: Some(hashed.hash()),
             ..loading(db, now)
         };
         let mut location = self.locate(access, key);
@@ -113,7 +113,7 @@ impl Keyspace {
         &mut self,
         db: usize,
         key: &[u8],
-        part: Stored,
+        part: RdbValue,
         now: UnixMillis,
     ) -> Loaded {
         let access = loading(db, now);
@@ -137,20 +137,25 @@ impl Keyspace {
         }
     }
 
-    fn extend<C: Storable>(
+    fn extend<C: RdbCollection>(
         &mut self,
         access: Access,
         key: &[u8],
         location: Location,
-        part: Stored,
+        part: RdbValue,
     ) -> bool {
         let add = |collection: &mut C, context: EditContext<'_>| collection.add(part, context);
         self.update(access, key, location, add).result
     }
 
     /// Creates an entry from a value, or its first part, that `shoal_rdb` has parsed and validated.
-    pub(crate) fn entry_of(&self, key: &[u8], value: Stored, expiry: Option<i64>) -> Option<Entry> {
-        if let Stored::String(text) = value {
+    pub(crate) fn entry_of(
+        &self,
+        key: &[u8],
+        value: RdbValue,
+        expiry: Option<i64>,
+    ) -> Option<Entry> {
+        if let RdbValue::String(text) = value {
             return Some(incremental_restore::entry_of_text(key, &text, expiry));
         }
         let value = incremental_restore::collection(value, self.edit_context())?;
@@ -163,13 +168,13 @@ pub(crate) fn write_entry(entry: &Entry, attributes: &Attributes, writer: &mut W
 }
 
 /// A collection that can be loaded from and saved to RDB.
-trait Storable: Collection {
+trait RdbCollection: Collection {
     /// Adds the elements of a value that the RDB reader has validated. A large value arrives in
     /// several parts, with one call for each.
     ///
     /// Returns `false` if the part has the wrong type or repeats an element. The reader cannot
     /// detect duplicates across parts.
-    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool;
+    fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool;
 
     /// Writes the collection in RDB encoding.
     fn save(view: Self::View<'_>, out: ValueWriter<'_>);
@@ -186,7 +191,7 @@ fn save(entry: &Entry, out: ValueWriter<'_>) {
     }
 }
 
-fn save_as<C: Storable>(entry: &Entry, out: ValueWriter<'_>) {
+fn save_as<C: RdbCollection>(entry: &Entry, out: ValueWriter<'_>) {
     if let Some(view) = C::view(entry) {
         C::save(view, out);
     }
@@ -195,7 +200,7 @@ fn save_as<C: Storable>(entry: &Entry, out: ValueWriter<'_>) {
 /// Returns the `DUMP` payload of an entry in RDB version `version`. A hash with field TTLs needs a
 /// newer version, which depends on whether `family` is Redis or Valkey.
 pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
-    let version = if entry.has_timed_fields() {
+    let version = if entry.has_field_ttls() {
         family.version_with_timed_fields()
     } else {
         version

@@ -1,18 +1,18 @@
 //! RDB loading and saving of sets, as an intset, a listpack or individual members.
 
 use shoal_rdb::listpack::{Element, ListpackRef};
-use shoal_rdb::{Value as Stored, ValueWriter};
+use shoal_rdb::{Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, PREFETCHED, Storable};
+use super::{LargeValue, PREFETCHED, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
 use crate::encodings::set::{Ints, Set, SetRef};
 
-impl Storable for Set {
-    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
+impl RdbCollection for Set {
+    fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
         match part {
-            Stored::SetIntset(bytes) if self.is_empty() => {
+            RdbValue::SetIntset(bytes) if self.is_empty() => {
                 let Some(ints) = Ints::from_intset(&bytes) else {
                     return false;
                 };
@@ -22,7 +22,7 @@ impl Storable for Set {
                 }
                 add_all(self, ints.view().iter().map(Element::Int), context)
             }
-            Stored::SetListpack(bytes) if self.is_empty() => {
+            RdbValue::SetListpack(bytes) if self.is_empty() => {
                 let Ok(list) = ListpackRef::parse(&bytes) else {
                     return false;
                 };
@@ -34,7 +34,7 @@ impl Storable for Set {
                 self.prepare_for_insert(list.len(), context);
                 add_all(self, list.iter(), context)
             }
-            Stored::Set(members) => {
+            RdbValue::Set(members) => {
                 if self.is_empty() && members.len() > context.options.set_max_intset_entries {
                     self.prepare_for_insert(members.len(), context);
                 }

@@ -1,17 +1,17 @@
 //! RDB loading and saving of streams: nodes in their in-memory format, metadata and groups.
 
 use shoal_rdb::{PendingEntry, StreamGroup, StreamNode, StreamNumbers, StreamWriter};
-use shoal_rdb::{Value as Stored, ValueWriter};
+use shoal_rdb::{Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, Storable};
+use super::{LargeValue, RdbCollection};
 use crate::encodings::context::EditContext;
 use crate::encodings::stream::{Group, Metadata, Pending, Stream, id};
 
-impl Storable for Stream {
-    fn add(&mut self, part: Stored, _: EditContext<'_>) -> bool {
+impl RdbCollection for Stream {
+    fn add(&mut self, part: RdbValue, _: EditContext<'_>) -> bool {
         match part {
-            Stored::StreamNodes(nodes) => push_nodes(self, nodes),
-            Stored::Stream(stream) => {
+            RdbValue::StreamNodes(nodes) => push_nodes(self, nodes),
+            RdbValue::Stream(stream) => {
                 self.set_metadata(Metadata {
                     length: stream.length,
                     first_id: stream.first_id,

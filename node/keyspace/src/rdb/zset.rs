@@ -1,18 +1,18 @@
 //! RDB loading and saving of sorted sets, as a listpack or as members with scores.
 
 use shoal_rdb::listpack::ListpackRef;
-use shoal_rdb::{Value as Stored, ValueWriter};
+use shoal_rdb::{Value as RdbValue, ValueWriter};
 
-use super::{LargeValue, Storable};
+use super::{LargeValue, RdbCollection};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::pack::Pack;
 use crate::encodings::zset::{Zset, ZsetRef};
 
-impl Storable for Zset {
-    fn add(&mut self, part: Stored, context: EditContext<'_>) -> bool {
+impl RdbCollection for Zset {
+    fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool {
         match part {
-            Stored::ZsetListpack(bytes) if self.is_empty() => {
+            RdbValue::ZsetListpack(bytes) if self.is_empty() => {
                 let list = ListpackRef::parse(&bytes).ok();
                 let pack = list.map(Pack::from_listpack);
                 let Some(zset) = pack.and_then(|pack| Self::from_pack(pack, context)) else {
@@ -21,7 +21,7 @@ impl Storable for Zset {
                 *self = zset;
                 true
             }
-            Stored::Zset(members) => {
+            RdbValue::Zset(members) => {
                 if members.len() > context.options.zset_max_listpack_entries {
                     self.prepare_for_insert(members.len(), 0, context);
                 }

@@ -91,7 +91,7 @@ impl Keyspace {
         let Some((snapshot, databases)) = self.databases.snapshot_mut() else {
             return false;
         };
-        snapshot.advance(databases, now, budget, &mut self.graveyard)
+        snapshot.advance(databases, now, budget, &mut self.lazy_free_queue)
     }
 
     /// Returns the number of snapshot bytes that are ready to be taken. This includes the old
@@ -147,9 +147,9 @@ impl Keyspace {
     /// Returns `true` if `key` has a huge value that the snapshot has not finished writing.
     ///
     /// Modifying the key now would serialize the value in one slow step. The caller should instead
-    /// delay the command and call [`Self::hurry_snapshot`].
+    /// delay the command and call [`Self::prioritize_in_snapshot`].
     #[must_use]
-    pub fn is_owed_to_snapshot(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
+    pub fn must_wait_for_snapshot(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         let location = self.locate(Access::plain(db, now), key);
         let entry = self.databases.entry(location);
         let snapshot = self.databases.snapshot();
@@ -159,24 +159,24 @@ impl Keyspace {
     }
 
     /// Makes the snapshot write `key` next, incrementally, so that a command that is waiting to
-    /// modify the key can run soon. Does nothing unless [`Self::is_owed_to_snapshot`] returns
+    /// modify the key can run soon. Does nothing unless [`Self::must_wait_for_snapshot`] returns
     /// `true`.
-    pub fn hurry_snapshot(&mut self, db: usize, key: &[u8], now: UnixMillis) {
+    pub fn prioritize_in_snapshot(&mut self, db: usize, key: &[u8], now: UnixMillis) {
         let location = self.locate(Access::plain(db, now), key);
         self.databases.prioritize(location);
     }
 
     /// Returns the number of large values that the snapshot has written incrementally. When it
-    /// increases, retry the commands that were delayed because of [`Self::is_owed_to_snapshot`].
+    /// increases, retry the commands that were delayed because of [`Self::must_wait_for_snapshot`].
     #[must_use]
-    pub fn snapshot_large_done(&self) -> u64 {
+    pub fn snapshot_large_values_written(&self) -> u64 {
         self.databases.snapshot().map_or(0, Snapshot::large_done)
     }
 
     /// Aborts the snapshot in progress, if any.
     pub fn abort_snapshot(&mut self) {
         if let Some(mut snapshot) = self.databases.end() {
-            snapshot.release_tables(&mut self.graveyard);
+            snapshot.release_tables(&mut self.lazy_free_queue);
         }
     }
 

@@ -64,10 +64,13 @@ impl Output {
         keyspace: &Options,
         databases: &[Database],
     ) -> Self {
-        if databases.iter().any(|db| db.count(KeyFilter::Timed) > 0) {
+        if databases
+            .iter()
+            .any(|db| db.count(KeyFilter::FieldTtls) > 0)
+        {
             writer.allow_field_ttls();
         }
-        let usage = match (options.with_usage, keyspace.policy.counts_uses()) {
+        let usage = match (options.with_usage, keyspace.policy.is_lfu()) {
             (false, _) => Usage::Nothing,
             (true, false) => Usage::Idle,
             (true, true) => Usage::Frequency {

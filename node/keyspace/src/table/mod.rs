@@ -18,7 +18,7 @@ mod tests;
 mod volatile;
 
 pub(crate) use iter::TableIter;
-pub(crate) use scan::{END, POSITION_BITS, mirrored, position_of};
+pub(crate) use scan::{END, POSITION_BITS, position_of, reverse_cursor_bits};
 pub(crate) use segment::Cells;
 
 use crate::entry::Entry;
@@ -84,7 +84,7 @@ impl Table {
         match filter {
             KeyFilter::All => self.len(),
             KeyFilter::Expiring => self.expiring(),
-            KeyFilter::Timed => self.timed(),
+            KeyFilter::FieldTtls => self.timed(),
         }
     }
 
@@ -145,7 +145,7 @@ impl Table {
 
     /// Presizes an empty table for `entries` entries, to avoid splits while they are inserted. The
     /// number is only a hint, so the reservation is capped.
-    pub(crate) fn expect(&mut self, entries: usize) {
+    pub(crate) fn reserve(&mut self, entries: usize) {
         if self.is_empty() && entries > MAX_ENTRIES {
             self.single = Segment::default();
             self.leaves = Some(Box::new(Leaves::for_entries(entries)));
@@ -184,7 +184,7 @@ impl Table {
         let entry = segment.get_mut(position.cell as usize)?;
         let (memory, before) = (entry.memory(), VolatileCounts::of(entry));
         let result = change(entry);
-        entry.note_timed_fields();
+        entry.update_field_ttl_flag();
         let after = VolatileCounts::of(entry);
         self.entry_bytes = (self.entry_bytes + entry.memory()).saturating_sub(memory);
         if before != after {
@@ -213,7 +213,7 @@ impl Table {
     /// Adds an entry whose key is not in the table.
     pub(crate) fn insert(&mut self, hash: u64, mut entry: Entry, hasher: &KeyHasher) {
         self.expiring += u32::from(entry.has_expiry());
-        self.timed += u32::from(entry.note_timed_fields());
+        self.timed += u32::from(entry.update_field_ttl_flag());
         self.entry_bytes += entry.memory();
         if let Some(leaves) = &mut self.leaves {
             leaves.insert(hash, entry, hasher);
@@ -267,7 +267,7 @@ impl Table {
         };
         let entry = entry?;
         self.expiring = self.expiring.saturating_sub(u32::from(entry.has_expiry()));
-        self.timed = (self.timed).saturating_sub(u32::from(entry.has_timed_fields()));
+        self.timed = (self.timed).saturating_sub(u32::from(entry.has_field_ttls()));
         self.entry_bytes = self.entry_bytes.saturating_sub(entry.memory());
         Some(entry)
     }

@@ -101,7 +101,7 @@ fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
 /// In a small table, the low bits of positions are zero, so reversing yields small cursors. That
 /// matters because some tools (`redis-cli --cluster import`) support only 31-bit cursors.
 #[inline]
-pub(crate) const fn mirrored(position: u64) -> u64 {
+pub(crate) const fn reverse_cursor_bits(position: u64) -> u64 {
     position.reverse_bits() >> (64 - POSITION_BITS)
 }
 

@@ -71,7 +71,7 @@ impl Segment {
         match filter {
             KeyFilter::All => self.len(),
             KeyFilter::Expiring => self.volatile.expiring as usize,
-            KeyFilter::Timed => self.volatile.timed as usize,
+            KeyFilter::FieldTtls => self.volatile.timed as usize,
         }
     }
 

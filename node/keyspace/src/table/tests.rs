@@ -37,7 +37,7 @@ fn scan_all(table: &Table) -> BTreeMap<Vec<u8>, usize> {
 /// Checks that a filtered scan returns each matching entry exactly once. A scan for entries with
 /// TTLs must also take at most one step per such entry, plus one.
 fn check_scan_filtered(table: &Table) {
-    for filter in [KeyFilter::All, KeyFilter::Expiring, KeyFilter::Timed] {
+    for filter in [KeyFilter::All, KeyFilter::Expiring, KeyFilter::FieldTtls] {
         let (mut seen, mut position, mut steps) = (Vec::new(), 0, 0);
         while position < END {
             let next = table.scan_filtered(position, filter, &mut |entry| seen.push(entry.key()));
@@ -62,7 +62,7 @@ fn scan_for_entries_with_ttl_is_complete_after_edits_growth_and_shrinking() {
     let size = if cfg!(miri) { 600 } else { 30_000 };
     for presized in [0, size] {
         let (hasher, mut table) = (KeyHasher::new(11), Table::default());
-        table.expect(presized as usize);
+        table.reserve(presized as usize);
         let edit = |table: &mut Table, n: u64, change: &dyn Fn(&mut Entry)| {
             let position = table.find(hasher.hash(&key(n)), &key(n)).expect("present");
             table.edit(position, change);
@@ -307,7 +307,7 @@ fn presized_table_holds_all_entries_even_if_size_hint_is_wrong() {
     let most = if cfg!(miri) { 600 } else { 20_000 };
     for (expected, inserted) in [(10, 300), (most, most), (most, 50), (usize::MAX, most)] {
         let mut table = Table::default();
-        table.expect(expected);
+        table.reserve(expected);
         let empty = table.bytes();
         assert!(
             empty < 1 << 20,

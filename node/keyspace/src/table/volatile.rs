@@ -24,7 +24,7 @@ impl VolatileCounts {
     pub(super) fn of(entry: &Entry) -> Self {
         Self {
             expiring: entry.has_expiry().into(),
-            timed: entry.has_timed_fields().into(),
+            timed: entry.has_field_ttls().into(),
         }
     }
 
@@ -99,7 +99,7 @@ impl VolatileIndex {
                 & match filter {
                     KeyFilter::All => u64::MAX,
                     KeyFilter::Expiring => word.expiring,
-                    KeyFilter::Timed => word.timed,
+                    KeyFilter::FieldTtls => word.timed,
                 };
             if bits != 0 {
                 return Some(index * WORD_BITS + bits.trailing_zeros() as usize);

@@ -209,7 +209,7 @@ fn random_field_ttl_commands_match_model() {
                 .filter(|field| field.2.is_some())
                 .count();
             assert!(
-                node.keyspace.timed_hashes(0) >= usize::from(timed > 0),
+                node.keyspace.hashes_with_field_ttls(0) >= usize::from(timed > 0),
                 "{context}"
             );
         }
@@ -231,7 +231,7 @@ fn active_expiry_deletes_expired_fields_and_emptied_keys() {
     }
     node.send("HSET hash:5 stays 1", NOW);
     let (mut expired, mut rounds) = (0, 0);
-    while node.keyspace.timed_hashes(0) > 0 {
+    while node.keyspace.hashes_with_field_ttls(0) > 0 {
         node.effects.clear();
         let report = node
             .keyspace

@@ -30,9 +30,9 @@ fn prefetch_of_any_value_type_leaves_memory_usage_unchanged() {
         let hints = commands.iter().cycle().take(150).map(|command| {
             let tokens: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
             let spec = lookup(tokens[0]).unwrap();
-            let key = node.keyspace.know(tokens[1]);
+            let key = node.keyspace.hash_key(tokens[1]);
             node.keyspace
-                .foresee(0, key, spec, Args::from_slices(&tokens))
+                .prefetch_hint(0, key, spec, Args::from_slices(&tokens))
         });
         node.keyspace.prefetch(&hints.collect::<Vec<_>>());
         assert_eq!(node.keyspace.memory_used(), before);

@@ -69,7 +69,7 @@ fn snapshot_with_field_ttls_raises_rdb_version() {
 
     let mut copy = keyspace();
     load(&mut copy, &file);
-    assert!(copy.has_timed_fields());
+    assert!(copy.has_field_ttls());
     assert_eq!(copy.digest(), source.digest());
     source.reload(NOW).unwrap();
     assert_eq!(copy.digest(), source.digest());

@@ -145,10 +145,10 @@ proptest! {
         let mut node = standalone();
         for db in 0..2 {
             for key in KEYS {
-                node.keyspace.attend(db, key.as_bytes(), Interest::Watched);
+                node.keyspace.register_interest(db, key.as_bytes(), Interest::Watched);
             }
         }
-        node.keyspace.attend_moving(true);
+        node.keyspace.set_migrating(true);
         let mut now = NOW;
         let mut before = state(&mut node);
         for command in commands {
@@ -163,7 +163,7 @@ proptest! {
             let mut touched = node.keyspace.take_touched(changed);
             // Changes of consumer groups do not trigger WATCH, but they do alter the DUMP payload.
             // They are reported separately, for slot migration.
-            touched.extend(node.keyspace.take_tended(changed));
+            touched.extend(node.keyspace.take_metadata_touched(changed));
             let after = state(&mut node);
             for (name, was) in &before {
                 if after.get(name) != Some(was) {
@@ -178,11 +178,11 @@ proptest! {
 #[test]
 fn unwatched_or_unchanged_keys_are_not_signaled() {
     let mut node = standalone();
-    assert!(!node.keyspace.is_attended());
+    assert!(!node.keyspace.has_interests());
     node.send("SET a 1", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
-    node.keyspace.attend(0, b"a", Interest::Watched);
-    node.keyspace.attend(0, b"a", Interest::Watched);
+    node.keyspace.register_interest(0, b"a", Interest::Watched);
+    node.keyspace.register_interest(0, b"a", Interest::Watched);
     node.send("SET b 1", NOW);
     node.send("GET a", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
@@ -191,10 +191,11 @@ fn unwatched_or_unchanged_keys_are_not_signaled() {
     node.send("APPEND a x", NOW);
     assert_eq!(node.keyspace.take_touched(true).len(), 1);
     for _ in 0..2 {
-        assert!(node.keyspace.is_attended());
-        node.keyspace.neglect(0, b"a", Interest::Watched);
+        assert!(node.keyspace.has_interests());
+        node.keyspace
+            .unregister_interest(0, b"a", Interest::Watched);
     }
-    assert!(!node.keyspace.is_attended());
+    assert!(!node.keyspace.has_interests());
     node.send("APPEND a x", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
 }
@@ -203,7 +204,8 @@ fn unwatched_or_unchanged_keys_are_not_signaled() {
 fn keys_with_blocked_clients_become_ready_in_order_of_creation() {
     let mut node = standalone();
     for key in KEYS {
-        node.keyspace.attend(0, key.as_bytes(), Interest::Blocked);
+        node.keyspace
+            .register_interest(0, key.as_bytes(), Interest::Blocked);
     }
     for command in [
         "RPUSH c 1",
@@ -227,8 +229,10 @@ fn keys_with_blocked_clients_become_ready_in_order_of_creation() {
 fn replacement_dataset_inherits_watched_and_blocked_keys() {
     let (mut old, mut new) = (standalone(), standalone());
     for key in KEYS {
-        old.keyspace.attend(0, key.as_bytes(), Interest::Blocked);
-        old.keyspace.attend(0, key.as_bytes(), Interest::Watched);
+        old.keyspace
+            .register_interest(0, key.as_bytes(), Interest::Blocked);
+        old.keyspace
+            .register_interest(0, key.as_bytes(), Interest::Watched);
     }
     new.send("RPUSH a 1", NOW);
     new.send("SET c 1", NOW);
@@ -247,26 +251,26 @@ fn replacement_dataset_inherits_watched_and_blocked_keys() {
         new.keyspace.next_ready().map(|name| name.key),
         Some(b"d".to_vec())
     );
-    assert!(!old.keyspace.is_attended());
+    assert!(!old.keyspace.has_interests());
 }
 
 #[test]
 fn consumer_group_change_is_reported_to_slot_migration_but_not_to_watch() {
     let mut node = standalone();
-    node.keyspace.attend(0, b"s", Interest::Watched);
+    node.keyspace.register_interest(0, b"s", Interest::Watched);
     node.send("XADD s 1-1 f v", NOW);
     node.send("XGROUP CREATE s g 0", NOW);
     node.keyspace.take_touched(true);
     node.send("XREADGROUP GROUP g a STREAMS s >", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
     assert!(
-        node.keyspace.take_tended(true).is_empty(),
+        node.keyspace.take_metadata_touched(true).is_empty(),
         "no migration is in progress"
     );
-    node.keyspace.attend_moving(true);
+    node.keyspace.set_migrating(true);
     node.send("XACK s g 1-1", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
-    assert_eq!(node.keyspace.take_tended(true).len(), 1);
+    assert_eq!(node.keyspace.take_metadata_touched(true).len(), 1);
 }
 
 /// A flush invalidates all keys of `CLIENT TRACKING` at once. Reporting them one by one would take
@@ -277,16 +281,16 @@ fn flushall_reports_watched_keys_but_not_each_client_tracking_key() {
     for n in 0..1000 {
         let key = format!("k{n}");
         node.send(&format!("SET {key} 1"), NOW);
-        node.keyspace.remember_copy(0, key.as_bytes(), 7);
+        node.keyspace.track_key(0, key.as_bytes(), 7);
     }
-    node.keyspace.attend(0, b"k5", Interest::Watched);
+    node.keyspace.register_interest(0, b"k5", Interest::Watched);
     node.keyspace.take_touched(true);
     node.send("FLUSHALL", NOW);
     assert!(node.keyspace.take_flushed());
     let touched = node.keyspace.take_touched(true);
     assert!(touched.iter().all(|name| name.key == b"k5") && !touched.is_empty());
-    node.keyspace.forget_all_copies();
-    assert_eq!(node.keyspace.copy_counts().keys, 0);
+    node.keyspace.clear_tracking();
+    assert_eq!(node.keyspace.tracking_stats().keys, 0);
 }
 
 #[test]
@@ -294,18 +298,21 @@ fn disconnected_tracking_clients_are_removed_incrementally() {
     let mut node = standalone();
     for n in 0..1000 {
         let key = format!("k{n}");
-        node.keyspace.remember_copy(0, key.as_bytes(), 1);
+        node.keyspace.track_key(0, key.as_bytes(), 1);
         if n % 2 == 0 {
-            node.keyspace.remember_copy(0, key.as_bytes(), 2);
+            node.keyspace.track_key(0, key.as_bytes(), 2);
         }
     }
     let mut steps = 0;
-    while node.keyspace.forget_gone_readers(100, |reader| reader == 2) {
+    while node
+        .keyspace
+        .untrack_disconnected_clients(100, |reader| reader == 2)
+    {
         steps += 1;
     }
     assert!(steps >= 10, "{steps}");
-    let counts = node.keyspace.copy_counts();
+    let counts = node.keyspace.tracking_stats();
     assert_eq!((counts.keys, counts.readers), (500, 500));
-    assert!(node.keyspace.forget_copies(0, b"k0").iter().eq([2]));
-    assert!(node.keyspace.forget_copies(0, b"k1").is_empty());
+    assert!(node.keyspace.untrack_key(0, b"k0").iter().eq([2]));
+    assert!(node.keyspace.untrack_key(0, b"k1").is_empty());
 }

@@ -26,7 +26,7 @@ fn populated_nodes() -> impl Iterator<Item = (Node, &'static str)> {
     ];
     layouts.into_iter().map(|(config, announced, prefix)| {
         let mut node = Node::new(Keyspace::new(config, 1));
-        node.keyspace.expect_keys(0, announced);
+        node.keyspace.reserve_keys(0, announced);
         for n in 0..PERSISTENT {
             node.run(&[b"SET", format!("{prefix}{n}").as_bytes(), b"v"], NOW);
         }

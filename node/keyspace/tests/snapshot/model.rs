@@ -141,7 +141,7 @@ impl World {
         let mut other = Node::new(Keyspace::new(config, self.rng.next_u64()));
         core::mem::swap(&mut self.node, &mut other);
         (0..50).for_each(|_| self.command());
-        self.node.keyspace.succeed(other.keyspace);
+        self.node.keyspace.take_over_from(other.keyspace);
     }
 
     fn expire(&mut self) {

@@ -3,7 +3,7 @@
 use crate::commands::strings::store_computed;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -25,7 +25,7 @@ enum Operation {
 /// Implements `BITOP AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE destination key [key ...]`.
 pub(crate) fn bitop(ctx: &mut Ctx<'_>) {
     let outcome = try_bitop(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_bitop(ctx: &mut Ctx<'_>) -> Outcome {
@@ -33,14 +33,16 @@ fn try_bitop(ctx: &mut Ctx<'_>) -> Outcome {
     let operation = parse(ctx.arg(1))?;
     if operation == Operation::Not && ctx.args.len() != 4 {
         let text = "ERR BITOP NOT must be called with a single source key.";
-        return Err(Refusal::Text(text));
+        return Err(ErrorReply::Text(text));
     }
     if let Operation::Diff | Operation::Diff1 | Operation::AndOr = operation
         && ctx.args.len() < 5
     {
         let name = ctx.arg(1).to_ascii_uppercase();
         let text = b" must be called with at least two source keys.";
-        return Err(Refusal::Quoting([b"ERR BITOP ", &name[..], text].concat()));
+        return Err(ErrorReply::Quoting(
+            [b"ERR BITOP ", &name[..], text].concat(),
+        ));
     }
     let result = combine_all(ctx, operation)?;
     let len = result.len();
@@ -61,7 +63,7 @@ fn try_bitop(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn parse(word: &[u8]) -> Result<Operation, Refusal> {
+fn parse(word: &[u8]) -> Result<Operation, ErrorReply> {
     let known = [
         ("AND", Operation::And),
         ("OR", Operation::Or),
@@ -73,7 +75,9 @@ fn parse(word: &[u8]) -> Result<Operation, Refusal> {
         ("ONE", Operation::One),
     ];
     let named = known.into_iter().find(|(name, _)| is_word(word, name));
-    named.map(|(_, operation)| operation).ok_or(Refusal::Syntax)
+    named
+        .map(|(_, operation)| operation)
+        .ok_or(ErrorReply::Syntax)
 }
 
 impl Operation {
@@ -90,7 +94,7 @@ impl Operation {
 }
 
 /// Applies `operation` to all source keys. A missing key counts as an empty string.
-fn combine_all(ctx: &mut Ctx<'_>, operation: Operation) -> Result<Vec<u8>, Refusal> {
+fn combine_all(ctx: &mut Ctx<'_>, operation: Operation) -> Result<Vec<u8>, ErrorReply> {
     let access = ctx.access();
     let mut result: Option<Vec<u8>> = None;
     // For DIFF, DIFF1 and ANDOR, this accumulates the OR of all sources except the first. For ONE,

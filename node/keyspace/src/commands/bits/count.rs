@@ -4,13 +4,13 @@ use super::range::{Unit, resolve};
 use super::words::count_ones;
 use crate::commands::{Outcome, int_of, text_of};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use shoal_resp::Args;
 
 /// Implements `BITCOUNT key [start [end [BYTE | BIT]]]`.
 pub(crate) fn bitcount(ctx: &mut Ctx<'_>) {
     let outcome = try_bitcount(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_bitcount(ctx: &mut Ctx<'_>) -> Outcome {
@@ -25,14 +25,14 @@ fn try_bitcount(ctx: &mut Ctx<'_>) -> Outcome {
     let range = match args.len() {
         2 => resolve(0, -1, Unit::Byte, text.len()),
         3..=5 => range(args, text.len())?,
-        _ => return Err(Refusal::Syntax),
+        _ => return Err(ErrorReply::Syntax),
     };
     let ones = range.map_or(0, |(first, last)| count_ones(text, first, last));
     ctx.reply.integer(ones as i64);
     Ok(())
 }
 
-fn range(args: Args<'_>, len: usize) -> Result<Option<(u64, u64)>, Refusal> {
+fn range(args: Args<'_>, len: usize) -> Result<Option<(u64, u64)>, ErrorReply> {
     let start = int_of(args.get(2).unwrap_or_default())?;
     let end = args.get(3).map_or(Ok(-1), int_of)?;
     if start < 0 && end < 0 && start > end {

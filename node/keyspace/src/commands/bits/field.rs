@@ -6,7 +6,7 @@ use crate::commands::strings::zero_filled;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use shoal_resp::ReplyWriter;
@@ -26,7 +26,7 @@ pub(crate) fn bitfield(ctx: &mut Ctx<'_>) {
         Some(end) => write(ctx, &subcommands, end),
         None => read(ctx, &subcommands),
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `BITFIELD_RO key [GET type offset ...]`.
@@ -34,14 +34,14 @@ pub(crate) fn bitfield_ro(ctx: &mut Ctx<'_>) {
     let outcome = parse(ctx).and_then(|subcommands| {
         if end_of_writes(&subcommands).is_some() {
             let text = "ERR BITFIELD_RO only supports the GET subcommand";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         read(ctx, &subcommands)
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
-fn parse(ctx: &Ctx<'_>) -> Result<Vec<Subcommand>, Refusal> {
+fn parse(ctx: &Ctx<'_>) -> Result<Vec<Subcommand>, ErrorReply> {
     let mut subcommands = Vec::new();
     let mut overflow = Overflow::Wrap;
     let mut at = 2;
@@ -59,7 +59,7 @@ fn parse(ctx: &Ctx<'_>) -> Result<Vec<Subcommand>, Refusal> {
         } else if is_word(word, "INCRBY") && left >= 3 {
             Some(Change::Add)
         } else {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         };
         let mut field = Field::of_type(ctx.arg(at + 1))?;
         field.at = bit_offset(ctx, ctx.arg(at + 2), Some(field.width))?;
@@ -132,7 +132,7 @@ fn ensure_len(
     key: &[u8],
     location: Location,
     end: usize,
-) -> Result<(Location, bool), Refusal> {
+) -> Result<(Location, bool), ErrorReply> {
     let access = ctx.access();
     let Some(entry) = ctx.keyspace.entry(location) else {
         ctx.insert(location, key, zero_filled(key, end));

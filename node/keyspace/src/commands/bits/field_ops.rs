@@ -1,7 +1,7 @@
 //! Access to BITFIELD integers, which are stored most significant bit first.
 
 use crate::commands::is_word;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Maximum number of bytes that a field can overlap, reached by 64 bits that are not byte-aligned.
@@ -19,7 +19,7 @@ pub(super) enum Overflow {
 }
 
 impl Overflow {
-    pub(super) fn parse(word: &[u8]) -> Result<Self, Refusal> {
+    pub(super) fn parse(word: &[u8]) -> Result<Self, ErrorReply> {
         let known = [
             ("WRAP", Self::Wrap),
             ("SAT", Self::Saturate),
@@ -28,7 +28,7 @@ impl Overflow {
         let named = known.into_iter().find(|(name, _)| is_word(word, name));
         named
             .map(|(_, overflow)| overflow)
-            .ok_or(Refusal::Text("ERR Invalid OVERFLOW type specified"))
+            .ok_or(ErrorReply::Text("ERR Invalid OVERFLOW type specified"))
     }
 }
 
@@ -62,14 +62,14 @@ impl FieldBytes {
 
 impl Field {
     /// Parses a type such as `i16` or `u8` into a field at offset 0.
-    pub(super) fn of_type(text: &[u8]) -> Result<Self, Refusal> {
+    pub(super) fn of_type(text: &[u8]) -> Result<Self, ErrorReply> {
         let (signed, width_max, width) = match text {
             [b'i', width @ ..] => (true, 64, parse_int(width)),
             [b'u', width @ ..] => (false, 63, parse_int(width)),
             _ => (false, 0, None),
         };
         let width = width.filter(|width| (1..=width_max).contains(width));
-        let width = width.ok_or(Refusal::Text(
+        let width = width.ok_or(ErrorReply::Text(
             "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
         ))?;
         Ok(Self {

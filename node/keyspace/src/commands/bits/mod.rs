@@ -16,12 +16,12 @@ pub(crate) use position::bitpos;
 pub(crate) use single::{getbit, setbit};
 
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Parses a bit offset argument. BITFIELD passes the field's `width` in bits, which also allows the
 /// form `#N` for the offset `N * width`.
-fn bit_offset(ctx: &Ctx<'_>, text: &[u8], width: Option<u32>) -> Result<u64, Refusal> {
+fn bit_offset(ctx: &Ctx<'_>, text: &[u8], width: Option<u32>) -> Result<u64, ErrorReply> {
     let offset = match (text, width) {
         ([b'#', number @ ..], Some(width)) => {
             parse_int(number).and_then(|number| number.checked_mul(width.into()))
@@ -31,7 +31,7 @@ fn bit_offset(ctx: &Ctx<'_>, text: &[u8], width: Option<u32>) -> Result<u64, Ref
     let offset = offset.and_then(|offset| u64::try_from(offset).ok());
     offset
         .filter(|offset| offset / 8 < ctx.string_len_max() as u64)
-        .ok_or(Refusal::Text(
+        .ok_or(ErrorReply::Text(
             "ERR bit offset is not an integer or out of range",
         ))
 }

@@ -4,13 +4,13 @@ use super::range::{Unit, resolve};
 use super::words::find;
 use crate::commands::{Outcome, int_of, text_of};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use shoal_resp::Args;
 
 /// Implements `BITPOS key bit [start [end [BYTE | BIT]]]`.
 pub(crate) fn bitpos(ctx: &mut Ctx<'_>) {
     let outcome = try_bitpos(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_bitpos(ctx: &mut Ctx<'_>) -> Outcome {
@@ -18,7 +18,7 @@ fn try_bitpos(ctx: &mut Ctx<'_>) -> Outcome {
     let set = match ctx.int_arg(2)? {
         0 => false,
         1 => true,
-        _ => return Err(Refusal::Text("ERR The bit argument must be 1 or 0.")),
+        _ => return Err(ErrorReply::Text("ERR The bit argument must be 1 or 0.")),
     };
     let Some(entry) = ctx.keyspace.read(access, ctx.arg(1), ctx.effects) else {
         // A missing key behaves like an infinite run of zero bits.
@@ -38,9 +38,9 @@ fn try_bitpos(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn range(args: Args<'_>, len: usize) -> Result<Option<(u64, u64)>, Refusal> {
+fn range(args: Args<'_>, len: usize) -> Result<Option<(u64, u64)>, ErrorReply> {
     if args.len() > 6 {
-        return Err(Refusal::Syntax);
+        return Err(ErrorReply::Syntax);
     }
     let start = args.get(3).map_or(Ok(0), int_of)?;
     let unit = args.get(5).map_or(Ok(Unit::Byte), Unit::parse)?;

@@ -1,7 +1,7 @@
 //! Range arguments of BITCOUNT and BITPOS.
 
 use crate::commands::is_word;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Unit {
@@ -10,13 +10,13 @@ pub(super) enum Unit {
 }
 
 impl Unit {
-    pub(super) fn parse(word: &[u8]) -> Result<Self, Refusal> {
+    pub(super) fn parse(word: &[u8]) -> Result<Self, ErrorReply> {
         if is_word(word, "BIT") {
             Ok(Self::Bit)
         } else if is_word(word, "BYTE") {
             Ok(Self::Byte)
         } else {
-            Err(Refusal::Syntax)
+            Err(ErrorReply::Syntax)
         }
     }
 }

@@ -4,14 +4,14 @@ use super::bit_offset;
 use crate::commands::strings::zero_filled;
 use crate::commands::{Outcome, text_of};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::numbers::parse_int;
 
 /// Implements `SETBIT key offset value`.
 pub(crate) fn setbit(ctx: &mut Ctx<'_>) {
     let outcome = try_setbit(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
@@ -20,7 +20,11 @@ fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
     let set = match parse_int(ctx.arg(3)) {
         Some(0) => false,
         Some(1) => true,
-        _ => return Err(Refusal::Text("ERR bit is not an integer or out of range")),
+        _ => {
+            return Err(ErrorReply::Text(
+                "ERR bit is not an integer or out of range",
+            ));
+        }
     };
     let (at, mask) = (offset as usize / 8, 0x80 >> (offset % 8));
     let mut location = ctx.keyspace.find_for_write(access, key, ctx.effects);
@@ -53,7 +57,7 @@ fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `GETBIT key offset`.
 pub(crate) fn getbit(ctx: &mut Ctx<'_>) {
     let outcome = try_getbit(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_getbit(ctx: &mut Ctx<'_>) -> Outcome {

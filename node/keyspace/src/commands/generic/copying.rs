@@ -2,27 +2,27 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Access;
 
 /// Implements `RENAME key newkey`.
 pub(crate) fn rename(ctx: &mut Ctx<'_>) {
     let outcome = try_rename(ctx).map(|_| ctx.reply.ok());
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `RENAMENX key newkey`.
 pub(crate) fn renamenx(ctx: &mut Ctx<'_>) {
     let outcome = try_renamenx(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_rename(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, from, to) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let source = ctx.keyspace.find_for_write(access, from, ctx.effects);
     if !source.exists() {
-        return Err(Refusal::NoSuchKey);
+        return Err(ErrorReply::NoSuchKey);
     }
     if from != to {
         let target = ctx.keyspace.find_for_write(access, to, ctx.effects);
@@ -40,7 +40,7 @@ fn try_renamenx(ctx: &mut Ctx<'_>) -> Outcome {
         .find_for_write(access, from, ctx.effects)
         .exists()
     {
-        return Err(Refusal::NoSuchKey);
+        return Err(ErrorReply::NoSuchKey);
     }
     let free = from != to
         && !ctx
@@ -75,14 +75,14 @@ fn relocate(ctx: &mut Ctx<'_>, from_access: Access, from: &[u8], to_access: Acce
 /// Implements `COPY source destination [DB destination-db] [REPLACE]`.
 pub(crate) fn copy(ctx: &mut Ctx<'_>) {
     let outcome = try_copy(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_copy(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, from, to) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let (db, replace) = copy_options(ctx)?;
     if db == access.db && from == to {
-        return Err(Refusal::SameObject);
+        return Err(ErrorReply::SameObject);
     }
     let copied = ctx
         .keyspace
@@ -108,7 +108,7 @@ fn try_copy(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn copy_options(ctx: &Ctx<'_>) -> Result<(usize, bool), Refusal> {
+fn copy_options(ctx: &Ctx<'_>) -> Result<(usize, bool), ErrorReply> {
     let (mut db, mut replace) = (ctx.db, false);
     let mut index = 3;
     while let Some(word) = ctx.args.get(index) {
@@ -118,7 +118,7 @@ fn copy_options(ctx: &Ctx<'_>) -> Result<(usize, bool), Refusal> {
             index += 1;
             db = database_arg(ctx, index)?;
         } else {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
         index += 1;
     }
@@ -126,24 +126,24 @@ fn copy_options(ctx: &Ctx<'_>) -> Result<(usize, bool), Refusal> {
 }
 
 /// Parses the argument at position `index` as a database number, and checks that it is in range.
-fn database_arg(ctx: &Ctx<'_>, index: usize) -> Result<usize, Refusal> {
+fn database_arg(ctx: &Ctx<'_>, index: usize) -> Result<usize, ErrorReply> {
     let number = i32::try_from(ctx.int_arg(index)?);
-    let number = number.map_err(|_| Refusal::NotBetween(i32::MIN.into(), i32::MAX.into()))?;
+    let number = number.map_err(|_| ErrorReply::NotBetween(i32::MIN.into(), i32::MAX.into()))?;
     let db = usize::try_from(number)
         .ok()
         .filter(|&db| db < ctx.keyspace.database_count());
-    db.ok_or(Refusal::DbIndex)
+    db.ok_or(ErrorReply::DbIndex)
 }
 
 /// Implements `MOVE key db`.
 pub(crate) fn r#move(ctx: &mut Ctx<'_>) {
     let outcome = try_move(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_move(ctx: &mut Ctx<'_>) -> Outcome {
     if ctx.keyspace.cluster && ctx.keyspace.database_count() == 1 {
-        return Err(Refusal::Text("ERR MOVE is not allowed in cluster mode"));
+        return Err(ErrorReply::Text("ERR MOVE is not allowed in cluster mode"));
     }
     let (access, key) = (ctx.access(), ctx.arg(1));
     let to_access = Access {
@@ -151,7 +151,7 @@ fn try_move(ctx: &mut Ctx<'_>) -> Outcome {
         ..access
     };
     if to_access.db == access.db {
-        return Err(Refusal::SameObject);
+        return Err(ErrorReply::SameObject);
     }
     let free = ctx
         .keyspace

@@ -2,7 +2,7 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `DBSIZE`.
@@ -29,7 +29,7 @@ fn flush(ctx: &mut Ctx<'_>, db: Option<usize>) {
         _ => false,
     };
     if !valid {
-        return ctx.refuse(&Refusal::Syntax);
+        return ctx.write_error(&ErrorReply::Syntax);
     }
     // Count at least one change, so that the flush is propagated even if no key was removed.
     let removed = ctx.keyspace.flush(db) as u64;
@@ -41,27 +41,29 @@ fn flush(ctx: &mut Ctx<'_>, db: Option<usize>) {
 /// Implements `SWAPDB index1 index2`.
 pub(crate) fn swapdb(ctx: &mut Ctx<'_>) {
     let outcome = try_swapdb(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_swapdb(ctx: &mut Ctx<'_>) -> Outcome {
     if ctx.keyspace.cluster {
-        return Err(Refusal::Text("ERR SWAPDB is not allowed in cluster mode"));
+        return Err(ErrorReply::Text(
+            "ERR SWAPDB is not allowed in cluster mode",
+        ));
     }
-    let index = |arg: usize, refusal| {
+    let index = |arg: usize, error| {
         parse_int(ctx.arg(arg))
             .and_then(|number| i32::try_from(number).ok())
-            .ok_or(Refusal::Text(refusal))
+            .ok_or(ErrorReply::Text(error))
     };
     let (a, b) = (
         index(1, "ERR invalid first DB index")?,
         index(2, "ERR invalid second DB index")?,
     );
     let (Ok(a), Ok(b)) = (usize::try_from(a), usize::try_from(b)) else {
-        return Err(Refusal::DbIndex);
+        return Err(ErrorReply::DbIndex);
     };
     if !ctx.keyspace.swap_databases(a, b) {
-        return Err(Refusal::DbIndex);
+        return Err(ErrorReply::DbIndex);
     }
     ctx.effects.changed(1);
     ctx.reply.ok();

@@ -6,7 +6,7 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::Hash;
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
@@ -17,7 +17,7 @@ use crate::times::{TimeForm, is_past};
 pub(crate) fn dump(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let family = ctx.keyspace.options().family;
-    let packed = ctx.keyspace.packed.take();
+    let packed = ctx.keyspace.prepared_dump.take();
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         return ctx.reply.null();
     };
@@ -33,7 +33,7 @@ pub(crate) fn dump(ctx: &mut Ctx<'_>) {
 /// [FREQ frequency]` and RESTORE-ASKING.
 pub(crate) fn restore(ctx: &mut Ctx<'_>) {
     let outcome = try_restore(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,7 +45,7 @@ struct Options {
 }
 
 impl Options {
-    fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
         let mut options = Self::default();
         let mut args = ctx.args.iter().skip(4);
         while let Some(word) = args.next() {
@@ -55,15 +55,17 @@ impl Options {
             } else if is_word(word, "ABSTTL") {
                 options.absolute = true;
             } else if is_word(word, "IDLETIME") && followed && options.freq.is_none() {
-                let secs = parse_int(args.next().unwrap_or_default()).ok_or(Refusal::NotInteger)?;
-                let refusal = Refusal::Text("ERR Invalid IDLETIME value, must be >= 0");
-                options.idle_secs = Some(u64::try_from(secs).map_err(|_| refusal)?);
+                let secs =
+                    parse_int(args.next().unwrap_or_default()).ok_or(ErrorReply::NotInteger)?;
+                let error = ErrorReply::Text("ERR Invalid IDLETIME value, must be >= 0");
+                options.idle_secs = Some(u64::try_from(secs).map_err(|_| error)?);
             } else if is_word(word, "FREQ") && followed && options.idle_secs.is_none() {
-                let freq = parse_int(args.next().unwrap_or_default()).ok_or(Refusal::NotInteger)?;
-                let refusal = Refusal::Text("ERR Invalid FREQ value, must be >= 0 and <= 255");
-                options.freq = Some(u8::try_from(freq).map_err(|_| refusal)?);
+                let freq =
+                    parse_int(args.next().unwrap_or_default()).ok_or(ErrorReply::NotInteger)?;
+                let error = ErrorReply::Text("ERR Invalid FREQ value, must be >= 0 and <= 255");
+                options.freq = Some(u8::try_from(freq).map_err(|_| error)?);
             } else {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
         }
         Ok(options)
@@ -76,14 +78,14 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     if location.exists() && !options.replace {
         if !is_migrate_retry(ctx, location)? {
-            return Err(Refusal::Text("BUSYKEY Target key name already exists."));
+            return Err(ErrorReply::Text("BUSYKEY Target key name already exists."));
         }
         ctx.reply.ok();
         return Ok(());
     }
     let ttl = ctx.int_arg(2)?;
     if ttl < 0 {
-        return Err(Refusal::Text("ERR Invalid TTL value, must be >= 0"));
+        return Err(ErrorReply::Text("ERR Invalid TTL value, must be >= 0"));
     }
     let when = expiry(ctx, ttl, options);
     // Decode the payload first, so that an invalid one does not delete the existing key.
@@ -115,7 +117,7 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
 ///
 /// MIGRATE resends a key when the reply was lost and the source still has its copy. Replying
 /// BUSYKEY would keep the slot open until an operator has compared the two values.
-fn is_migrate_retry(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, Refusal> {
+fn is_migrate_retry(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, ErrorReply> {
     if !is_word(ctx.arg(0), "RESTORE-ASKING") {
         return Ok(false);
     }
@@ -139,19 +141,21 @@ fn expiry(ctx: &Ctx<'_>, ttl: i64, options: Options) -> Option<i64> {
 }
 
 /// Decodes the payload argument into an entry that expires at `when`.
-fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, Refusal> {
+fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, ErrorReply> {
     let (key, payload) = (ctx.arg(1), ctx.arg(3));
-    ctx.keyspace.unpack(key, payload, when).map_err(|error| {
-        ctx.effects.damaged(error.damage(payload));
-        let mut text = format!("ERR {error}");
-        if let Some(feature) = error.lack(payload) {
-            let key = key.escape_ascii();
-            text.push_str(&format!(
-                ": the value of key '{key}' is not supported by this server: {feature}"
-            ));
-        }
-        Refusal::Quoting(text.into_bytes())
-    })
+    ctx.keyspace
+        .restore_entry(key, payload, when)
+        .map_err(|error| {
+            ctx.effects.damaged(error.damage(payload));
+            let mut text = format!("ERR {error}");
+            if let Some(feature) = error.lack(payload) {
+                let key = key.escape_ascii();
+                text.push_str(&format!(
+                    ": the value of key '{key}' is not supported by this server: {feature}"
+                ));
+            }
+            ErrorReply::Quoting(text.into_bytes())
+        })
 }
 
 /// Rewrites RESTORE for replicas and the AOF. A relative TTL becomes an absolute time. If

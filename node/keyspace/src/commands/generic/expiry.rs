@@ -2,32 +2,32 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::times::{TimeForm, is_past};
 
 /// Implements `EXPIRE key seconds [NX | XX | GT | LT]`.
 pub(crate) fn expire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::SECONDS, "expire");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `PEXPIRE key milliseconds [NX | XX | GT | LT]`.
 pub(crate) fn pexpire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::MILLIS, "pexpire");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `EXPIREAT key unix-time-seconds [NX | XX | GT | LT]`.
 pub(crate) fn expireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_SECONDS, "expireat");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `PEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT]`.
 pub(crate) fn pexpireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_MILLIS, "pexpireat");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// The NX, XX, GT and LT options of the EXPIRE and HEXPIRE commands.
@@ -40,7 +40,7 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a [u8]>) -> Result<Self, Refusal> {
+    pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a [u8]>) -> Result<Self, ErrorReply> {
         let mut conditions = Self::default();
         for word in words {
             let flags = [
@@ -54,7 +54,7 @@ impl Conditions {
                 // Redis formats the unknown option into its error as a C string, so truncate it at
                 // the first NUL byte to produce the same reply.
                 let shown = word.split(|&byte| byte == 0).next().unwrap_or_default();
-                return Err(Refusal::Quoting(
+                return Err(ErrorReply::Quoting(
                     [b"ERR Unsupported option ", shown].concat(),
                 ));
             };
@@ -62,10 +62,10 @@ impl Conditions {
         }
         if conditions.without && (conditions.with || conditions.greater || conditions.less) {
             let text = "ERR NX and XX, GT or LT options at the same time are not compatible";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         if conditions.greater && conditions.less {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR GT and LT options at the same time are not compatible",
             ));
         }
@@ -87,7 +87,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     let conditions = Conditions::parse(ctx.args.iter().skip(3))?;
     let when = form
         .resolve(ctx.int_arg(2)?, ctx.now)
-        .ok_or(Refusal::ExpireTime(command))?;
+        .ok_or(ErrorReply::ExpireTime(command))?;
     let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
     let allowed = ctx
         .keyspace

@@ -4,7 +4,7 @@ use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::ctx::Ctx;
 use crate::keyspace::is_expired;
-use crate::table::{END, POSITION_BITS, mirrored};
+use crate::table::{END, POSITION_BITS, reverse_cursor_bits};
 use rand_core::Rng;
 use shoal_commands::Glob;
 
@@ -33,7 +33,7 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub(crate) fn scan(ctx: &mut Ctx<'_>) {
     let outcome = try_scan(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Runs SCAN.
@@ -44,7 +44,7 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
     let mut table = (cursor >> POSITION_BITS) as usize;
-    let mut position = mirrored(cursor & (END - 1));
+    let mut position = reverse_cursor_bits(cursor & (END - 1));
     let (mut found, mut expired) = (Vec::new(), Vec::new());
     let mut examined = 0;
     let mut next = 0;
@@ -59,7 +59,7 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
             break;
         };
         if examined >= options.count {
-            next = ((table as u64) << POSITION_BITS) | mirrored(position);
+            next = ((table as u64) << POSITION_BITS) | reverse_cursor_bits(position);
             break;
         }
         position = entries.scan(position, &mut |entry| {

@@ -3,7 +3,7 @@
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::entry::View;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::usage;
 
 const HELP: [&str; 15] = [
@@ -52,7 +52,7 @@ pub(crate) fn object_refcount(ctx: &mut Ctx<'_>) {
     // objects, but gives the same replies.
     const SHARED: i64 = 2_147_483_647;
     let options = &ctx.keyspace.options;
-    let shares = !(options.memory_is_limited && options.policy.needs_clocks());
+    let shares = !(options.memory_is_limited && options.policy.is_lru_or_lfu());
     let (access, key) = (ctx.access(), ctx.arg(2));
     match ctx
         .keyspace
@@ -68,7 +68,7 @@ pub(crate) fn object_refcount(ctx: &mut Ctx<'_>) {
 /// Implements `OBJECT IDLETIME key`.
 pub(crate) fn object_idletime(ctx: &mut Ctx<'_>) {
     let outcome = try_idletime(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_idletime(ctx: &mut Ctx<'_>) -> Outcome {
@@ -78,8 +78,8 @@ fn try_idletime(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.null();
         return Ok(());
     };
-    if ctx.keyspace.options.policy.counts_uses() {
-        return Err(Refusal::Text(
+    if ctx.keyspace.options.policy.is_lfu() {
+        return Err(ErrorReply::Text(
             "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when switching \
              between policies at runtime LRU and LFU data will take some time to adjust.",
         ));
@@ -92,7 +92,7 @@ fn try_idletime(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `OBJECT FREQ key`.
 pub(crate) fn object_freq(ctx: &mut Ctx<'_>) {
     let outcome = try_freq(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_freq(ctx: &mut Ctx<'_>) -> Outcome {
@@ -102,8 +102,8 @@ fn try_freq(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.null();
         return Ok(());
     };
-    if !ctx.keyspace.options.policy.counts_uses() {
-        return Err(Refusal::Text(
+    if !ctx.keyspace.options.policy.is_lfu() {
+        return Err(ErrorReply::Text(
             "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when \
              switching between policies at runtime LRU and LFU data will take some time to adjust.",
         ));

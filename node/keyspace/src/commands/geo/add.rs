@@ -4,7 +4,7 @@ use super::point_arg;
 use crate::commands::zsets::{ZaddOptions, add_pairs};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Number of arguments per member: longitude, latitude and name.
 const WIDTH: usize = 3;
@@ -12,18 +12,18 @@ const WIDTH: usize = 3;
 /// Implements `GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]`.
 pub(crate) fn geoadd(ctx: &mut Ctx<'_>) {
     let outcome = try_geoadd(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_geoadd(ctx: &mut Ctx<'_>) -> Outcome {
     let (flags, first) = options(ctx);
     let count = ctx.args.len() - first;
     if count == 0 || !count.is_multiple_of(WIDTH) || (flags.new_only && flags.old_only) {
-        return Err(Refusal::Syntax);
+        return Err(ErrorReply::Syntax);
     }
     let scores = (first..ctx.args.len()).step_by(WIDTH);
     let scores = scores.map(|at| point_arg(ctx, at).map(|point| point.score()));
-    let scores = scores.collect::<Result<Vec<f64>, Refusal>>()?;
+    let scores = scores.collect::<Result<Vec<f64>, ErrorReply>>()?;
     let member_at = |index| first + index * WIDTH + 2;
     if ctx.effects.enabled {
         propagate(ctx, first, &scores, member_at);

@@ -8,19 +8,19 @@ use crate::commands::Outcome;
 use crate::commands::zsets::{read_location, zset_at};
 use crate::ctx::Ctx;
 use crate::double;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `GEODIST key member1 member2 [unit]`.
 pub(crate) fn geodist(ctx: &mut Ctx<'_>) {
     let outcome = try_geodist(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_geodist(ctx: &mut Ctx<'_>) -> Outcome {
     let unit = match ctx.args.len() {
         0..=4 => 1.0,
         5 => unit_arg(ctx, 4)?,
-        _ => return Err(Refusal::Syntax),
+        _ => return Err(ErrorReply::Syntax),
     };
     let location = read_location(ctx, ctx.arg(1))?;
     let zset = zset_at(ctx.keyspace, location);
@@ -43,7 +43,7 @@ pub(crate) fn geohash(ctx: &mut Ctx<'_>) {
         Some(point) => reply.bulk(&point.standard_geohash()),
         None => reply.null(),
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `GEOPOS key [member [member ...]]`.
@@ -52,7 +52,7 @@ pub(crate) fn geopos(ctx: &mut Ctx<'_>) {
         Some(point) => reply_point(reply, point),
         None => reply.null_array(),
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn for_members(ctx: &mut Ctx<'_>, each: fn(&mut ReplyWriter<'_>, Option<Point>)) -> Outcome {

@@ -19,27 +19,27 @@ use shoal_resp::{ReplyWriter, Version};
 
 use crate::ctx::Ctx;
 use crate::double;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use geohash::Point;
 
 /// Parses the longitude at argument index `at` and the latitude that follows it.
-fn point_arg(ctx: &Ctx<'_>, at: usize) -> Result<Point, Refusal> {
-    let coordinate = |at| double::parse(ctx.arg(at)).ok_or(Refusal::NotFloat);
+fn point_arg(ctx: &Ctx<'_>, at: usize) -> Result<Point, ErrorReply> {
+    let coordinate = |at| double::parse(ctx.arg(at)).ok_or(ErrorReply::NotFloat);
     let (longitude, latitude) = (coordinate(at)?, coordinate(at + 1)?);
     Point::new(longitude, latitude).ok_or_else(|| {
         let text = format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}");
-        Refusal::Quoting(text.into_bytes())
+        ErrorReply::Quoting(text.into_bytes())
     })
 }
 
 /// Parses a distance unit and returns its length in meters.
-fn unit_arg(ctx: &Ctx<'_>, at: usize) -> Result<f64, Refusal> {
+fn unit_arg(ctx: &Ctx<'_>, at: usize) -> Result<f64, ErrorReply> {
     const UNITS: [(&str, f64); 4] = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
     let word = ctx.arg(at);
     let found = UNITS
         .iter()
         .find(|(name, _)| word.eq_ignore_ascii_case(name.as_bytes()));
-    found.map(|(_, meters)| *meters).ok_or(Refusal::Text(
+    found.map(|(_, meters)| *meters).ok_or(ErrorReply::Text(
         "ERR unsupported unit provided. please use M, KM, FT, MI",
     ))
 }

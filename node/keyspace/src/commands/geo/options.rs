@@ -4,7 +4,7 @@ use super::distance::Shape;
 use super::geohash::Point;
 use super::reader::Reader;
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::keyspace::Location;
 
 /// The argument layout of a search command.
@@ -95,7 +95,7 @@ pub(super) struct Options<'a> {
 impl<'a> Options<'a> {
     /// Parses the arguments of a search command. The caller must look up the key first, so that a
     /// WRONGTYPE error takes precedence over argument errors.
-    pub(super) fn parse(ctx: &Ctx<'a>, form: Form, location: Location) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &Ctx<'a>, form: Form, location: Location) -> Result<Self, ErrorReply> {
         let reader = Reader {
             ctx,
             form,
@@ -122,10 +122,11 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    fn check(&self, ctx: &Ctx<'_>, form: Form) -> Result<(), Refusal> {
-        let quoting = |text: &str, name: &[u8]| Refusal::Quoting([text.as_bytes(), name].concat());
+    fn check(&self, ctx: &Ctx<'_>, form: Form) -> Result<(), ErrorReply> {
+        let quoting =
+            |text: &str, name: &[u8]| ErrorReply::Quoting([text.as_bytes(), name].concat());
         if self.target.is_some() && (self.with_distance || self.with_hash || self.with_point) {
-            return Err(Refusal::Text(if form == Form::SearchStore {
+            return Err(ErrorReply::Text(if form == Form::SearchStore {
                 "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
             } else {
                 "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
@@ -141,7 +142,7 @@ impl<'a> Options<'a> {
         }
         if self.any && self.count == 0 {
             let text = "ERR the ANY argument requires COUNT argument";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         Ok(())
     }

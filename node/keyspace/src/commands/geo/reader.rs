@@ -9,7 +9,7 @@ use crate::commands::{int_of, is_word};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::ZsetRef;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::keyspace::Location;
 
 pub(super) struct Reader<'c, 'a> {
@@ -26,7 +26,7 @@ impl<'a> Reader<'_, 'a> {
     }
 
     /// Parses the center and radius that GEORADIUS and GEORADIUSBYMEMBER take before their options.
-    pub(super) fn region(&self) -> Result<Region, Refusal> {
+    pub(super) fn region(&self) -> Result<Region, ErrorReply> {
         let nothing = Region {
             center: None,
             shape: None,
@@ -60,25 +60,25 @@ impl<'a> Reader<'_, 'a> {
     }
 
     /// Returns the position of the member at argument `at`, or `None` if the key does not exist.
-    fn member(&self, at: usize) -> Result<Option<Point>, Refusal> {
+    fn member(&self, at: usize) -> Result<Option<Point>, ErrorReply> {
         let Some(zset) = self.zset() else {
             return Ok(None);
         };
         let score = zset.score(self.ctx.arg(at), &self.ctx.keyspace.hasher);
         let text = "ERR could not decode requested zset member";
-        let score = score.ok_or(Refusal::Text(text))?;
+        let score = score.ok_or(ErrorReply::Text(text))?;
         Ok(Some(Point::of_score(score)))
     }
 
-    fn number(&self, at: usize, refusal: &'static str) -> Result<f64, Refusal> {
-        double::parse(self.ctx.arg(at)).ok_or(Refusal::Text(refusal))
+    fn number(&self, at: usize, error: &'static str) -> Result<f64, ErrorReply> {
+        double::parse(self.ctx.arg(at)).ok_or(ErrorReply::Text(error))
     }
 
     /// Parses `radius unit`. Returns the shape and the unit's length in meters.
-    fn circle(&self, at: usize) -> Result<(Shape, f64), Refusal> {
+    fn circle(&self, at: usize) -> Result<(Shape, f64), ErrorReply> {
         let radius = self.number(at, "ERR need numeric radius")?;
         if radius < 0.0 {
-            return Err(Refusal::Text("ERR radius cannot be negative"));
+            return Err(ErrorReply::Text("ERR radius cannot be negative"));
         }
         let unit = unit_arg(self.ctx, at + 1)?;
         let radius = radius * unit;
@@ -86,11 +86,11 @@ impl<'a> Reader<'_, 'a> {
     }
 
     /// Parses `width height unit`. Returns the shape and the unit's length in meters.
-    fn rectangle(&self, at: usize) -> Result<(Shape, f64), Refusal> {
+    fn rectangle(&self, at: usize) -> Result<(Shape, f64), ErrorReply> {
         let width = self.number(at, "ERR need numeric width")?;
         let height = self.number(at + 1, "ERR need numeric height")?;
         if width < 0.0 || height < 0.0 {
-            return Err(Refusal::Text("ERR height or width cannot be negative"));
+            return Err(ErrorReply::Text("ERR height or width cannot be negative"));
         }
         let unit = unit_arg(self.ctx, at + 2)?;
         let shape = Shape::Box {
@@ -100,7 +100,7 @@ impl<'a> Reader<'_, 'a> {
         Ok((shape, unit))
     }
 
-    pub(super) fn read(mut self, options: &mut Options<'a>) -> Result<(), Refusal> {
+    pub(super) fn read(mut self, options: &mut Options<'a>) -> Result<(), ErrorReply> {
         while self.at < self.ctx.args.len() {
             let word = self.ctx.arg(self.at);
             self.at += 1;
@@ -109,7 +109,7 @@ impl<'a> Reader<'_, 'a> {
                 || self.destination(options, word)?
                 || (self.form.is_search() && self.area(options, word)?);
             if !known {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
         }
         Ok(())
@@ -139,20 +139,20 @@ impl<'a> Reader<'_, 'a> {
         true
     }
 
-    fn limit(&mut self, options: &mut Options<'_>, word: &[u8]) -> Result<bool, Refusal> {
+    fn limit(&mut self, options: &mut Options<'_>, word: &[u8]) -> Result<bool, ErrorReply> {
         if !is_word(word, "COUNT") || !self.has(1) {
             return Ok(false);
         }
         let count = int_of(self.ctx.arg(self.at))?;
         if count <= 0 {
-            return Err(Refusal::Text("ERR COUNT must be > 0"));
+            return Err(ErrorReply::Text("ERR COUNT must be > 0"));
         }
         options.count = usize::try_from(count).unwrap_or(usize::MAX);
         self.at += 1;
         Ok(true)
     }
 
-    fn destination(&mut self, options: &mut Options<'a>, word: &[u8]) -> Result<bool, Refusal> {
+    fn destination(&mut self, options: &mut Options<'a>, word: &[u8]) -> Result<bool, ErrorReply> {
         let distances = is_word(word, "STOREDIST");
         if let Some(target) = &mut options.target
             && self.form == Form::SearchStore
@@ -165,7 +165,7 @@ impl<'a> Reader<'_, 'a> {
             // Reject a second STORE or STOREDIST. With two of them, the code that extracts a
             // command's keys could report a different destination from the one that is written.
             if options.target.is_some() {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
             options.target = Some(Target {
                 key: self.ctx.arg(self.at),
@@ -177,7 +177,7 @@ impl<'a> Reader<'_, 'a> {
     }
 
     /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS or BYBOX. Returns whether `word` was accepted.
-    fn area(&mut self, options: &mut Options<'_>, word: &[u8]) -> Result<bool, Refusal> {
+    fn area(&mut self, options: &mut Options<'_>, word: &[u8]) -> Result<bool, ErrorReply> {
         let region = &mut options.region;
         let is_box = matches!(region.shape, Some(Shape::Box { .. }));
         let is_circle = matches!(region.shape, Some(Shape::Circle { .. }));

@@ -15,7 +15,7 @@ use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Range, ScoreRange, Zset, ZsetRef};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `GEORADIUS key longitude latitude radius unit [options]`.
 pub(crate) fn georadius(ctx: &mut Ctx<'_>) {
@@ -60,7 +60,7 @@ struct Found<'z> {
 
 fn search(ctx: &mut Ctx<'_>, form: Form) {
     let outcome = try_search(ctx, form);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
@@ -158,7 +158,7 @@ fn to_store(
     options: &Options<'_>,
     target: Target<'_>,
     ctx: &Ctx<'_>,
-) -> Result<Zset, Refusal> {
+) -> Result<Zset, ErrorReply> {
     let (mut result, mut digits) = (Zset::default(), itoa::Buffer::new());
     for found in found {
         let score = if target.distances {

@@ -16,7 +16,7 @@ use crate::times::{SetOptions, Target, is_past};
 /// numfields field [field ...]`.
 pub(crate) fn hgetex(ctx: &mut Ctx<'_>) {
     let outcome = try_hgetex(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
@@ -80,7 +80,7 @@ fn field_at<'c>(ctx: &'c Ctx<'_>, location: Location, name: &[u8]) -> Option<Fie
 /// Implements `HGETDEL key FIELDS numfields field [field ...]`.
 pub(crate) fn hgetdel(ctx: &mut Ctx<'_>) {
     let outcome = try_hgetdel(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
@@ -122,7 +122,7 @@ fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
 /// time | KEEPTTL] FIELDS numfields field value [field value ...]`.
 pub(crate) fn hsetex(ctx: &mut Ctx<'_>) {
     let outcome = try_hsetex(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {

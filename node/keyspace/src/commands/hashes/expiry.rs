@@ -8,7 +8,7 @@ use crate::commands::Outcome;
 use crate::commands::generic::Conditions;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Location;
@@ -22,27 +22,27 @@ const NO_TTL: i64 = -1;
 /// Implements `HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]`.
 pub(crate) fn hexpire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::SECONDS, "hexpire");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]`.
 pub(crate) fn hpexpire(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::MILLIS, "hpexpire");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HEXPIREAT key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field
 /// [field ...]`.
 pub(crate) fn hexpireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_SECONDS, "hexpireat");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HPEXPIREAT key unix-time-milliseconds [NX | XX | GT | LT] FIELDS numfields field
 /// [field ...]`.
 pub(crate) fn hpexpireat(ctx: &mut Ctx<'_>) {
     let outcome = set_expiry(ctx, TimeForm::UNIX_MILLIS, "hpexpireat");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outcome {
@@ -53,7 +53,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     let when = (amount >= 0)
         .then(|| form.resolve(amount, ctx.now))
         .flatten();
-    let when = when.ok_or(Refusal::ExpireTime(command))?;
+    let when = when.ok_or(ErrorReply::ExpireTime(command))?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Hash>(key)?;
     let (now, in_past) = (ctx.access().now_for_fields(), is_past(when, ctx));
@@ -97,7 +97,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
 /// Implements `HPERSIST key FIELDS numfields field [field ...]`.
 pub(crate) fn hpersist(ctx: &mut Ctx<'_>) {
     let outcome = try_hpersist(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
@@ -150,15 +150,15 @@ pub(crate) fn hpexpiretime(ctx: &mut Ctx<'_>) {
 
 fn reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) {
     let outcome = try_reply_times(ctx, form);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
     // HTTL and the other TTL read commands report a wrong `numfields` as a plain syntax error,
     // whereas the write commands have a specific message.
     let fields = parse_fields(ctx.args.slice(2..)).map_err(|error| match error {
-        Refusal::NotInteger => error,
-        _ => Refusal::Syntax,
+        ErrorReply::NotInteger => error,
+        _ => ErrorReply::Syntax,
     })?;
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.read_location(access, key, ctx.effects);

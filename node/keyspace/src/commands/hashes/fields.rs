@@ -3,10 +3,11 @@
 use shoal_resp::Args;
 
 use crate::commands::{int_of, is_word};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
-const BAD_NUMFIELDS: Refusal =
-    Refusal::Text("ERR numfields should be greater than 0 and match the provided number of fields");
+const BAD_NUMFIELDS: ErrorReply = ErrorReply::Text(
+    "ERR numfields should be greater than 0 and match the provided number of fields",
+);
 
 /// Parses a `FIELDS numfields ...` clause and the options around it. Returns the field arguments
 /// and the parsed options.
@@ -16,8 +17,8 @@ const BAD_NUMFIELDS: Refusal =
 pub(super) fn fields_and_options<'a, T>(
     args: Args<'a>,
     width: usize,
-    options: impl Fn(Args<'a>) -> Result<T, Refusal>,
-) -> Result<(Args<'a>, T), Refusal> {
+    options: impl Fn(Args<'a>) -> Result<T, ErrorReply>,
+) -> Result<(Args<'a>, T), ErrorReply> {
     let at = args.iter().position(|word| is_word(word, "FIELDS"));
     let at = at.ok_or(BAD_NUMFIELDS)?;
     let number = args.get(at + 1).ok_or(BAD_NUMFIELDS)?;
@@ -33,10 +34,10 @@ pub(super) fn fields_and_options<'a, T>(
 }
 
 /// Parses the FIELDS clause of a command that has no options.
-pub(super) fn parse_fields(args: Args<'_>) -> Result<Args<'_>, Refusal> {
+pub(super) fn parse_fields(args: Args<'_>) -> Result<Args<'_>, ErrorReply> {
     let mut words = args.iter();
     let word = words.next().filter(|word| is_word(word, "FIELDS"));
-    let number = word.and_then(|_| words.next()).ok_or(Refusal::Syntax)?;
+    let number = word.and_then(|_| words.next()).ok_or(ErrorReply::Syntax)?;
     let (fields, after) = split_fields(args.slice(2..), int_of(number)?, 1)?;
     if after.is_empty() {
         Ok(fields)
@@ -51,7 +52,7 @@ fn split_fields(
     args: Args<'_>,
     number: i64,
     width: usize,
-) -> Result<(Args<'_>, Args<'_>), Refusal> {
+) -> Result<(Args<'_>, Args<'_>), ErrorReply> {
     let number = usize::try_from(number).ok().filter(|number| *number > 0);
     let len = number.and_then(|number| number.checked_mul(width));
     let len = len.filter(|len| *len <= args.len()).ok_or(BAD_NUMFIELDS)?;

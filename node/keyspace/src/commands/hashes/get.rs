@@ -13,13 +13,13 @@ pub(crate) fn hget(ctx: &mut Ctx<'_>) {
         Some(value) => bulk_item(reply, value),
         None => reply.null(),
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HEXISTS key field`.
 pub(crate) fn hexists(ctx: &mut Ctx<'_>) {
     let outcome = with_field(ctx, |reply, value| reply.integer(value.is_some().into()));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HSTRLEN key field`.
@@ -27,7 +27,7 @@ pub(crate) fn hstrlen(ctx: &mut Ctx<'_>) {
     let outcome = with_field(ctx, |reply, value| {
         reply.integer(value.map_or(0, |value| value.text(&mut itoa::Buffer::new()).len() as i64));
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Looks up the field of a `COMMAND key field` request, and calls `reply` with its value, or with
@@ -49,7 +49,7 @@ fn with_field(
 /// Implements `HMGET key field [field ...]`.
 pub(crate) fn hmget(ctx: &mut Ctx<'_>) {
     let outcome = try_hmget(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hmget(ctx: &mut Ctx<'_>) -> Outcome {
@@ -73,7 +73,7 @@ pub(crate) fn hlen(ctx: &mut Ctx<'_>) {
     let len = ctx.read_as::<Hash>(key);
     match len.map(|hash| hash.map_or(0, HashRef::len)) {
         Ok(len) => ctx.reply.integer(len as i64),
-        Err(refusal) => ctx.refuse(&refusal),
+        Err(error) => ctx.write_error(&error),
     }
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn hgetall(ctx: &mut Ctx<'_>) {
         bulk_item(reply, field);
         bulk_item(reply, value);
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HKEYS key`.
@@ -91,7 +91,7 @@ pub(crate) fn hkeys(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, ReplyWriter::array, |reply, field, _| {
         bulk_item(reply, field)
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HVALS key`.
@@ -99,7 +99,7 @@ pub(crate) fn hvals(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, ReplyWriter::array, |reply, _, value| {
         bulk_item(reply, value)
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn list<'a>(

@@ -5,16 +5,16 @@ use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, PreviousState, TtlUpdate};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
-use crate::long_double::Extended;
+use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 
 /// Implements `HINCRBY key field increment`.
 pub(crate) fn hincrby(ctx: &mut Ctx<'_>) {
     let outcome = try_hincrby(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
@@ -22,9 +22,9 @@ fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
     let old = OldField::find(ctx)?;
     let value = match &old.text {
         None => 0,
-        Some(text) => parse_int(text).ok_or(Refusal::HashNotInteger)?,
+        Some(text) => parse_int(text).ok_or(ErrorReply::HashNotInteger)?,
     };
-    let new = value.checked_add(by).ok_or(Refusal::Overflow)?;
+    let new = value.checked_add(by).ok_or(ErrorReply::Overflow)?;
     let mut digits = itoa::Buffer::new();
     let text = digits.format(new).as_bytes();
     if old.store(ctx, text) {
@@ -41,20 +41,20 @@ fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `HINCRBYFLOAT key field increment`.
 pub(crate) fn hincrbyfloat(ctx: &mut Ctx<'_>) {
     let outcome = try_hincrbyfloat(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
-    let by = Extended::parse(ctx.arg(3)).ok_or(Refusal::NotFloat)?;
+    let by = LongDouble::parse(ctx.arg(3)).ok_or(ErrorReply::NotFloat)?;
     if !by.is_finite() {
-        return Err(Refusal::NotFinite);
+        return Err(ErrorReply::NotFinite);
     }
     let old = OldField::find(ctx)?;
     let value = match &old.text {
-        None => Extended::ZERO,
-        Some(text) => Extended::parse(text).ok_or(Refusal::HashNotFloat)?,
+        None => LongDouble::ZERO,
+        Some(text) => LongDouble::parse(text).ok_or(ErrorReply::HashNotFloat)?,
     };
-    let new = value.add(by).ok_or(Refusal::FloatOverflow)?.to_text();
+    let new = value.add(by).ok_or(ErrorReply::FloatOverflow)?.to_text();
     old.store(ctx, &new);
     let (key, field) = (ctx.arg(1), ctx.arg(2));
     ctx.notify(EventClass::HASH, "hincrbyfloat", key);
@@ -74,7 +74,7 @@ struct OldField {
 }
 
 impl OldField {
-    fn find(ctx: &mut Ctx<'_>) -> Result<Self, Refusal> {
+    fn find(ctx: &mut Ctx<'_>) -> Result<Self, ErrorReply> {
         let (key, name) = (ctx.arg(1), ctx.arg(2));
         let location = ctx.locate_for_write::<Hash>(key)?;
         let now = ctx.access().now_for_fields();

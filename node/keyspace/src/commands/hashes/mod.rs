@@ -24,8 +24,8 @@ pub(crate) use set::{hdel, hmset, hset, hsetnx};
 use crate::encodings::collection::Collection;
 use crate::encodings::hash::{Hash, HashRef};
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
-fn hash_of(entry: &Entry) -> Result<HashRef<'_>, Refusal> {
-    Hash::view(entry).ok_or(Refusal::WrongType)
+fn hash_of(entry: &Entry) -> Result<HashRef<'_>, ErrorReply> {
+    Hash::view(entry).ok_or(ErrorReply::WrongType)
 }

@@ -8,7 +8,7 @@ use super::hash_of;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::hash::Pair;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `HRANDFIELD key [count [WITHVALUES]]`.
 pub(crate) fn hrandfield(ctx: &mut Ctx<'_>) {
@@ -17,7 +17,7 @@ pub(crate) fn hrandfield(ctx: &mut Ctx<'_>) {
     } else {
         random_field(ctx)
     };
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn random_field(ctx: &mut Ctx<'_>) -> Outcome {
@@ -69,15 +69,15 @@ fn random_fields(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Parses `count [WITHVALUES]`.
-fn count_args(ctx: &Ctx<'_>) -> Result<(i64, bool), Refusal> {
+fn count_args(ctx: &Ctx<'_>) -> Result<(i64, bool), ErrorReply> {
     let count = ctx.random_count_arg(2)?;
     let with_values = match ctx.args.len() {
         3 => false,
         4 if is_word(ctx.arg(3), "WITHVALUES") => true,
-        _ => return Err(Refusal::Syntax),
+        _ => return Err(ErrorReply::Syntax),
     };
     if with_values && count.unsigned_abs() > (i64::MAX / 2) as u64 {
-        return Err(Refusal::OutOfRange);
+        return Err(ErrorReply::OutOfRange);
     }
     Ok((count, with_values))
 }

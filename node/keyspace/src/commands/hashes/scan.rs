@@ -11,7 +11,7 @@ use shoal_slots::UnixMillis;
 /// Implements `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 pub(crate) fn hscan(ctx: &mut Ctx<'_>) {
     let outcome = try_hscan(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hscan(ctx: &mut Ctx<'_>) -> Outcome {

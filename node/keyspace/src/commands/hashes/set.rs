@@ -4,25 +4,25 @@ use super::expiry::record_expired;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef, PreviousState, TtlUpdate};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
 /// Implements `HSET key field value [field value ...]`.
 pub(crate) fn hset(ctx: &mut Ctx<'_>) {
     let outcome = set_all(ctx, "hset").map(|created| ctx.reply.integer(created));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `HMSET key field value [field value ...]`.
 pub(crate) fn hmset(ctx: &mut Ctx<'_>) {
     let outcome = set_all(ctx, "hmset").map(|_| ctx.reply.ok());
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
-fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, Refusal> {
+fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, ErrorReply> {
     if !ctx.args.len().is_multiple_of(2) {
-        return Err(Refusal::Arity(command));
+        return Err(ErrorReply::Arity(command));
     }
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Hash>(key)?;
@@ -79,7 +79,7 @@ fn set_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
 /// Implements `HSETNX key field value`.
 pub(crate) fn hsetnx(ctx: &mut Ctx<'_>) {
     let outcome = try_hsetnx(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
@@ -109,7 +109,7 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `HDEL key field [field ...]`.
 pub(crate) fn hdel(ctx: &mut Ctx<'_>) {
     let outcome = try_hdel(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_hdel(ctx: &mut Ctx<'_>) -> Outcome {

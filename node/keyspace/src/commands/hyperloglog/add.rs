@@ -3,13 +3,13 @@
 use super::{change, hll_of};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `PFADD key [element ...]`.
 pub(crate) fn pfadd(ctx: &mut Ctx<'_>) {
     let outcome = try_pfadd(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_pfadd(ctx: &mut Ctx<'_>) -> Outcome {
@@ -32,7 +32,7 @@ fn try_pfadd(ctx: &mut Ctx<'_>) -> Outcome {
     // A corrupt HyperLogLog can fail partway through. Record the changes before returning the
     // error, so that the elements that were already added are still replicated.
     ctx.effects.changed(raised);
-    added.map_err(Refusal::from)?;
+    added.map_err(ErrorReply::from)?;
     if raised > 0 {
         ctx.notify(EventClass::STRING, "pfadd", key);
     }

@@ -12,7 +12,7 @@ pub(crate) fn pfcount(ctx: &mut Ctx<'_>) {
     } else {
         count_one(ctx)
     };
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn count_union(ctx: &mut Ctx<'_>) -> Outcome {

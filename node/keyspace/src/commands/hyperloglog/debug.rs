@@ -5,28 +5,28 @@ use core::fmt::Write as _;
 use super::{change, hll_of, make_raw};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::hyperloglog::{Encoding, Registers};
 use crate::keyspace::Location;
 
 /// Implements `PFDEBUG GETREG | DECODE | ENCODING | TODENSE key`.
 pub(crate) fn pfdebug(ctx: &mut Ctx<'_>) {
     let outcome = try_pfdebug(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_pfdebug(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, word, key) = (ctx.access(), ctx.arg(1), ctx.arg(2));
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     let Some(entry) = ctx.keyspace.entry(location) else {
-        return Err(Refusal::Text("ERR The specified key does not exist"));
+        return Err(ErrorReply::Text("ERR The specified key does not exist"));
     };
     let encoding = hll_of(entry)?.encoding();
     make_raw(ctx, location);
     let known = ["getreg", "decode", "encoding", "todense"];
     let Some(known) = known.into_iter().find(|known| is_word(word, known)) else {
         let text = [b"ERR Unknown PFDEBUG subcommand '", word, b"'"].concat();
-        return Err(Refusal::Quoting(text));
+        return Err(ErrorReply::Quoting(text));
     };
     match known {
         "getreg" => getreg(ctx, location),
@@ -67,7 +67,7 @@ fn todense(ctx: &mut Ctx<'_>, location: Location) -> Outcome {
 }
 
 /// Converts the value to the dense encoding. Returns whether it was sparse.
-fn make_dense(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, Refusal> {
+fn make_dense(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, ErrorReply> {
     let was_sparse = change(ctx, b"", location, |hll| {
         let was_sparse = hll.encoding() == Encoding::Sparse;
         hll.make_dense().map(|()| was_sparse)
@@ -77,11 +77,11 @@ fn make_dense(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, Refusal> {
 }
 
 /// Formats the sparse opcodes as `z:len` (ZERO), `Z:len` (XZERO) and `v:value,len` (VAL).
-fn decoded(ctx: &Ctx<'_>, location: Location) -> Result<String, Refusal> {
+fn decoded(ctx: &Ctx<'_>, location: Location) -> Result<String, ErrorReply> {
     let entry = ctx.keyspace.entry(location);
     let runs = entry.and_then(|entry| hll_of(entry).ok()?.runs());
     let mut text = String::new();
-    for run in runs.ok_or(Refusal::Text("ERR HLL encoding is not sparse"))? {
+    for run in runs.ok_or(ErrorReply::Text("ERR HLL encoding is not sparse"))? {
         // Writing to a `String` cannot fail.
         let _ = match (run.value, run.bytes) {
             (0, 1) => write!(text, "z:{} ", run.len),

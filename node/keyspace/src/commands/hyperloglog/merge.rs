@@ -9,7 +9,7 @@ use crate::hyperloglog::{Encoding, Registers};
 /// Implements `PFMERGE destination [source ...]`.
 pub(crate) fn pfmerge(ctx: &mut Ctx<'_>) {
     let outcome = try_pfmerge(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_pfmerge(ctx: &mut Ctx<'_>) -> Outcome {

@@ -14,25 +14,25 @@ pub(crate) use selftest::pfselftest;
 
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload, View};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::hyperloglog::{Corrupt, Hll, HllMut};
 use crate::keyspace::Location;
 use crate::value::Value;
 
-impl From<Corrupt> for Refusal {
+impl From<Corrupt> for ErrorReply {
     fn from(Corrupt: Corrupt) -> Self {
         Self::Text("INVALIDOBJ Corrupted HLL object detected")
     }
 }
 
-fn hll_of(entry: &Entry) -> Result<Hll<'_>, Refusal> {
+fn hll_of(entry: &Entry) -> Result<Hll<'_>, ErrorReply> {
     let hll = match entry.view() {
         View::Bytes(text) => Hll::new(text),
         View::Boxed(Value::String(text)) => Hll::new(text),
         View::Int(_) => None,
-        _ => return Err(Refusal::WrongType),
+        _ => return Err(ErrorReply::WrongType),
     };
-    hll.ok_or(Refusal::Text(
+    hll.ok_or(ErrorReply::Text(
         "WRONGTYPE Key is not a valid HyperLogLog string value.",
     ))
 }

@@ -8,7 +8,7 @@ use rand_core::Rng;
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::hyperloglog::{Corrupt, Encoding, Hll, HllMut, REGISTERS, Registers};
 
 const ELEMENTS: u64 = 100_000;
@@ -21,7 +21,7 @@ pub(crate) fn pfselftest(ctx: &mut Ctx<'_>) {
     if outcome.is_ok() {
         ctx.reply.ok();
     }
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn check_registers(ctx: &mut Ctx<'_>) -> Outcome {
@@ -38,7 +38,7 @@ fn check_registers(ctx: &mut Ctx<'_>) -> Outcome {
     let mut found = Registers::new();
     Hll::new(&text).ok_or(Corrupt)?.merge_into(&mut found)?;
     if found.as_slice() != expected {
-        return Err(Refusal::Text("TESTFAILED a register lost its value"));
+        return Err(ErrorReply::Text("TESTFAILED a register lost its value"));
     }
     Ok(())
 }
@@ -67,11 +67,11 @@ fn check_estimates(ctx: &mut Ctx<'_>) -> Outcome {
 fn check(number: u64, text: &[u8], dense: &[u8], sparse_max: usize) -> Outcome {
     let hll = Hll::new(text).ok_or(Corrupt)?;
     if number < sparse_max as u64 / 2 && hll.encoding() != Encoding::Sparse {
-        return Err(Refusal::Text("TESTFAILED sparse encoding not used"));
+        return Err(ErrorReply::Text("TESTFAILED sparse encoding not used"));
     }
     let (estimate, from_dense) = (hll.count()?, Hll::new(dense).ok_or(Corrupt)?.count()?);
     if estimate != from_dense {
-        return Err(Refusal::Text("TESTFAILED dense/sparse disagree"));
+        return Err(ErrorReply::Text("TESTFAILED dense/sparse disagree"));
     }
     let error_max = (number * ERROR_MAX).div_ceil(1_000_000);
     if estimate.abs_diff(number) > error_max {
@@ -79,7 +79,7 @@ fn check(number: u64, text: &[u8], dense: &[u8], sparse_max: usize) -> Outcome {
             "TESTFAILED Too big error. card:{number} abserr:{}",
             estimate.abs_diff(number)
         );
-        return Err(Refusal::Quoting(text.into_bytes()));
+        return Err(ErrorReply::Quoting(text.into_bytes()));
     }
     Ok(())
 }

@@ -6,18 +6,18 @@ use crate::blocking::{Awaited, BlockOn, NullReply};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, List};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `BLPOP key [key ...] timeout`.
 pub(crate) fn blpop(ctx: &mut Ctx<'_>) {
     let outcome = pop_first(ctx, End::Left);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `BRPOP key [key ...] timeout`.
 pub(crate) fn brpop(ctx: &mut Ctx<'_>) {
     let outcome = pop_first(ctx, End::Right);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn pop_first(ctx: &mut Ctx<'_>, end: End) -> Outcome {
@@ -41,7 +41,7 @@ fn pop_first(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 /// Implements `BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]`.
 pub(crate) fn blmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_blmpop(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_blmpop(ctx: &mut Ctx<'_>) -> Outcome {
@@ -56,7 +56,7 @@ fn try_blmpop(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
 pub(crate) fn blmove(ctx: &mut Ctx<'_>) {
     let outcome = try_blmove(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_blmove(ctx: &mut Ctx<'_>) -> Outcome {
@@ -73,7 +73,7 @@ fn try_blmove(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `BRPOPLPUSH source destination timeout`.
 pub(crate) fn brpoplpush(ctx: &mut Ctx<'_>) {
     let outcome = try_brpoplpush(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_brpoplpush(ctx: &mut Ctx<'_>) -> Outcome {
@@ -84,7 +84,11 @@ fn try_brpoplpush(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn transfer_or_block(ctx: &mut Ctx<'_>, ends: Ends, timeout_at: usize) -> Result<Moved, Refusal> {
+fn transfer_or_block(
+    ctx: &mut Ctx<'_>,
+    ends: Ends,
+    timeout_at: usize,
+) -> Result<Moved, ErrorReply> {
     let timeout = ctx.timeout_arg(timeout_at)?;
     let moved = ends.transfer(ctx)?;
     if moved == Moved::Nothing {

@@ -7,20 +7,20 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List, ListRef};
 use crate::encodings::pack::Needle;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `LSET key index element`.
 pub(crate) fn lset(ctx: &mut Ctx<'_>) {
     let outcome = try_lset(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, text) = (ctx.arg(1), ctx.arg(3));
     let location = ctx.locate_for_write::<List>(key)?;
     if !location.exists() {
-        return Err(Refusal::NoSuchKey);
+        return Err(ErrorReply::NoSuchKey);
     }
     let index = ctx.int_arg(2)?;
     let set = ctx.update::<List, _>(key, location, |list, context| {
@@ -35,7 +35,7 @@ fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
         index.is_some()
     });
     if !set.result {
-        return Err(Refusal::Text("ERR index out of range"));
+        return Err(ErrorReply::Text("ERR index out of range"));
     }
     ctx.notify(EventClass::LIST, "lset", key);
     ctx.effects.changed(1);
@@ -46,14 +46,14 @@ fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `LINSERT key BEFORE|AFTER pivot element`.
 pub(crate) fn linsert(ctx: &mut Ctx<'_>) {
     let outcome = try_linsert(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_linsert(ctx: &mut Ctx<'_>) -> Outcome {
     let side = match ctx.arg(2) {
         word if is_word(word, "AFTER") => End::Right,
         word if is_word(word, "BEFORE") => End::Left,
-        _ => return Err(Refusal::Syntax),
+        _ => return Err(ErrorReply::Syntax),
     };
     let (key, pivot, text) = (ctx.arg(1), ctx.arg(3), ctx.arg(4));
     let location = ctx.locate_for_write::<List>(key)?;
@@ -96,7 +96,7 @@ fn index_of(list: ListRef<'_>, text: &[u8]) -> Option<usize> {
 /// Implements `LREM key count element`.
 pub(crate) fn lrem(ctx: &mut Ctx<'_>) {
     let outcome = try_lrem(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_lrem(ctx: &mut Ctx<'_>) -> Outcome {

@@ -23,19 +23,19 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection;
 use crate::encodings::list::{End, List, ListRef};
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
-fn list_of(entry: &Entry) -> Result<ListRef<'_>, Refusal> {
-    List::view(entry).ok_or(Refusal::WrongType)
+fn list_of(entry: &Entry) -> Result<ListRef<'_>, ErrorReply> {
+    List::view(entry).ok_or(ErrorReply::WrongType)
 }
 
 /// Parses LEFT or RIGHT.
-fn end_arg(ctx: &Ctx<'_>, index: usize) -> Result<End, Refusal> {
+fn end_arg(ctx: &Ctx<'_>, index: usize) -> Result<End, ErrorReply> {
     match ctx.arg(index) {
         word if is_word(word, "LEFT") => Ok(End::Left),
         word if is_word(word, "RIGHT") => Ok(End::Right),
-        _ => Err(Refusal::Syntax),
+        _ => Err(ErrorReply::Syntax),
     }
 }
 

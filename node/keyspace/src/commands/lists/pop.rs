@@ -4,29 +4,29 @@ use super::record_popped;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
 
-const COUNT_NOT_POSITIVE: Refusal = Refusal::Text("ERR count should be greater than 0");
+const COUNT_NOT_POSITIVE: ErrorReply = ErrorReply::Text("ERR count should be greater than 0");
 
 /// Implements `LPOP key [count]`.
 pub(crate) fn lpop(ctx: &mut Ctx<'_>) {
     let outcome = pop(ctx, End::Left);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `RPOP key [count]`.
 pub(crate) fn rpop(ctx: &mut Ctx<'_>) {
     let outcome = pop(ctx, End::Right);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     match ctx.args.len() {
         2 => pop_one(ctx, end),
         3 => pop_several(ctx, end),
-        _ => Err(Refusal::Arity(end.pop_event())),
+        _ => Err(ErrorReply::Arity(end.pop_event())),
     }
 }
 
@@ -43,7 +43,7 @@ fn pop_one(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 
 fn pop_several(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     let count = parse_int(ctx.arg(2)).and_then(|count| usize::try_from(count).ok());
-    let count = count.ok_or(Refusal::NotPositive)?;
+    let count = count.ok_or(ErrorReply::NotPositive)?;
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<List>(key)?;
     if !location.exists() {
@@ -59,7 +59,7 @@ fn pop_several(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 /// Implements `LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count]`.
 pub(crate) fn lmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_lmpop(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_lmpop(ctx: &mut Ctx<'_>) -> Outcome {
@@ -81,15 +81,15 @@ pub(super) struct PopRequest {
 
 impl PopRequest {
     /// Parses the arguments, starting with `numkeys` at index `number_at`.
-    pub(super) fn parse(ctx: &Ctx<'_>, number_at: usize) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &Ctx<'_>, number_at: usize) -> Result<Self, ErrorReply> {
         let positive = |at| {
             let number = parse_int(ctx.arg(at)).and_then(|number| usize::try_from(number).ok());
             number.filter(|&number| number > 0)
         };
         let keys =
-            positive(number_at).ok_or(Refusal::Text("ERR numkeys should be greater than 0"))?;
+            positive(number_at).ok_or(ErrorReply::Text("ERR numkeys should be greater than 0"))?;
         let first_key = number_at + 1;
-        let keys_end = first_key.checked_add(keys).ok_or(Refusal::Syntax)?;
+        let keys_end = first_key.checked_add(keys).ok_or(ErrorReply::Syntax)?;
         let mut request = Self {
             first_key,
             keys_end,
@@ -107,13 +107,13 @@ impl PopRequest {
     }
 
     /// Returns the error for arguments after LEFT or RIGHT that are not exactly `COUNT count`.
-    fn options_error(&self, ctx: &Ctx<'_>) -> Refusal {
+    fn options_error(&self, ctx: &Ctx<'_>) -> ErrorReply {
         let (word, number) = (self.keys_end + 1, self.keys_end + 2);
         let counted = is_word(ctx.arg(word), "COUNT") && ctx.args.len() > number;
         if counted && parse_int(ctx.arg(number)).is_none_or(|count| count < 1) {
             COUNT_NOT_POSITIVE
         } else {
-            Refusal::Syntax
+            ErrorReply::Syntax
         }
     }
 
@@ -126,7 +126,7 @@ impl PopRequest {
 
     /// Pops from the first list that exists, and replies with its key and the elements. Returns
     /// `false` without replying if none exists.
-    pub(super) fn pop_first(&self, ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
+    pub(super) fn pop_first(&self, ctx: &mut Ctx<'_>) -> Result<bool, ErrorReply> {
         for key in self.keys(ctx) {
             let location = ctx.locate_for_write::<List>(key)?;
             if !location.exists() {

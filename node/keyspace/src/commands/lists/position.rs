@@ -7,13 +7,13 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, ListRef};
 use crate::encodings::pack::Needle;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]`.
 pub(crate) fn lpos(ctx: &mut Ctx<'_>) {
     let outcome = try_lpos(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_lpos(ctx: &mut Ctx<'_>) -> Outcome {
@@ -49,7 +49,7 @@ struct Options {
 }
 
 impl Options {
-    fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
         let mut options = Self {
             direction: Direction::Forward,
             skip: 0,
@@ -58,32 +58,32 @@ impl Options {
         };
         let mut args = ctx.args.slice(3..).iter();
         while let Some(word) = args.next() {
-            let value = args.next().ok_or(Refusal::Syntax)?;
+            let value = args.next().ok_or(ErrorReply::Syntax)?;
             if is_word(word, "RANK") {
                 options.set_rank(value)?;
             } else if is_word(word, "COUNT") {
                 let count =
-                    non_negative(value).ok_or(Refusal::Text("ERR COUNT can't be negative"))?;
+                    non_negative(value).ok_or(ErrorReply::Text("ERR COUNT can't be negative"))?;
                 options.count = Some(count);
             } else if is_word(word, "MAXLEN") {
                 options.len_max =
-                    non_negative(value).ok_or(Refusal::Text("ERR MAXLEN can't be negative"))?;
+                    non_negative(value).ok_or(ErrorReply::Text("ERR MAXLEN can't be negative"))?;
             } else {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
         }
         Ok(options)
     }
 
     fn set_rank(&mut self, value: &[u8]) -> Outcome {
-        let rank = match parse_int(value).ok_or(Refusal::NotInteger)? {
+        let rank = match parse_int(value).ok_or(ErrorReply::NotInteger)? {
             0 => {
-                return Err(Refusal::Text(
+                return Err(ErrorReply::Text(
                     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use \
                      negative to start from the end of the list",
                 ));
             }
-            i64::MIN => return Err(Refusal::NotBetween(-i64::MAX, i64::MAX)),
+            i64::MIN => return Err(ErrorReply::NotBetween(-i64::MAX, i64::MAX)),
             rank => rank,
         };
         self.direction = if rank < 0 {

@@ -8,25 +8,25 @@ use crate::events::EventClass;
 /// Implements `LPUSH key element [element ...]`.
 pub(crate) fn lpush(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Left, Missing::Create);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `RPUSH key element [element ...]`.
 pub(crate) fn rpush(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Right, Missing::Create);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `LPUSHX key element [element ...]`.
 pub(crate) fn lpushx(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Left, Missing::Leave);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `RPUSHX key element [element ...]`.
 pub(crate) fn rpushx(ctx: &mut Ctx<'_>) {
     let outcome = push(ctx, End::Right, Missing::Leave);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// The action to take if the key does not exist.

@@ -8,7 +8,7 @@ use crate::encodings::list::{Direction, Limits, List, ListRef};
 /// Implements `LLEN key`.
 pub(crate) fn llen(ctx: &mut Ctx<'_>) {
     let outcome = try_llen(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_llen(ctx: &mut Ctx<'_>) -> Outcome {
@@ -21,7 +21,7 @@ fn try_llen(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `LINDEX key index`.
 pub(crate) fn lindex(ctx: &mut Ctx<'_>) {
     let outcome = try_lindex(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_lindex(ctx: &mut Ctx<'_>) -> Outcome {
@@ -41,7 +41,7 @@ fn try_lindex(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `LRANGE key start stop`.
 pub(crate) fn lrange(ctx: &mut Ctx<'_>) {
     let outcome = try_lrange(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_lrange(ctx: &mut Ctx<'_>) -> Outcome {
@@ -63,7 +63,7 @@ fn try_lrange(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `LTRIM key start stop`.
 pub(crate) fn ltrim(ctx: &mut Ctx<'_>) {
     let outcome = try_ltrim(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_ltrim(ctx: &mut Ctx<'_>) -> Outcome {

@@ -3,27 +3,27 @@
 use super::{end_arg, record_popped};
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
 /// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub(crate) fn lmove(ctx: &mut Ctx<'_>) {
     let outcome = Ends::parse(ctx).and_then(|ends| ends.transfer(ctx));
-    conclude(ctx, outcome);
+    reply_if_error(ctx, outcome);
 }
 
 /// Implements `RPOPLPUSH source destination`.
 pub(crate) fn rpoplpush(ctx: &mut Ctx<'_>) {
     let outcome = Ends::RIGHT_TO_LEFT.transfer(ctx);
-    conclude(ctx, outcome);
+    reply_if_error(ctx, outcome);
 }
 
-fn conclude(ctx: &mut Ctx<'_>, outcome: Result<Moved, Refusal>) {
+fn reply_if_error(ctx: &mut Ctx<'_>, outcome: Result<Moved, ErrorReply>) {
     match outcome {
         Ok(Moved::Nothing) => ctx.reply.null(),
         Ok(Moved::Element) => {}
-        Err(refusal) => ctx.refuse(&refusal),
+        Err(error) => ctx.write_error(&error),
     }
 }
 
@@ -48,7 +48,7 @@ impl Ends {
         to: End::Left,
     };
 
-    pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
         Ok(Self {
             from: end_arg(ctx, 3)?,
             to: end_arg(ctx, 4)?,
@@ -56,7 +56,7 @@ impl Ends {
     }
 
     /// Moves an element from the source list to the destination list, and replies with it.
-    pub(super) fn transfer(self, ctx: &mut Ctx<'_>) -> Result<Moved, Refusal> {
+    pub(super) fn transfer(self, ctx: &mut Ctx<'_>) -> Result<Moved, ErrorReply> {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
         if !ctx.locate_for_write::<List>(source)?.exists() {
             return Ok(Moved::Nothing);

@@ -3,12 +3,12 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `MEMORY USAGE key [SAMPLES count]`.
 pub(crate) fn memory_usage(ctx: &mut Ctx<'_>) {
     let outcome = try_usage(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Runs MEMORY USAGE. The SAMPLES option is validated but ignored: every value keeps track of its
@@ -17,10 +17,10 @@ fn try_usage(ctx: &mut Ctx<'_>) -> Outcome {
     let mut at = 3;
     while at < ctx.args.len() {
         if !is_word(ctx.arg(at), "SAMPLES") || at + 1 == ctx.args.len() {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
         if ctx.int_arg(at + 1)? < 0 {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
         at += 2;
     }

@@ -4,7 +4,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::set::{Set, SetRef, fits_pack};
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use shoal_rdb::listpack::Element;
@@ -12,7 +12,7 @@ use shoal_rdb::listpack::Element;
 /// Implements `SADD key member [member ...]`.
 pub(crate) fn sadd(ctx: &mut Ctx<'_>) {
     let outcome = try_sadd(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
@@ -70,7 +70,7 @@ fn add_all(ctx: &mut Ctx<'_>, key: &[u8], location: Location) -> usize {
 /// Implements `SREM key member [member ...]`.
 pub(crate) fn srem(ctx: &mut Ctx<'_>) {
     let outcome = try_srem(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_srem(ctx: &mut Ctx<'_>) -> Outcome {
@@ -98,10 +98,10 @@ fn try_srem(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `SMOVE source destination member`.
 pub(crate) fn smove(ctx: &mut Ctx<'_>) {
     let outcome = try_smove(ctx).map(|moved| ctx.reply.integer(moved.into()));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
-fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
+fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, ErrorReply> {
     let (from, to, member) = (ctx.arg(1), ctx.arg(2), Element::Str(ctx.arg(3)));
     let access = ctx.access();
     // If the source does not exist, SMOVE replies 0 even if the destination has the wrong type.

@@ -7,7 +7,7 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::context::EditContext;
 use crate::encodings::set::{Set, SetRef, difference, intersect, smallest_first, union};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::keyspace::{Keyspace, Location};
 use crate::numbers::parse_int;
 use crate::value::Value;
@@ -16,7 +16,7 @@ use shoal_resp::Args;
 /// Implements `SINTER key [key ...]`.
 pub(crate) fn sinter(ctx: &mut Ctx<'_>) {
     let outcome = try_sinter(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_sinter(ctx: &mut Ctx<'_>) -> Outcome {
@@ -36,10 +36,10 @@ fn try_sinter(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `SINTERCARD numkeys key [key ...] [LIMIT limit]`.
 pub(crate) fn sintercard(ctx: &mut Ctx<'_>) {
     let outcome = try_sintercard(ctx).map(|count| ctx.reply.integer(count));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
-fn try_sintercard(ctx: &mut Ctx<'_>) -> Result<i64, Refusal> {
+fn try_sintercard(ctx: &mut Ctx<'_>) -> Result<i64, ErrorReply> {
     let (keys, limit) = card_args(ctx)?;
     let locations = find_sets(ctx, keys)?;
     let mut count = 0;
@@ -56,23 +56,23 @@ fn try_sintercard(ctx: &mut Ctx<'_>) -> Result<i64, Refusal> {
 }
 
 /// Parses the arguments of SINTERCARD into the keys and the LIMIT, which is 0 for no limit.
-fn card_args<'a>(ctx: &Ctx<'a>) -> Result<(Args<'a>, i64), Refusal> {
+fn card_args<'a>(ctx: &Ctx<'a>) -> Result<(Args<'a>, i64), ErrorReply> {
     let positive = parse_int(ctx.arg(1)).filter(|&count| count > 0);
-    let count = positive.ok_or(Refusal::Text("ERR numkeys should be greater than 0"))?;
+    let count = positive.ok_or(ErrorReply::Text("ERR numkeys should be greater than 0"))?;
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     if count > ctx.args.len().saturating_sub(2) {
         let text = "ERR Number of keys can't be greater than number of args";
-        return Err(Refusal::Text(text));
+        return Err(ErrorReply::Text(text));
     }
     let (keys, mut limit) = (ctx.args.slice(2..2 + count), 0);
     let mut options = ctx.args.slice(2 + count..).iter();
     while let Some(word) = options.next() {
         let Some(value) = options.next().filter(|_| is_word(word, "LIMIT")) else {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         };
         limit = parse_int(value)
             .filter(|&limit| limit >= 0)
-            .ok_or(Refusal::Text("ERR LIMIT can't be negative"))?;
+            .ok_or(ErrorReply::Text("ERR LIMIT can't be negative"))?;
     }
     Ok((keys, limit))
 }
@@ -80,13 +80,13 @@ fn card_args<'a>(ctx: &Ctx<'a>) -> Result<(Args<'a>, i64), Refusal> {
 /// Implements `SUNION key [key ...]`.
 pub(crate) fn sunion(ctx: &mut Ctx<'_>) {
     let outcome = reply_combined(ctx, union);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `SDIFF key [key ...]`.
 pub(crate) fn sdiff(ctx: &mut Ctx<'_>) {
     let outcome = reply_combined(ctx, difference);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// A function that computes the union or the difference of sets. A `None` input is a missing key.
@@ -98,7 +98,9 @@ fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
     for member in set.as_ref().iter() {
         bulk_item(&mut ctx.reply, member);
     }
-    ctx.keyspace.graveyard.lazy_free_value(Value::Set(set));
+    ctx.keyspace
+        .lazy_free_queue
+        .lazy_free_value(Value::Set(set));
     Ok(())
 }
 
@@ -107,20 +109,20 @@ pub(super) fn combined(
     ctx: &mut Ctx<'_>,
     keys: Args<'_>,
     combine: Combine,
-) -> Result<Set, Refusal> {
+) -> Result<Set, ErrorReply> {
     let locations = find_sets(ctx, keys)?;
     let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
     Ok(combine(&sets, ctx.keyspace.edit_context()))
 }
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set.
-pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, Refusal> {
+pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, ErrorReply> {
     let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
     let mut locations = Vec::with_capacity(keys.len());
     for key in keys.iter() {
         let location = ctx.keyspace.read_location(access, key, ctx.effects);
         if let Some(entry) = ctx.keyspace.entry(location) {
-            Set::view(entry).ok_or(Refusal::WrongType)?;
+            Set::view(entry).ok_or(ErrorReply::WrongType)?;
         }
         locations.push(location);
     }

@@ -4,11 +4,11 @@ use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use shoal_rdb::listpack::Element;
 
 /// Returns the set at the command's key, or `None` if the key does not exist.
-fn read<'c>(ctx: &'c mut Ctx<'_>) -> Result<Option<SetRef<'c>>, Refusal> {
+fn read<'c>(ctx: &'c mut Ctx<'_>) -> Result<Option<SetRef<'c>>, ErrorReply> {
     let key = ctx.arg(1);
     ctx.read_as::<Set>(key)
 }
@@ -17,20 +17,20 @@ fn read<'c>(ctx: &'c mut Ctx<'_>) -> Result<Option<SetRef<'c>>, Refusal> {
 pub(crate) fn scard(ctx: &mut Ctx<'_>) {
     match read(ctx).map(|set| set.map_or(0, SetRef::len)) {
         Ok(len) => ctx.reply.integer(len as i64),
-        Err(refusal) => ctx.refuse(&refusal),
+        Err(error) => ctx.write_error(&error),
     }
 }
 
 /// Implements `SMEMBERS key`.
 pub(crate) fn smembers(ctx: &mut Ctx<'_>) {
     let outcome = try_smembers(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_smembers(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let entry = ctx.keyspace.read(access, key, ctx.effects);
-    let set = entry.map(|entry| Set::view(entry).ok_or(Refusal::WrongType));
+    let set = entry.map(|entry| Set::view(entry).ok_or(ErrorReply::WrongType));
     let set = set.transpose()?;
     ctx.reply.set(set.map_or(0, SetRef::len));
     for member in set.into_iter().flat_map(SetRef::iter) {
@@ -42,13 +42,13 @@ fn try_smembers(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `SISMEMBER key member`.
 pub(crate) fn sismember(ctx: &mut Ctx<'_>) {
     let outcome = reply_membership(ctx, |_| {});
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `SMISMEMBER key member [member ...]`.
 pub(crate) fn smismember(ctx: &mut Ctx<'_>) {
     let outcome = reply_membership(ctx, |ctx| ctx.reply.array(ctx.args.len().saturating_sub(2)));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Replies 1 or 0 for each member argument. `begin` writes the reply header after the type check.
@@ -57,7 +57,7 @@ fn reply_membership(ctx: &mut Ctx<'_>, begin: impl FnOnce(&mut Ctx<'_>)) -> Outc
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     if let Some(entry) = ctx.keyspace.entry(location) {
-        Set::view(entry).ok_or(Refusal::WrongType)?;
+        Set::view(entry).ok_or(ErrorReply::WrongType)?;
     }
     begin(ctx);
     let set = ctx.keyspace.entry(location).and_then(Set::view);

@@ -6,7 +6,7 @@ use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::Set;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::value::Value;
@@ -19,9 +19,9 @@ pub(crate) fn spop(ctx: &mut Ctx<'_>) {
     let outcome = match ctx.args.len() {
         2 => pop_one(ctx),
         3 => pop_many(ctx),
-        _ => Err(Refusal::Syntax),
+        _ => Err(ErrorReply::Syntax),
     };
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn pop_one(ctx: &mut Ctx<'_>) -> Outcome {
@@ -99,7 +99,7 @@ fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     ctx.keyspace.rng = rng;
     if let Some(table) = popped.result {
         ctx.keyspace
-            .graveyard
+            .lazy_free_queue
             .lazy_free_value(Value::Set(Set::Table(table)));
     }
     for members in removed.chunks(MEMBERS_PER_SREM) {
@@ -114,9 +114,9 @@ pub(crate) fn srandmember(ctx: &mut Ctx<'_>) {
     let outcome = match ctx.args.len() {
         2 => random_member(ctx),
         3 => random_members(ctx),
-        _ => Err(Refusal::Syntax),
+        _ => Err(ErrorReply::Syntax),
     };
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
@@ -160,11 +160,11 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn read_location(ctx: &mut Ctx<'_>) -> Result<Location, Refusal> {
+fn read_location(ctx: &mut Ctx<'_>) -> Result<Location, ErrorReply> {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     match ctx.keyspace.entry(location).map(Set::view) {
-        Some(None) => Err(Refusal::WrongType),
+        Some(None) => Err(ErrorReply::WrongType),
         _ => Ok(location),
     }
 }

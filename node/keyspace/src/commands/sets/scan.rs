@@ -5,13 +5,13 @@ use crate::commands::scanning::{Cursor, ScanOptions, Scanned, reply_page, scan_t
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use shoal_rdb::listpack::Element;
 
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub(crate) fn sscan(ctx: &mut Ctx<'_>) {
     let outcome = try_sscan(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_sscan(ctx: &mut Ctx<'_>) -> Outcome {
@@ -21,7 +21,7 @@ fn try_sscan(ctx: &mut Ctx<'_>) -> Outcome {
         reply_page(&mut ctx.reply, Cursor::END, &[]);
         return Ok(());
     };
-    let set = Set::view(entry).ok_or(Refusal::WrongType)?;
+    let set = Set::view(entry).ok_or(ErrorReply::WrongType)?;
     let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::Set)?;
     let (next, found) = page(set, cursor, &options);
     reply_page(&mut ctx.reply, next, &found);

@@ -9,7 +9,7 @@ use crate::events::EventClass;
 /// Implements `SINTERSTORE destination key [key ...]`.
 pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) {
     let outcome = try_sinterstore(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
@@ -25,13 +25,13 @@ fn try_sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `SUNIONSTORE destination key [key ...]`.
 pub(crate) fn sunionstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, union, "sunionstore");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `SDIFFSTORE destination key [key ...]`.
 pub(crate) fn sdiffstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, difference, "sdiffstore");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn store_combined(ctx: &mut Ctx<'_>, combine: Combine, event: &'static str) -> Outcome {

@@ -11,7 +11,7 @@ use crate::encodings::collection::Collection;
 use crate::encodings::list::{Direction, List, ListRef};
 use crate::encodings::set::{Set, SetRef};
 use crate::encodings::zset::{Zset, ZsetRef};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// A sequence of byte strings stored in one buffer.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +51,10 @@ pub(super) struct Elements {
 
 /// Copies the elements of the source key. If a BY pattern without `*` disables sorting, the
 /// elements of a list or sorted set are taken in their stored order, or in reverse for DESC.
-pub(super) fn collect(ctx: &mut Ctx<'_>, request: &mut Request<'_>) -> Result<Elements, Refusal> {
+pub(super) fn collect(
+    ctx: &mut Ctx<'_>,
+    request: &mut Request<'_>,
+) -> Result<Elements, ErrorReply> {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let deterministic = request.store.is_some() || ctx.is_scripted();
     let mut elements = Elements::default();
@@ -65,7 +68,7 @@ pub(super) fn collect(ctx: &mut Ctx<'_>, request: &mut Request<'_>) -> Result<El
     } else if let Some(set) = Set::view(entry) {
         elements.take_set(set, request, deterministic);
     } else {
-        return Err(Refusal::WrongType);
+        return Err(ErrorReply::WrongType);
     }
     Ok(elements)
 }

@@ -20,13 +20,13 @@ use crate::events::EventClass;
 /// [STORE destination]`.
 pub(crate) fn sort(ctx: &mut Ctx<'_>) {
     let outcome = Request::parse(ctx, true).and_then(|request| run(ctx, request));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]`.
 pub(crate) fn sort_ro(ctx: &mut Ctx<'_>) {
     let outcome = Request::parse(ctx, false).and_then(|request| run(ctx, request));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn run(ctx: &mut Ctx<'_>, mut request: Request<'_>) -> Outcome {

@@ -8,7 +8,7 @@ use super::Request;
 use super::elements::{Elements, Texts};
 use crate::ctx::Ctx;
 use crate::double;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// With `BY pattern ALPHA`, a looked-up value longer than this many bytes is stored once and shared
 /// by all equal elements, instead of being copied for each.
@@ -29,7 +29,7 @@ pub(super) fn of(
     ctx: &mut Ctx<'_>,
     request: &Request<'_>,
     elements: &Elements,
-) -> Result<Vec<usize>, Refusal> {
+) -> Result<Vec<usize>, ErrorReply> {
     let texts = &elements.texts;
     let mut order: Vec<usize> = (0..texts.len()).collect();
     if request.unsorted {
@@ -47,7 +47,7 @@ pub(super) fn of(
     Ok(order)
 }
 
-fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weights, Refusal> {
+fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weights, ErrorReply> {
     let all = (0..texts.len()).map(|index| texts.get(index));
     match (request.by, request.alpha) {
         (None, true) => Ok(Weights::Texts),
@@ -80,8 +80,8 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
     }
 }
 
-fn number(text: &[u8]) -> Result<f64, Refusal> {
-    double::parse_weight(text).ok_or(Refusal::Text(
+fn number(text: &[u8]) -> Result<f64, ErrorReply> {
+    double::parse_weight(text).ok_or(ErrorReply::Text(
         "ERR One or more scores can't be converted into double",
     ))
 }

@@ -5,7 +5,7 @@ use shoal_slots::Slot;
 use super::Pattern;
 use crate::commands::is_word;
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub(super) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    pub(super) fn parse(ctx: &Ctx<'a>, may_store: bool) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &Ctx<'a>, may_store: bool) -> Result<Self, ErrorReply> {
         let mut request = Self {
             by: None,
             unsorted: false,
@@ -37,7 +37,7 @@ impl<'a> Request<'a> {
         };
         let mut args = ctx.args.slice(2..).iter();
         while let Some(word) = args.next() {
-            let mut value = || args.next().ok_or(Refusal::Syntax);
+            let mut value = || args.next().ok_or(ErrorReply::Syntax);
             match word {
                 _ if is_word(word, "ASC") => request.descending = false,
                 _ if is_word(word, "DESC") => request.descending = true,
@@ -49,29 +49,29 @@ impl<'a> Request<'a> {
                 _ if is_word(word, "STORE") && may_store => request.store = Some(value()?),
                 _ if is_word(word, "BY") => request.set_by(value()?, ctx)?,
                 _ if is_word(word, "GET") => request.add_get(value()?, ctx)?,
-                _ => return Err(Refusal::Syntax),
+                _ => return Err(ErrorReply::Syntax),
             }
         }
         Ok(request)
     }
 
-    fn set_limit(&mut self, offset: &[u8], count: &[u8]) -> Result<(), Refusal> {
-        let number = |text| parse_int(text).ok_or(Refusal::NotInteger);
+    fn set_limit(&mut self, offset: &[u8], count: &[u8]) -> Result<(), ErrorReply> {
+        let number = |text| parse_int(text).ok_or(ErrorReply::NotInteger);
         self.limit = (number(offset)?, number(count)?);
         Ok(())
     }
 
     /// Sets the BY pattern. A pattern without `*` disables sorting, even if the command also has
     /// another BY option.
-    fn set_by(&mut self, pattern: &'a [u8], ctx: &Ctx<'_>) -> Result<(), Refusal> {
+    fn set_by(&mut self, pattern: &'a [u8], ctx: &Ctx<'_>) -> Result<(), ErrorReply> {
         if !pattern.contains(&b'*') {
             self.unsorted = true;
         } else if may_cross_slots(pattern, ctx) {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.",
             ));
         } else if !ctx.all_keys {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR BY option of SORT denied due to insufficient ACL permissions.",
             ));
         }
@@ -79,13 +79,13 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    fn add_get(&mut self, pattern: &'a [u8], ctx: &Ctx<'_>) -> Result<(), Refusal> {
+    fn add_get(&mut self, pattern: &'a [u8], ctx: &Ctx<'_>) -> Result<(), ErrorReply> {
         if pattern != b"#" && may_cross_slots(pattern, ctx) {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR GET option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.",
             ));
         } else if !ctx.all_keys {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR GET option of SORT denied due to insufficient ACL permissions.",
             ));
         }

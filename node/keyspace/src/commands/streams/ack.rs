@@ -9,7 +9,7 @@ use crate::encodings::stream::Stream;
 /// Implements `XACK key group id [id ...]`.
 pub(crate) fn xack(ctx: &mut Ctx<'_>) {
     let outcome = try_xack(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_xack(ctx: &mut Ctx<'_>) -> Outcome {

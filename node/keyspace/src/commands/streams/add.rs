@@ -5,7 +5,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed, Seq};
 use crate::encodings::stream::{NodeLimits, Stream, StreamId};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
@@ -13,17 +13,17 @@ use crate::keyspace::Location;
 /// [LIMIT count]] * | id field value [field value ...]`.
 pub(crate) fn xadd(ctx: &mut Ctx<'_>) {
     let outcome = try_xadd(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_xadd(ctx: &mut Ctx<'_>) -> Outcome {
     let options = AddOrTrim::parse(ctx, true)?;
     let fields = ctx.args.len().saturating_sub(options.end + 1);
     if fields < 2 || !fields.is_multiple_of(2) {
-        return Err(Refusal::Arity("xadd"));
+        return Err(ErrorReply::Arity("xadd"));
     }
     if options.id.and_then(|id| id.or_seq(0)) == Some(id::MIN) {
-        return Err(Refusal::Text(
+        return Err(ErrorReply::Text(
             "ERR The ID specified in XADD must be greater than 0-0",
         ));
     }
@@ -42,10 +42,10 @@ fn next_id(
     ctx: &Ctx<'_>,
     location: Location,
     requested: Option<Parsed>,
-) -> Result<StreamId, Refusal> {
+) -> Result<StreamId, ErrorReply> {
     let stream = ctx.view_at::<Stream>(location);
     let last = stream.map_or(id::MIN, |stream| stream.metadata().last_id);
-    let after_last = id::next(last).ok_or(Refusal::Text(
+    let after_last = id::next(last).ok_or(ErrorReply::Text(
         "ERR The stream has exhausted the last possible ID, unable to add more items",
     ))?;
     let wanted = match requested {
@@ -65,7 +65,7 @@ fn next_id(
     if wanted > last {
         Ok(wanted)
     } else {
-        Err(Refusal::Text(
+        Err(ErrorReply::Text(
             "ERR The ID specified in XADD is equal or smaller than the target stream top item",
         ))
     }
@@ -94,7 +94,7 @@ fn append(ctx: &mut Ctx<'_>, location: Location, id: StreamId, options: &AddOrTr
         })
     });
     let Some(trimmed) = updated.result else {
-        return Err(Refusal::Text("ERR Elements are too large to be stored"));
+        return Err(ErrorReply::Text("ERR Elements are too large to be stored"));
     };
     let text = IdText::new(id);
     ctx.reply.bulk(text.as_bytes());

@@ -9,13 +9,13 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText};
 use crate::encodings::stream::{ConsumerKey, Entries, Group, Pending, Stream, StreamId};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(crate) fn xautoclaim(ctx: &mut Ctx<'_>) {
     let outcome = try_xautoclaim(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// The parsed arguments of XAUTOCLAIM.
@@ -92,11 +92,11 @@ fn write_reply(ctx: &mut Ctx<'_>, found: &Found, just_id: bool) {
 }
 
 impl Search {
-    fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
         /// The largest COUNT that Redis accepts. It rejects larger values because the size of the
         /// buffer that it allocates for them would overflow.
         const COUNT_MAX: i64 = i64::MAX / 16;
-        let min_idle = parse_int(ctx.arg(4)).ok_or(Refusal::Text(
+        let min_idle = parse_int(ctx.arg(4)).ok_or(ErrorReply::Text(
             "ERR Invalid min-idle-time argument for XAUTOCLAIM",
         ))?;
         let mut search = Self {
@@ -111,12 +111,12 @@ impl Search {
             if is_word(option, "COUNT") && at + 1 < ctx.args.len() {
                 search.count = parse_int(ctx.arg(at + 1))
                     .filter(|count| (1..=COUNT_MAX).contains(count))
-                    .ok_or(Refusal::Text("ERR COUNT must be > 0"))?;
+                    .ok_or(ErrorReply::Text("ERR COUNT must be > 0"))?;
                 at += 1;
             } else if is_word(option, "JUSTID") {
                 search.just_id = true;
             } else {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
             at += 1;
         }

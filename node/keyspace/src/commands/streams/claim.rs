@@ -10,14 +10,14 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
 use crate::encodings::stream::{ConsumerKey, Entries, Group, Pending, Stream, StreamId};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Implements `XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms]
 /// [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`.
 pub(crate) fn xclaim(ctx: &mut Ctx<'_>) {
     let outcome = try_xclaim(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// The parsed arguments of XCLAIM.
@@ -208,8 +208,8 @@ impl Claim {
         Some(PelChange::Claimed(pending))
     }
 
-    fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
-        let min_idle = parse_int(ctx.arg(4)).ok_or(Refusal::Text(
+    fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
+        let min_idle = parse_int(ctx.arg(4)).ok_or(ErrorReply::Text(
             "ERR Invalid min-idle-time argument for XCLAIM",
         ))?;
         // The options start at the first argument that is not a valid ID.
@@ -240,9 +240,9 @@ impl Claim {
     }
 
     /// Parses the option at index `at`. Returns the number of arguments consumed.
-    fn parse_option(&mut self, ctx: &Ctx<'_>, at: usize) -> Result<usize, Refusal> {
+    fn parse_option(&mut self, ctx: &Ctx<'_>, at: usize) -> Result<usize, ErrorReply> {
         let (option, value) = (ctx.arg(at), ctx.args.get(at + 1));
-        let number = |text: &[u8], error| parse_int(text).ok_or(Refusal::Text(error));
+        let number = |text: &[u8], error| parse_int(text).ok_or(ErrorReply::Text(error));
         match value {
             _ if is_word(option, "FORCE") => self.force = true,
             _ if is_word(option, "JUSTID") => self.just_id = true,
@@ -266,7 +266,7 @@ impl Claim {
             }
             _ => {
                 let text = [b"ERR Unrecognized XCLAIM option '", until_nul(option), b"'"];
-                return Err(Refusal::Quoting(text.concat()));
+                return Err(ErrorReply::Quoting(text.concat()));
             }
         }
         Ok(1)

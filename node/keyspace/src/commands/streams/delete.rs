@@ -9,7 +9,7 @@ use crate::events::EventClass;
 /// Implements `XDEL key id [id ...]`.
 pub(crate) fn xdel(ctx: &mut Ctx<'_>) {
     let outcome = try_xdel(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_xdel(ctx: &mut Ctx<'_>) -> Outcome {

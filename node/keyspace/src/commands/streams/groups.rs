@@ -6,7 +6,7 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
 use crate::encodings::stream::{Group, Stream, StreamId};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
@@ -27,7 +27,7 @@ const HELP: [&str; 14] = [
     "    Print this help.",
 ];
 
-const NO_KEY: Refusal = Refusal::Text(
+const NO_KEY: ErrorReply = ErrorReply::Text(
     "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM \
      option to create an empty stream automatically.",
 );
@@ -40,7 +40,7 @@ pub(crate) fn xgroup_help(ctx: &mut Ctx<'_>) {
 /// Implements `XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD entries-read]`.
 pub(crate) fn xgroup_create(ctx: &mut Ctx<'_>) {
     let outcome = try_create(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
@@ -66,7 +66,7 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
         made.result
     };
     if !added {
-        return Err(Refusal::Text(
+        return Err(ErrorReply::Text(
             "BUSYGROUP Consumer Group name already exists",
         ));
     }
@@ -79,7 +79,7 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `XGROUP SETID key group id | $ [ENTRIESREAD entries-read]`.
 pub(crate) fn xgroup_setid(ctx: &mut Ctx<'_>) {
     let outcome = try_setid(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
@@ -106,7 +106,7 @@ fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `XGROUP DESTROY key group`.
 pub(crate) fn xgroup_destroy(ctx: &mut Ctx<'_>) {
     let outcome = try_destroy(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
@@ -121,7 +121,7 @@ fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
         .keyspace
         .update_metadata(location, |stream: &mut Stream| stream.remove_group(name));
     if let Some(group) = removed {
-        ctx.keyspace.graveyard.lazy_free_group(group);
+        ctx.keyspace.lazy_free_queue.lazy_free_group(group);
     }
     ctx.reply.integer(1);
     ctx.effects.changed(1);
@@ -134,7 +134,7 @@ fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `XGROUP CREATECONSUMER key group consumer`.
 pub(crate) fn xgroup_createconsumer(ctx: &mut Ctx<'_>) {
     let outcome = try_createconsumer(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_createconsumer(ctx: &mut Ctx<'_>) -> Outcome {
@@ -160,7 +160,7 @@ fn try_createconsumer(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `XGROUP DELCONSUMER key group consumer`.
 pub(crate) fn xgroup_delconsumer(ctx: &mut Ctx<'_>) {
     let outcome = try_delconsumer(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_delconsumer(ctx: &mut Ctx<'_>) -> Outcome {
@@ -181,7 +181,7 @@ fn try_delconsumer(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Returns the location of the stream. Fails unless both the key and the group exist.
-fn existing_group(ctx: &mut Ctx<'_>) -> Result<Location, Refusal> {
+fn existing_group(ctx: &mut Ctx<'_>) -> Result<Location, ErrorReply> {
     let (key, name) = (ctx.arg(2), ctx.arg(3));
     let location = ctx.locate_for_write::<Stream>(key)?;
     let stream = ctx.view_at::<Stream>(location).ok_or(NO_KEY)?;
@@ -195,8 +195,8 @@ fn existing_group(ctx: &mut Ctx<'_>) -> Result<Location, Refusal> {
 fn id_arg(
     ctx: &Ctx<'_>,
     location: Location,
-    parse: fn(&[u8]) -> Result<StreamId, Refusal>,
-) -> Result<StreamId, Refusal> {
+    parse: fn(&[u8]) -> Result<StreamId, ErrorReply>,
+) -> Result<StreamId, ErrorReply> {
     let text = ctx.arg(4);
     if until_nul(text) != b"$" {
         return parse(text);
@@ -213,7 +213,7 @@ struct Options {
 }
 
 impl Options {
-    fn parse(ctx: &Ctx<'_>, create: bool) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'_>, create: bool) -> Result<Self, ErrorReply> {
         let (mut options, mut at) = (Self::default(), 5);
         while at < ctx.args.len() {
             let option = ctx.arg(at);
@@ -224,7 +224,7 @@ impl Options {
                 options.entries_read = match ctx.int_arg(at + 1)? {
                     -1 => None,
                     read => Some(u64::try_from(read).map_err(|_| {
-                        Refusal::Text("ERR value for ENTRIESREAD must be positive or -1")
+                        ErrorReply::Text("ERR value for ENTRIESREAD must be positive or -1")
                     })?),
                 };
                 at += 2;

@@ -8,7 +8,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Consumer, Entry, Group, Metadata, Stream};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 const HELP: [&str; 9] = [
     "XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -30,19 +30,19 @@ pub(crate) fn xinfo_help(ctx: &mut Ctx<'_>) {
 /// Implements `XINFO STREAM key [FULL [COUNT count]]`.
 pub(crate) fn xinfo_stream(ctx: &mut Ctx<'_>) {
     let outcome = with_stream(ctx, stream);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `XINFO GROUPS key`.
 pub(crate) fn xinfo_groups(ctx: &mut Ctx<'_>) {
     let outcome = with_stream(ctx, groups);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `XINFO CONSUMERS key group`.
 pub(crate) fn xinfo_consumers(ctx: &mut Ctx<'_>) {
     let outcome = with_stream(ctx, consumers);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// A function that writes the reply of one XINFO subcommand.
@@ -54,7 +54,7 @@ struct Request<'a> {
     group: &'a [u8],
     now: i64,
     /// The parsed options of XINFO STREAM: the COUNT if FULL was given, otherwise `None`.
-    full: Result<Option<usize>, Refusal>,
+    full: Result<Option<usize>, ErrorReply>,
 }
 
 fn with_stream<'a>(ctx: &mut Ctx<'a>, subcommand: Subcommand<'a>) -> Outcome {
@@ -66,7 +66,11 @@ fn with_stream<'a>(ctx: &mut Ctx<'a>, subcommand: Subcommand<'a>) -> Outcome {
     };
     let location = stream_location(ctx, request.key)?;
     let stream = ctx.keyspace.entry(location).and_then(stream_in);
-    subcommand(&request, stream.ok_or(Refusal::NoSuchKey)?, &mut ctx.reply)
+    subcommand(
+        &request,
+        stream.ok_or(ErrorReply::NoSuchKey)?,
+        &mut ctx.reply,
+    )
 }
 
 fn stream(request: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {

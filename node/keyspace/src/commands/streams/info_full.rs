@@ -9,13 +9,13 @@ use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Consumer, Group, Pending, Stream};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Default limit on the length of each list of entries in the reply.
 const COUNT: usize = 10;
 
 /// Parses `[FULL [COUNT count]]`. Returns the count, or `None` without FULL.
-pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Option<usize>, Refusal> {
+pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Option<usize>, ErrorReply> {
     let given = ctx.args.len();
     if given == 3 {
         return Ok(None);

@@ -42,24 +42,24 @@ use crate::encodings::collection::Collection;
 use crate::encodings::stream::id::until_nul;
 use crate::encodings::stream::{ConsumerKey, Group, Stream};
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
 /// Looks up a stream and checks its type. As in Redis, the lookup counts as a keyspace hit or miss
 /// even if the command goes on to modify the stream.
-fn stream_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, Refusal> {
+fn stream_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, ErrorReply> {
     let access = ctx.access();
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     match ctx.keyspace.entry(location) {
-        Some(entry) if stream_in(entry).is_none() => Err(Refusal::WrongType),
+        Some(entry) if stream_in(entry).is_none() => Err(ErrorReply::WrongType),
         _ => Ok(location),
     }
 }
 
 /// Looks up a stream and checks its type. Fails with NOGROUP unless both the stream and its
 /// consumer group `group` exist.
-fn group_location(ctx: &mut Ctx<'_>, key: &[u8], group: &[u8]) -> Result<Location, Refusal> {
+fn group_location(ctx: &mut Ctx<'_>, key: &[u8], group: &[u8]) -> Result<Location, ErrorReply> {
     let location = stream_location(ctx, key)?;
     check_group(ctx, location, key, group)?;
     Ok(location)
@@ -68,7 +68,7 @@ fn group_location(ctx: &mut Ctx<'_>, key: &[u8], group: &[u8]) -> Result<Locatio
 /// Fails unless `location` holds a stream that has `group`.
 fn check_group(ctx: &Ctx<'_>, location: Location, key: &[u8], group: &[u8]) -> Outcome {
     let entry = ctx.keyspace.entry(location);
-    let stream = entry.map(|entry| stream_in(entry).ok_or(Refusal::WrongType));
+    let stream = entry.map(|entry| stream_in(entry).ok_or(ErrorReply::WrongType));
     let found = stream.transpose()?.and_then(|stream| stream.group(group));
     match found {
         Some(_) => Ok(()),
@@ -77,7 +77,7 @@ fn check_group(ctx: &Ctx<'_>, location: Location, key: &[u8], group: &[u8]) -> O
 }
 
 /// Returns the error for a known subcommand with invalid arguments.
-fn usage_error(ctx: &Ctx<'_>) -> Refusal {
+fn usage_error(ctx: &Ctx<'_>) -> ErrorReply {
     let shown = until_nul(ctx.arg(1));
     let container = ctx.arg(0).to_ascii_uppercase();
     let text = [
@@ -87,7 +87,7 @@ fn usage_error(ctx: &Ctx<'_>) -> Refusal {
         &container,
         b" HELP.",
     ];
-    Refusal::Quoting(text.concat())
+    ErrorReply::Quoting(text.concat())
 }
 
 /// Finds or creates a consumer and updates its seen time. Returns `None` if the group is missing.
@@ -135,7 +135,7 @@ fn find_or_add_consumer(group: &mut Group, name: &[u8], now: i64) -> Option<Cons
 }
 
 /// Returns the NOGROUP error for a missing key or group, with `context` appended.
-fn no_group(key: &[u8], group: &[u8], context: &str) -> Refusal {
+fn no_group(key: &[u8], group: &[u8], context: &str) -> ErrorReply {
     let text = [
         b"NOGROUP No such key '",
         until_nul(key),
@@ -144,11 +144,11 @@ fn no_group(key: &[u8], group: &[u8], context: &str) -> Refusal {
         b"'",
         context.as_bytes(),
     ];
-    Refusal::Quoting(text.concat())
+    ErrorReply::Quoting(text.concat())
 }
 
 /// Returns the NOGROUP error for an existing stream that lacks `group`.
-fn no_group_of_key(key: &[u8], group: &[u8]) -> Refusal {
+fn no_group_of_key(key: &[u8], group: &[u8]) -> ErrorReply {
     let text = [
         b"NOGROUP No such consumer group '",
         until_nul(group),
@@ -156,5 +156,5 @@ fn no_group_of_key(key: &[u8], group: &[u8]) -> Refusal {
         until_nul(key),
         b"'",
     ];
-    Refusal::Quoting(text.concat())
+    ErrorReply::Quoting(text.concat())
 }

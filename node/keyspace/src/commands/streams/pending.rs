@@ -8,12 +8,12 @@ use super::reply::write_id;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::{Group, Pending, StreamId};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`.
 pub(crate) fn xpending(ctx: &mut Ctx<'_>) {
     let outcome = try_xpending(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// The parsed arguments of the extended form of XPENDING.
@@ -30,7 +30,7 @@ fn try_xpending(ctx: &mut Ctx<'_>) -> Outcome {
     let filter = match ctx.args.len() {
         3 => None,
         6..=9 => Some(parse(ctx)?),
-        _ => return Err(Refusal::Syntax),
+        _ => return Err(ErrorReply::Syntax),
     };
     let (key, name, now) = (ctx.arg(1), ctx.arg(2), ctx.now.0);
     let location = group_location(ctx, key, name)?;
@@ -44,13 +44,13 @@ fn try_xpending(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn parse<'a>(ctx: &Ctx<'a>) -> Result<Filter<'a>, Refusal> {
+fn parse<'a>(ctx: &Ctx<'a>) -> Result<Filter<'a>, ErrorReply> {
     let (mut at, mut min_idle) = (3, 0);
     if is_word(ctx.arg(3), "IDLE") {
         min_idle = ctx.int_arg(4)?;
         at = 5;
         if ctx.args.len() < 8 {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
     }
     let count = ctx.int_arg(at + 2)?.max(0);

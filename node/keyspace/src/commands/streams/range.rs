@@ -6,12 +6,12 @@ use super::stream_location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::Stream;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `XLEN key`.
 pub(crate) fn xlen(ctx: &mut Ctx<'_>) {
     let outcome = try_xlen(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_xlen(ctx: &mut Ctx<'_>) -> Outcome {
@@ -26,13 +26,13 @@ fn try_xlen(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `XRANGE key start end [COUNT count]`.
 pub(crate) fn xrange(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, false);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `XREVRANGE key end start [COUNT count]`.
 pub(crate) fn xrevrange(ctx: &mut Ctx<'_>) {
     let outcome = list(ctx, true);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn list(ctx: &mut Ctx<'_>, backwards: bool) -> Outcome {
@@ -62,11 +62,11 @@ fn list(ctx: &mut Ctx<'_>, backwards: bool) -> Outcome {
 }
 
 /// Parses the COUNT option; `None` if it is absent. If it is repeated, the last one applies.
-fn count_option(ctx: &Ctx<'_>) -> Result<Option<usize>, Refusal> {
+fn count_option(ctx: &Ctx<'_>) -> Result<Option<usize>, ErrorReply> {
     let (mut count, mut at) = (None, 4);
     while at < ctx.args.len() {
         if !is_word(ctx.arg(at), "COUNT") || at + 1 == ctx.args.len() {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
         let wanted = ctx.int_arg(at + 1)?.max(0);
         count = Some(usize::try_from(wanted).unwrap_or(usize::MAX));

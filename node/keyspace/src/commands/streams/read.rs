@@ -14,12 +14,12 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, until_nul};
 use crate::encodings::stream::{Stream, StreamId};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xread(ctx: &mut Ctx<'_>) {
     let outcome = Options::parse(ctx, false).and_then(|options| read(ctx, &options));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS
@@ -27,7 +27,7 @@ pub(crate) fn xread(ctx: &mut Ctx<'_>) {
 pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) {
     suppress_verbatim(ctx);
     let outcome = Options::parse(ctx, true).and_then(|options| read(ctx, &options));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// The parsed options of XREAD or XREADGROUP, and the position of the keys among the arguments.
@@ -75,7 +75,7 @@ fn read<'a>(ctx: &mut Ctx<'a>, options: &Options<'a>) -> Outcome {
 }
 
 impl<'a> Options<'a> {
-    fn parse(ctx: &Ctx<'a>, grouped: bool) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'a>, grouped: bool) -> Result<Self, ErrorReply> {
         let mut options = Self {
             count: usize::MAX,
             block: None,
@@ -89,23 +89,28 @@ impl<'a> Options<'a> {
             at += options.parse_option(ctx, at, grouped)?;
         }
         if options.first_key == 0 {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
         if grouped && options.group.is_none() {
-            return Err(Refusal::Text("ERR Missing GROUP option for XREADGROUP"));
+            return Err(ErrorReply::Text("ERR Missing GROUP option for XREADGROUP"));
         }
         Ok(options)
     }
 
     /// Parses the option at index `at`. Returns the number of arguments consumed.
-    fn parse_option(&mut self, ctx: &Ctx<'a>, at: usize, grouped: bool) -> Result<usize, Refusal> {
+    fn parse_option(
+        &mut self,
+        ctx: &Ctx<'a>,
+        at: usize,
+        grouped: bool,
+    ) -> Result<usize, ErrorReply> {
         let (option, more) = (ctx.arg(at), ctx.args.len() - at - 1);
         if more > 0 && is_word(option, "BLOCK") {
             // Redis 7.0 rejects BLOCK inside a script, and so does Shoal when emulating it. Newer
             // versions accept the option but do not block.
             if ctx.is_scripted() && ctx.keyspace.options().encodings_of_7_0 {
                 let text = b" command is not allowed with BLOCK option from scripts";
-                return Err(Refusal::Quoting([b"ERR ", ctx.arg(0), text].concat()));
+                return Err(ErrorReply::Quoting([b"ERR ", ctx.arg(0), text].concat()));
             }
             self.block = Some(ctx.timeout_millis_arg(at + 1)?);
             return Ok(2);
@@ -125,17 +130,17 @@ impl<'a> Options<'a> {
         }
         if more > 1 && is_word(option, "GROUP") {
             self.group = Some((ctx.arg(at + 1), ctx.arg(at + 2)));
-            return grouped.then_some(3).ok_or(Refusal::Text(
+            return grouped.then_some(3).ok_or(ErrorReply::Text(
                 "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
             ));
         }
         if is_word(option, "NOACK") {
             self.no_ack = true;
-            return grouped.then_some(1).ok_or(Refusal::Text(
+            return grouped.then_some(1).ok_or(ErrorReply::Text(
                 "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.",
             ));
         }
-        Err(Refusal::Syntax)
+        Err(ErrorReply::Syntax)
     }
 
     fn key(&self, ctx: &Ctx<'a>, nth: usize) -> &'a [u8] {
@@ -147,7 +152,7 @@ impl<'a> Options<'a> {
     }
 
     /// Resolves the ID argument of the `nth` stream.
-    fn start_of(&self, ctx: &mut Ctx<'a>, nth: usize) -> Result<Start, Refusal> {
+    fn start_of(&self, ctx: &mut Ctx<'a>, nth: usize) -> Result<Start, ErrorReply> {
         let (key, id) = (self.key(ctx, nth), ctx.arg(self.id_at(nth)));
         let location = stream_location(ctx, key)?;
         let stream = ctx.view_at::<Stream>(location);
@@ -157,7 +162,7 @@ impl<'a> Options<'a> {
             return Err(no_group(key, group, " in XREADGROUP with GROUP option"));
         }
         match (until_nul(id), self.group) {
-            (b"$", Some(_)) => Err(Refusal::Text(
+            (b"$", Some(_)) => Err(ErrorReply::Text(
                 "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this \
                  consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just \
                  return an empty result set.",
@@ -165,7 +170,7 @@ impl<'a> Options<'a> {
             (b"$", None) => Ok(Start::After(
                 stream.map_or(id::MIN, |stream| stream.metadata().last_id),
             )),
-            (b"+", Some(_)) => Err(Refusal::Text(
+            (b"+", Some(_)) => Err(ErrorReply::Text(
                 "ERR The + ID is meaningless in the context of XREADGROUP: you want to read the history of this \
                  consumer by specifying a proper ID, or use the > ID to get new messages. The + ID would just \
                  return an empty result set.",
@@ -178,7 +183,7 @@ impl<'a> Options<'a> {
                 Ok(Start::After(last.unwrap_or(end)))
             }
             (b">", Some(_)) => Ok(Start::New),
-            (b">", None) => Err(Refusal::Text(
+            (b">", None) => Err(ErrorReply::Text(
                 "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> \
                  option.",
             )),
@@ -264,8 +269,8 @@ impl<'a> Options<'a> {
 }
 
 /// Returns the error for different numbers of keys and IDs.
-const fn unbalanced(grouped: bool) -> Refusal {
-    Refusal::Text(if grouped {
+const fn unbalanced(grouped: bool) -> ErrorReply {
+    ErrorReply::Text(if grouped {
         "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."
     } else {
         "ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified."

@@ -9,7 +9,7 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText};
 use crate::encodings::stream::{Keep, Stream, StreamId, Trim};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// The KEEPREF, DELREF or ACKED option, which specifies how deleting a stream entry treats consumer
@@ -39,13 +39,13 @@ impl References {
 /// Implements `XDELEX key [KEEPREF | DELREF | ACKED] IDS count id [id ...]`.
 pub(crate) fn xdelex(ctx: &mut Ctx<'_>) {
     let outcome = delete(ctx, 2, None);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `XACKDEL key group [KEEPREF | DELREF | ACKED] IDS count id [id ...]`.
 pub(crate) fn xackdel(ctx: &mut Ctx<'_>) {
     let outcome = delete(ctx, 3, Some(ctx.arg(2)));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
@@ -83,7 +83,10 @@ fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
 
 /// Parses `[KEEPREF | DELREF | ACKED] IDS count id [id ...]`. Returns the option and the argument
 /// indexes of the IDs. If the IDS clause is repeated, the last one applies.
-fn parse(ctx: &Ctx<'_>, mut at: usize) -> Result<(References, core::ops::Range<usize>), Refusal> {
+fn parse(
+    ctx: &Ctx<'_>,
+    mut at: usize,
+) -> Result<(References, core::ops::Range<usize>), ErrorReply> {
     let (mut references, mut ids) = (None, None);
     while at < ctx.args.len() {
         let named = References::parse(ctx.arg(at));
@@ -95,22 +98,22 @@ fn parse(ctx: &Ctx<'_>, mut at: usize) -> Result<(References, core::ops::Range<u
                 .int_arg(at + 1)
                 .ok()
                 .and_then(|count| usize::try_from(count).ok());
-            let count = count.filter(|count| *count > 0).ok_or(Refusal::Text(
+            let count = count.filter(|count| *count > 0).ok_or(ErrorReply::Text(
                 "ERR Number of IDs must be a positive integer",
             ))?;
             let first = at + 2;
             at = first.saturating_add(count);
             if at > ctx.args.len() {
-                return Err(Refusal::Text(
+                return Err(ErrorReply::Text(
                     "ERR The `numids` parameter must match the number of arguments",
                 ));
             }
             ids = Some(first..at);
         } else {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
     }
-    let ids = ids.ok_or(Refusal::Syntax)?;
+    let ids = ids.ok_or(ErrorReply::Syntax)?;
     Ok((references.unwrap_or(References::Keep), ids))
 }
 

@@ -6,14 +6,14 @@ use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed};
 use crate::encodings::stream::{Keep, Stream, Trim};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count]
 /// [KEEPREF | DELREF | ACKED]`.
 pub(crate) fn xtrim(ctx: &mut Ctx<'_>) {
     let outcome = try_xtrim(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
@@ -76,7 +76,7 @@ pub(super) struct Trimmed {
 }
 
 impl AddOrTrim {
-    pub(super) fn parse(ctx: &Ctx<'_>, add: bool) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &Ctx<'_>, add: bool) -> Result<Self, ErrorReply> {
         let (mut parsed, mut limit) = (Self::default(), None);
         let count = ctx.args.len();
         let mut at = 2;
@@ -86,7 +86,7 @@ impl AddOrTrim {
                 break;
             } else if more && (is_word(option, "MAXLEN") || is_word(option, "MINID")) {
                 if parsed.trim.is_some() {
-                    return Err(Refusal::Text(
+                    return Err(ErrorReply::Text(
                         "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
                     ));
                 }
@@ -96,7 +96,7 @@ impl AddOrTrim {
             } else if more && is_word(option, "LIMIT") {
                 at += 1;
                 let wanted = u64::try_from(ctx.int_arg(at)?)
-                    .map_err(|_| Refusal::Text("ERR The LIMIT argument must be >= 0."))?;
+                    .map_err(|_| ErrorReply::Text("ERR The LIMIT argument must be >= 0."))?;
                 limit = Some(wanted);
             } else if add && is_word(option, "NOMKSTREAM") {
                 parsed.no_mkstream = true;
@@ -109,7 +109,7 @@ impl AddOrTrim {
                 parsed.id = Some(id::parse(option).ok_or(BAD_ID)?);
                 break;
             } else {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
             at += 1;
         }
@@ -156,14 +156,14 @@ impl AddOrTrim {
     }
 
     /// Validates the trim options and sets the maximum number of entries to delete.
-    fn limit(&mut self, ctx: &Ctx<'_>, limit: Option<u64>, add: bool) -> Result<(), Refusal> {
+    fn limit(&mut self, ctx: &Ctx<'_>, limit: Option<u64>, add: bool) -> Result<(), ErrorReply> {
         if self.trim.is_none() && limit.is_some_and(|limit| limit > 0) {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
             ));
         }
         if self.trim.is_none() && !add {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR syntax error, XTRIM must be called with a trimming strategy",
             ));
         }
@@ -174,7 +174,7 @@ impl AddOrTrim {
         }
         let approximate = self.trim.as_ref().is_some_and(ParsedTrim::is_approximate);
         if limit.is_some() && !approximate {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR syntax error, LIMIT cannot be used without the special ~ option",
             ));
         }
@@ -196,13 +196,13 @@ fn default_limit(ctx: &Ctx<'_>) -> u64 {
 
 impl ParsedTrim {
     /// Parses `MAXLEN` or `MINID` at index `at`, with its operator and threshold.
-    fn parse(ctx: &Ctx<'_>, at: usize) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'_>, at: usize) -> Result<Self, ErrorReply> {
         let operator = ctx.arg(at + 1);
         let has_operator = at + 2 < ctx.args.len() && matches!(operator, b"~" | b"=");
         let threshold_at = at + 1 + usize::from(has_operator);
         let keep = if is_word(ctx.arg(at), "MAXLEN") {
             let length = u64::try_from(ctx.int_arg(threshold_at)?)
-                .map_err(|_| Refusal::Text("ERR The MAXLEN argument must be >= 0."))?;
+                .map_err(|_| ErrorReply::Text("ERR The MAXLEN argument must be >= 0."))?;
             Keep::Length(length)
         } else {
             Keep::From(strict_id(ctx.arg(threshold_at))?)

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 
@@ -31,7 +31,7 @@ impl<'a> Condition<'a> {
     pub(crate) fn parse(
         word: &[u8],
         next: &mut impl Iterator<Item = &'a [u8]>,
-    ) -> Result<Option<Self>, Refusal> {
+    ) -> Result<Option<Self>, ErrorReply> {
         let forms = [
             ("IFEQ", true, false),
             ("IFNE", false, false),
@@ -42,7 +42,7 @@ impl<'a> Condition<'a> {
         let Some((_, equal, by_digest)) = form else {
             return Ok(None);
         };
-        let value = next.next().ok_or(Refusal::Syntax)?;
+        let value = next.next().ok_or(ErrorReply::Syntax)?;
         let operand = if by_digest {
             Operand::Digest(value)
         } else {
@@ -59,7 +59,7 @@ impl<'a> Condition<'a> {
 
     /// Evaluates the condition on a key's value. For a missing key (`None`), IFEQ and IFDEQ are
     /// false, and IFNE and IFDNE are true.
-    fn holds(&self, text: Option<&[u8]>) -> Result<bool, Refusal> {
+    fn holds(&self, text: Option<&[u8]>) -> Result<bool, ErrorReply> {
         let matches = match (text, self.operand) {
             (None, _) => false,
             (Some(text), Operand::Text(operand)) => text == operand,
@@ -69,7 +69,7 @@ impl<'a> Condition<'a> {
     }
 
     /// Evaluates the condition on the string at `location`.
-    pub(crate) fn holds_at(&self, ctx: &Ctx<'_>, location: Location) -> Result<bool, Refusal> {
+    pub(crate) fn holds_at(&self, ctx: &Ctx<'_>, location: Location) -> Result<bool, ErrorReply> {
         let mut digits = itoa::Buffer::new();
         let entry = ctx.keyspace.entry(location);
         let text = entry.map(|entry| text_of(entry, &mut digits)).transpose()?;
@@ -77,13 +77,13 @@ impl<'a> Condition<'a> {
     }
 }
 
-fn parse_digest(text: &[u8]) -> Result<u64, Refusal> {
+fn parse_digest(text: &[u8]) -> Result<u64, ErrorReply> {
     let digits = str::from_utf8(text)
         .ok()
         .filter(|text| text.len() == 16 && text.bytes().all(|digit| digit.is_ascii_hexdigit()));
     digits
         .and_then(|digits| u64::from_str_radix(digits, 16).ok())
-        .ok_or(Refusal::Text(
+        .ok_or(ErrorReply::Text(
             "ERR must be exactly 16 hexadecimal characters",
         ))
 }
@@ -91,7 +91,7 @@ fn parse_digest(text: &[u8]) -> Result<u64, Refusal> {
 /// Implements `DIGEST key`.
 pub(crate) fn digest(ctx: &mut Ctx<'_>) {
     let outcome = try_digest(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_digest(ctx: &mut Ctx<'_>) -> Outcome {
@@ -109,7 +109,7 @@ fn try_digest(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `DELIFEQ key value`.
 pub(crate) fn delifeq(ctx: &mut Ctx<'_>) {
     let outcome = try_delifeq(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_delifeq(ctx: &mut Ctx<'_>) -> Outcome {
@@ -126,24 +126,24 @@ fn try_delifeq(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]`.
 pub(crate) fn delex(ctx: &mut Ctx<'_>) {
     let outcome = try_delex(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_delex(ctx: &mut Ctx<'_>) -> Outcome {
     let conditional = match ctx.args.len() {
         2 => false,
         4 => true,
-        _ => return Err(Refusal::Arity("delex")),
+        _ => return Err(ErrorReply::Arity("delex")),
     };
     let location = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
     // The condition is parsed only if the key exists and holds a string.
     let meets = if conditional && let Some(entry) = ctx.keyspace.entry(location) {
         let text = "ERR Key should be of string type if conditions are specified";
-        text_of(entry, &mut itoa::Buffer::new()).map_err(|_| Refusal::Text(text))?;
+        text_of(entry, &mut itoa::Buffer::new()).map_err(|_| ErrorReply::Text(text))?;
         let condition = Condition::parse(ctx.arg(2), &mut ctx.args.iter().skip(3))?;
         let text = "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE";
         condition
-            .ok_or(Refusal::Text(text))?
+            .ok_or(ErrorReply::Text(text))?
             .holds_at(ctx, location)?
     } else {
         true

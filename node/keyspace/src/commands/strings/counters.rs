@@ -3,36 +3,36 @@
 use crate::commands::{Outcome, text_of};
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload, View};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::long_double::Extended;
+use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 
 /// Implements `INCR key`.
 pub(crate) fn incr(ctx: &mut Ctx<'_>) {
     let outcome = add(ctx, 1);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `DECR key`.
 pub(crate) fn decr(ctx: &mut Ctx<'_>) {
     let outcome = add(ctx, -1);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `INCRBY key increment`.
 pub(crate) fn incrby(ctx: &mut Ctx<'_>) {
     let outcome = ctx.int_arg(2).and_then(|by| add(ctx, by));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `DECRBY key decrement`.
 pub(crate) fn decrby(ctx: &mut Ctx<'_>) {
     let by = ctx
         .int_arg(2)
-        .and_then(|by| by.checked_neg().ok_or(Refusal::DecrementOverflow));
+        .and_then(|by| by.checked_neg().ok_or(ErrorReply::DecrementOverflow));
     let outcome = by.and_then(|by| add(ctx, by));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
@@ -42,10 +42,11 @@ fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
         None => 0,
         Some(entry) => match entry.view() {
             View::Int(value) => value,
-            _ => parse_int(text_of(entry, &mut itoa::Buffer::new())?).ok_or(Refusal::NotInteger)?,
+            _ => parse_int(text_of(entry, &mut itoa::Buffer::new())?)
+                .ok_or(ErrorReply::NotInteger)?,
         },
     };
-    let new = old.checked_add(by).ok_or(Refusal::Overflow)?;
+    let new = old.checked_add(by).ok_or(ErrorReply::Overflow)?;
     if location.exists() {
         ctx.keyspace.edit(location, |entry| {
             if !entry.overwrite_int(new) {
@@ -66,20 +67,19 @@ fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
 /// Implements `INCRBYFLOAT key increment`.
 pub(crate) fn incrbyfloat(ctx: &mut Ctx<'_>) {
     let outcome = try_incrbyfloat(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_incrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     let old = match ctx.keyspace.entry(location) {
-        None => Extended::ZERO,
-        Some(entry) => {
-            Extended::parse(text_of(entry, &mut itoa::Buffer::new())?).ok_or(Refusal::NotFloat)?
-        }
+        None => LongDouble::ZERO,
+        Some(entry) => LongDouble::parse(text_of(entry, &mut itoa::Buffer::new())?)
+            .ok_or(ErrorReply::NotFloat)?,
     };
-    let by = Extended::parse(ctx.arg(2)).ok_or(Refusal::NotFloat)?;
-    let new = old.add(by).ok_or(Refusal::FloatOverflow)?.to_text();
+    let by = LongDouble::parse(ctx.arg(2)).ok_or(ErrorReply::NotFloat)?;
+    let new = old.add(by).ok_or(ErrorReply::FloatOverflow)?.to_text();
     if location.exists() {
         ctx.keyspace.edit(location, |entry| {
             let expiry = entry.expiry();

@@ -3,7 +3,7 @@
 use crate::commands::{Outcome, len_of};
 use crate::ctx::Ctx;
 use crate::entry::{Entry, View};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::times::{SetOptions, Target, is_past};
 use crate::value::Value;
@@ -16,7 +16,7 @@ pub(super) fn reply_with(reply: &mut ReplyWriter<'_>, entry: &Entry) -> Outcome 
         View::Bytes(bytes) => reply.bulk(bytes),
         View::Int(value) => reply.bulk_integer(value),
         View::Boxed(Value::String(text)) => reply.bulk(text),
-        View::Packed(..) | View::Boxed(_) => return Err(Refusal::WrongType),
+        View::Packed(..) | View::Boxed(_) => return Err(ErrorReply::WrongType),
     }
     Ok(())
 }
@@ -38,7 +38,7 @@ pub(super) fn reply_value(ctx: &mut Ctx<'_>, key: &[u8]) -> Outcome {
 #[inline]
 pub(crate) fn get(ctx: &mut Ctx<'_>) {
     let outcome = reply_value(ctx, ctx.arg(1));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `STRLEN key`.
@@ -50,14 +50,14 @@ pub(crate) fn strlen(ctx: &mut Ctx<'_>) {
         .map_or(Ok(0), len_of)
     {
         Ok(len) => ctx.reply.integer(len as i64),
-        Err(refusal) => ctx.refuse(&refusal),
+        Err(error) => ctx.write_error(&error),
     }
 }
 
 /// Implements `GETDEL key`.
 pub(crate) fn getdel(ctx: &mut Ctx<'_>) {
     let outcome = try_getdel(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_getdel(ctx: &mut Ctx<'_>) -> Outcome {
@@ -75,7 +75,7 @@ fn try_getdel(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]`.
 pub(crate) fn getex(ctx: &mut Ctx<'_>) {
     let outcome = try_getex(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_getex(ctx: &mut Ctx<'_>) -> Outcome {
@@ -87,7 +87,7 @@ fn try_getex(ctx: &mut Ctx<'_>) -> Outcome {
         return reply_value(ctx, key);
     };
     if entry.string(&mut itoa::Buffer::new()).is_none() {
-        return Err(Refusal::WrongType);
+        return Err(ErrorReply::WrongType);
     }
     let had_expiry = entry.has_expiry();
     let when = options.when(ctx.now, "getex")?;

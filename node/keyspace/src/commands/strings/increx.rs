@@ -5,9 +5,9 @@ use shoal_resp::{ReplyWriter, Version};
 use crate::commands::{Outcome, int_of, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
-use crate::long_double::Extended;
+use crate::long_double::LongDouble;
 use crate::times::{SetOptions, Target};
 
 /// Implements `INCREX key [NX | XX] [BYINT number | BYFLOAT number] [LBOUND number] [UBOUND number]
@@ -15,9 +15,9 @@ use crate::times::{SetOptions, Target};
 pub(crate) fn increx(ctx: &mut Ctx<'_>) {
     let outcome = Request::parse(ctx).and_then(|request| match request.by {
         (by, false) => request.run::<i64>(ctx, by),
-        (by, true) => request.run::<Extended>(ctx, by),
+        (by, true) => request.run::<LongDouble>(ctx, by),
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 struct Request<'a> {
@@ -34,7 +34,7 @@ struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    fn parse(ctx: &Ctx<'a>) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'a>) -> Result<Self, ErrorReply> {
         let mut request = Self {
             by: (b"1", false),
             lower: None,
@@ -49,11 +49,11 @@ impl<'a> Request<'a> {
         while let Some(word) = args.next() {
             let is = |name| is_word(word, name);
             if (is("BYINT") || is("BYFLOAT")) && by.is_none() {
-                by = Some((args.next().ok_or(Refusal::Syntax)?, is("BYFLOAT")));
+                by = Some((args.next().ok_or(ErrorReply::Syntax)?, is("BYFLOAT")));
             } else if is("LBOUND") {
-                request.lower = Some(args.next().ok_or(Refusal::Syntax)?);
+                request.lower = Some(args.next().ok_or(ErrorReply::Syntax)?);
             } else if is("UBOUND") {
-                request.upper = Some(args.next().ok_or(Refusal::Syntax)?);
+                request.upper = Some(args.next().ok_or(ErrorReply::Syntax)?);
             } else if is("SATURATE") {
                 request.saturate = true;
             } else if is("NX") {
@@ -63,16 +63,16 @@ impl<'a> Request<'a> {
             } else if is("ENX") {
                 request.only_first_expiry = true;
             } else if !request.expiry.take(word, &mut args, Target::Get)? {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
         }
         request.by = by.unwrap_or(request.by);
         let (enx, expiry) = (request.only_first_expiry, &request.expiry);
         if (request.only_new && request.only_existing) || (enx && expiry.persist) {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
         if enx && !expiry.has_time() {
-            return Err(Refusal::Text("ERR ENX flag requires an expiration"));
+            return Err(ErrorReply::Text("ERR ENX flag requires an expiration"));
         }
         Ok(request)
     }
@@ -90,7 +90,7 @@ impl<'a> Request<'a> {
             .is_some_and(|(lower, upper)| upper.is_below(lower))
         {
             let text = "ERR LBOUND must not be greater than UBOUND";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         let when = self.expiry.when(ctx.now, "increx")?;
         let (access, key) = (ctx.access(), ctx.arg(1));
@@ -172,7 +172,7 @@ trait Number: Copy {
     const HIGHEST: Option<Self>;
     const EVENT: &'static str;
 
-    fn parse(text: &[u8]) -> Result<Self, Refusal>;
+    fn parse(text: &[u8]) -> Result<Self, ErrorReply>;
     fn plus(self, other: Self) -> Option<Self>;
     fn minus(self, other: Self) -> Self;
     fn is_below(self, other: Self) -> bool;
@@ -187,7 +187,7 @@ impl Number for i64 {
     const HIGHEST: Option<Self> = Some(Self::MAX);
     const EVENT: &'static str = "incrby";
 
-    fn parse(text: &[u8]) -> Result<Self, Refusal> {
+    fn parse(text: &[u8]) -> Result<Self, ErrorReply> {
         int_of(text)
     }
 
@@ -216,14 +216,14 @@ impl Number for i64 {
     }
 }
 
-impl Number for Extended {
+impl Number for LongDouble {
     const ZERO: Self = Self::ZERO;
     const LOWEST: Option<Self> = None;
     const HIGHEST: Option<Self> = None;
     const EVENT: &'static str = "incrbyfloat";
 
-    fn parse(text: &[u8]) -> Result<Self, Refusal> {
-        Self::parse(text).ok_or(Refusal::NotFloat)
+    fn parse(text: &[u8]) -> Result<Self, ErrorReply> {
+        Self::parse(text).ok_or(ErrorReply::NotFloat)
     }
 
     fn plus(self, other: Self) -> Option<Self> {

@@ -6,7 +6,7 @@
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
 /// Size in bytes of one cell of the dynamic programming table in Redis. Shoal needs less memory,
@@ -16,13 +16,13 @@ const REDIS_CELL_BYTES: u64 = 4;
 /// Implements `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]`.
 pub(crate) fn lcs(ctx: &mut Ctx<'_>) {
     let outcome = try_lcs(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_lcs(ctx: &mut Ctx<'_>) -> Outcome {
     let (a, b) = (text_at(ctx, 1), text_at(ctx, 2));
     let (Some(a), Some(b)) = (a, b) else {
-        return Err(Refusal::Text(
+        return Err(ErrorReply::Text(
             "ERR The specified keys must contain string values",
         ));
     };
@@ -51,11 +51,11 @@ fn text_at(ctx: &mut Ctx<'_>, index: usize) -> Option<Vec<u8>> {
 fn check_size(ctx: &Ctx<'_>, a: &[u8], b: &[u8]) -> Outcome {
     const LEN_MAX: usize = u32::MAX as usize - 1;
     if a.len() >= LEN_MAX || b.len() >= LEN_MAX {
-        return Err(Refusal::Text("ERR String too long for LCS"));
+        return Err(ErrorReply::Text("ERR String too long for LCS"));
     }
     let cells = (a.len() as u64 + 1).saturating_mul(b.len() as u64 + 1);
     if cells.saturating_mul(REDIS_CELL_BYTES) > ctx.string_len_max() as u64 {
-        return Err(Refusal::Text(
+        return Err(ErrorReply::Text(
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
         ));
     }
@@ -79,7 +79,7 @@ struct Options {
 }
 
 impl Options {
-    fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'_>) -> Result<Self, ErrorReply> {
         let (mut len, mut ranges) = (false, false);
         let mut options = Self {
             form: Form::Text,
@@ -95,15 +95,15 @@ impl Options {
             } else if is_word(word, "WITHMATCHLEN") {
                 options.with_len = true;
             } else if is_word(word, "MINMATCHLEN") {
-                let value = args.next().ok_or(Refusal::Syntax)?;
-                options.len_min = parse_int(value).ok_or(Refusal::NotInteger)?;
+                let value = args.next().ok_or(ErrorReply::Syntax)?;
+                options.len_min = parse_int(value).ok_or(ErrorReply::NotInteger)?;
             } else {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
         }
         options.form = match (len, ranges) {
             (true, true) => {
-                return Err(Refusal::Text(
+                return Err(ErrorReply::Text(
                     "ERR If you want both the length and indexes, please just use IDX.",
                 ));
             }

@@ -4,7 +4,7 @@ use super::get::reply_with;
 use super::store::store;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::times::{SetOptions, Target};
 
 /// Implements `MGET key [key ...]`.
@@ -22,7 +22,7 @@ pub(crate) fn mget(ctx: &mut Ctx<'_>) {
 /// Implements `MSET key value [key value ...]`.
 pub(crate) fn mset(ctx: &mut Ctx<'_>) {
     if ctx.args.len().is_multiple_of(2) {
-        return ctx.refuse(&Refusal::Arity("mset"));
+        return ctx.write_error(&ErrorReply::Arity("mset"));
     }
     store_all(ctx);
     ctx.reply.ok();
@@ -31,7 +31,7 @@ pub(crate) fn mset(ctx: &mut Ctx<'_>) {
 /// Implements `MSETNX key value [key value ...]`.
 pub(crate) fn msetnx(ctx: &mut Ctx<'_>) {
     if ctx.args.len().is_multiple_of(2) {
-        return ctx.refuse(&Refusal::Arity("msetnx"));
+        return ctx.write_error(&ErrorReply::Arity("msetnx"));
     }
     let access = ctx.access();
     for key in ctx.args.iter().skip(1).step_by(2) {
@@ -51,7 +51,7 @@ pub(crate) fn msetnx(ctx: &mut Ctx<'_>) {
 /// EXAT time | PXAT time | KEEPTTL]`.
 pub(crate) fn msetex(ctx: &mut Ctx<'_>) {
     let outcome = try_msetex(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
@@ -62,14 +62,14 @@ fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
         .and_then(|count| usize::try_from(count).ok());
     let count = count
         .filter(|count| *count > 0)
-        .ok_or(Refusal::Text("ERR invalid numkeys value"))?;
+        .ok_or(ErrorReply::Text("ERR invalid numkeys value"))?;
     let end = count.saturating_mul(2).saturating_add(2);
     if end > ctx.args.len() {
-        return Err(Refusal::Text("ERR wrong number of key-value pairs"));
+        return Err(ErrorReply::Text("ERR wrong number of key-value pairs"));
     }
     let options = SetOptions::parse(ctx.args.slice(end..), Target::Set)?;
     if options.get || options.condition.is_some() {
-        return Err(Refusal::Syntax);
+        return Err(ErrorReply::Syntax);
     }
     let when = options.when(ctx.now, "msetex")?;
     let (access, pairs) = (ctx.access(), ctx.args.slice(2..end));

@@ -4,13 +4,13 @@ use super::store::{payload_of, zero_filled};
 use crate::commands::{Outcome, len_of, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `APPEND key value`.
 pub(crate) fn append(ctx: &mut Ctx<'_>) {
     let outcome = try_append(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_append(ctx: &mut Ctx<'_>) -> Outcome {
@@ -38,22 +38,22 @@ fn try_append(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Returns `at + len`, or an error if that exceeds the maximum string length.
-fn checked_len(ctx: &Ctx<'_>, at: usize, len: usize) -> Result<usize, Refusal> {
+fn checked_len(ctx: &Ctx<'_>, at: usize, len: usize) -> Result<usize, ErrorReply> {
     let end = at
         .checked_add(len)
         .filter(|&end| end <= ctx.string_len_max());
-    end.ok_or(Refusal::StringTooLong)
+    end.ok_or(ErrorReply::StringTooLong)
 }
 
 /// Implements `SETRANGE key offset value`.
 pub(crate) fn setrange(ctx: &mut Ctx<'_>) {
     let outcome = try_setrange(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_setrange(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, data) = (ctx.arg(1), ctx.arg(3));
-    let offset = usize::try_from(ctx.int_arg(2)?).map_err(|_| Refusal::Offset)?;
+    let offset = usize::try_from(ctx.int_arg(2)?).map_err(|_| ErrorReply::Offset)?;
     let access = ctx.access();
     let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     let old = ctx.keyspace.entry(location).map_or(Ok(0), len_of)?;
@@ -81,7 +81,7 @@ fn try_setrange(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `GETRANGE key start end`.
 pub(crate) fn getrange(ctx: &mut Ctx<'_>) {
     let outcome = try_getrange(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `SUBSTR key start end`, the old name of GETRANGE.

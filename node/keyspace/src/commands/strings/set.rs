@@ -4,7 +4,7 @@ use super::get::reply_value;
 use super::store::store;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::times::{SetOptions, Target, TimeForm};
 
 /// Implements `SET key value [NX | XX] [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]
@@ -13,7 +13,7 @@ use crate::times::{SetOptions, Target, TimeForm};
 pub(crate) fn set(ctx: &mut Ctx<'_>) {
     if ctx.args.len() > 3 {
         let outcome = set_with_options(ctx);
-        return ctx.conclude(outcome);
+        return ctx.reply_if_error(outcome);
     }
     let (key, value) = (ctx.arg(1), ctx.arg(2));
     let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
@@ -105,13 +105,13 @@ pub(crate) fn setnx(ctx: &mut Ctx<'_>) {
 /// Implements `SETEX key seconds value`.
 pub(crate) fn setex(ctx: &mut Ctx<'_>) {
     let outcome = set_expiring(ctx, TimeForm::SECONDS, "setex");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `PSETEX key milliseconds value`.
 pub(crate) fn psetex(ctx: &mut Ctx<'_>) {
     let outcome = set_expiring(ctx, TimeForm::MILLIS, "psetex");
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn set_expiring(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outcome {
@@ -127,11 +127,11 @@ fn set_expiring(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Out
 /// Implements `GETSET key value`.
 pub(crate) fn getset(ctx: &mut Ctx<'_>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
-    let outcome: Result<(), Refusal> = reply_value(ctx, key);
+    let outcome: Result<(), ErrorReply> = reply_value(ctx, key);
     if outcome.is_ok() {
         let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
         store(ctx, location, key, value, None, false);
         ctx.effects.instead(&[b"SET", key, value]);
     }
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }

@@ -83,7 +83,7 @@ fn overwrite(
         entry.replace(payload, when)
     });
     if let Some(value) = old.flatten() {
-        keyspace.graveyard.lazy_free_value(*value);
+        keyspace.lazy_free_queue.lazy_free_value(*value);
     }
 }
 

@@ -5,19 +5,19 @@ use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::context::EditContext;
 use crate::encodings::zset::{Full, Zset};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 
 /// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]`.
 pub(crate) fn zadd(ctx: &mut Ctx<'_>) {
     let outcome = parse_and_add(ctx, false);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZINCRBY key increment member`.
 pub(crate) fn zincrby(ctx: &mut Ctx<'_>) {
     let outcome = parse_and_add(ctx, true);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,16 +55,16 @@ impl ZaddOptions {
     fn check(&self, pairs: usize) -> Outcome {
         if self.new_only && self.old_only {
             let text = "ERR XX and NX options at the same time are not compatible";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         let directions = [self.greater, self.less, self.new_only];
         if directions.into_iter().filter(|&set| set).count() > 1 {
             let text = "ERR GT, LT, and/or NX options at the same time are not compatible";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         if self.increment && pairs > 1 {
             let text = "ERR INCR option supports a single increment-element pair";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         Ok(())
     }
@@ -108,17 +108,22 @@ fn parse_and_add(ctx: &mut Ctx<'_>, increment: bool) -> Outcome {
     }
     let count = ctx.args.len() - first;
     if count == 0 || !count.is_multiple_of(2) {
-        return Err(Refusal::Syntax);
+        return Err(ErrorReply::Syntax);
     }
     options.check(count / 2)?;
     let member_at = |at| first + 1 + 2 * at;
     if count == 2 {
-        let score = double::parse(ctx.arg(first)).ok_or(Refusal::NotFloat)?;
+        let score = double::parse(ctx.arg(first)).ok_or(ErrorReply::NotFloat)?;
         return add_pairs(ctx, options, &[score], member_at);
     }
     let scores = (first..ctx.args.len()).step_by(2).map(|at| ctx.arg(at));
     let scores: Option<Vec<f64>> = scores.map(double::parse).collect();
-    add_pairs(ctx, options, &scores.ok_or(Refusal::NotFloat)?, member_at)
+    add_pairs(
+        ctx,
+        options,
+        &scores.ok_or(ErrorReply::NotFloat)?,
+        member_at,
+    )
 }
 
 /// Adds or updates one member for each item of `scores`, and writes the reply of ZADD or GEOADD.
@@ -149,7 +154,7 @@ pub(crate) fn add_pairs(
         });
         done = updated.result;
     }
-    conclude(ctx, options, done)
+    reply_if_error(ctx, options, done)
 }
 
 impl Added {
@@ -194,7 +199,7 @@ fn allowed(options: ZaddOptions, old: Option<f64>, score: f64) -> bool {
     }
 }
 
-fn conclude(ctx: &mut Ctx<'_>, options: ZaddOptions, done: Added) -> Outcome {
+fn reply_if_error(ctx: &mut Ctx<'_>, options: ZaddOptions, done: Added) -> Outcome {
     let changes = done.added + done.updated;
     if changes > 0 {
         let event = if options.increment { "zincr" } else { "zadd" };
@@ -204,7 +209,7 @@ fn conclude(ctx: &mut Ctx<'_>, options: ZaddOptions, done: Added) -> Outcome {
     match done.error {
         Some(AddError::NotANumber) => {
             let text = "ERR resulting score is not a number (NaN)";
-            return Err(Refusal::Text(text));
+            return Err(ErrorReply::Text(text));
         }
         Some(AddError::Full) => return Err(Full.into()),
         None => {}

@@ -6,7 +6,7 @@ use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Zset, ZsetTree};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::keyspace::Location;
 use crate::value::Value;
 
@@ -40,10 +40,12 @@ fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) {
         let result = Zset::Tree(Box::new(result));
         let layout = Layout::new(request.with_scores, &ctx.reply);
         layout.write(&mut ctx.reply, result.as_ref().iter());
-        ctx.keyspace.graveyard.lazy_free_value(Value::Zset(result));
+        ctx.keyspace
+            .lazy_free_queue
+            .lazy_free_value(Value::Zset(result));
         Ok(())
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZINTERCARD numkeys key [key ...] [LIMIT limit]`.
@@ -59,7 +61,7 @@ pub(crate) fn zintercard(ctx: &mut Ctx<'_>) {
         let count = request.count(ctx);
         ctx.reply.integer(count as i64);
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -96,18 +98,18 @@ pub(super) struct Request {
 
 impl Request {
     /// Parses the arguments. Keys are looked up first, so that WRONGTYPE precedes option errors.
-    pub(super) fn parse(ctx: &mut Ctx<'_>, form: Form) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &mut Ctx<'_>, form: Form) -> Result<Self, ErrorReply> {
         let count = ctx.int_arg(form.numkeys_at)?;
         let Some(count) = usize::try_from(count).ok().filter(|&count| count > 0) else {
             let text = format!(
                 "ERR at least 1 input key is needed for '{}' command",
                 form.name
             );
-            return Err(Refusal::Quoting(text.into_bytes()));
+            return Err(ErrorReply::Quoting(text.into_bytes()));
         };
         let first = form.numkeys_at + 1;
         if count > ctx.args.len() - first {
-            return Err(Refusal::Syntax);
+            return Err(ErrorReply::Syntax);
         }
         let keys = ctx.args.slice(first..first + count);
         let mut request = Self {
@@ -126,17 +128,17 @@ impl Request {
     }
 
     /// Parses the option at index `at`. Returns the number of arguments consumed.
-    fn option(&mut self, ctx: &Ctx<'_>, at: usize) -> Result<usize, Refusal> {
+    fn option(&mut self, ctx: &Ctx<'_>, at: usize) -> Result<usize, ErrorReply> {
         let (word, left) = (ctx.arg(at), ctx.args.len() - at);
         let weighs = self.form.operation != Operation::Difference && !self.form.counts;
         if weighs && left > self.weights.len() && is_word(word, "WEIGHTS") {
             for (i, weight) in self.weights.iter_mut().enumerate() {
-                let text = Refusal::Text("ERR weight value is not a float");
+                let text = ErrorReply::Text("ERR weight value is not a float");
                 *weight = double::parse(ctx.arg(at + 1 + i)).ok_or(text)?;
             }
             Ok(1 + self.weights.len())
         } else if weighs && left > 1 && is_word(word, "AGGREGATE") {
-            self.aggregate = Aggregate::parse(ctx.arg(at + 1)).ok_or(Refusal::Syntax)?;
+            self.aggregate = Aggregate::parse(ctx.arg(at + 1)).ok_or(ErrorReply::Syntax)?;
             Ok(2)
         } else if self.form.replies && is_word(word, "WITHSCORES") {
             self.with_scores = true;
@@ -144,10 +146,10 @@ impl Request {
         } else if self.form.counts && left > 1 && is_word(word, "LIMIT") {
             let limit = ctx.int_arg(at + 1).ok();
             let limit = limit.and_then(|limit| usize::try_from(limit).ok());
-            self.limit = limit.ok_or(Refusal::Text("ERR LIMIT can't be negative"))?;
+            self.limit = limit.ok_or(ErrorReply::Text("ERR LIMIT can't be negative"))?;
             Ok(2)
         } else {
-            Err(Refusal::Syntax)
+            Err(ErrorReply::Syntax)
         }
     }
 
@@ -162,7 +164,7 @@ impl Request {
 
     /// Computes the union, intersection or difference. Even a small result uses the tree encoding,
     /// because the listpack encoding would turn a score of -0 into 0.
-    pub(super) fn combine(&self, ctx: &Ctx<'_>) -> Result<ZsetTree, Refusal> {
+    pub(super) fn combine(&self, ctx: &Ctx<'_>) -> Result<ZsetTree, ErrorReply> {
         let (mut sources, context) = (self.sources(ctx), ctx.keyspace.edit_context());
         if self.form.operation != Operation::Difference {
             // Process the inputs from smallest to largest, as Redis does. Floating-point addition

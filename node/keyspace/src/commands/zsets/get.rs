@@ -4,7 +4,7 @@ use super::{lex_range, read_location, score_range, zset_at};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::zset::Range;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Implements `ZCARD key`.
 pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
@@ -12,7 +12,7 @@ pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
         let len = zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len());
         ctx.reply.integer(len as i64);
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZSCORE key member`.
@@ -24,7 +24,7 @@ pub(crate) fn zscore(ctx: &mut Ctx<'_>) {
             None => ctx.reply.null(),
         }
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZMSCORE key member [member ...]`.
@@ -39,19 +39,19 @@ pub(crate) fn zmscore(ctx: &mut Ctx<'_>) {
             }
         }
     });
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZRANK key member [WITHSCORE]`.
 pub(crate) fn zrank(ctx: &mut Ctx<'_>) {
     let outcome = reply_rank(ctx, "zrank", |rank, _| rank);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZREVRANK key member [WITHSCORE]`.
 pub(crate) fn zrevrank(ctx: &mut Ctx<'_>) {
     let outcome = reply_rank(ctx, "zrevrank", |rank, len| len - 1 - rank);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn reply_rank(
@@ -62,8 +62,8 @@ fn reply_rank(
     let with_score = match ctx.args.len() {
         0..=3 => false,
         4 if is_word(ctx.arg(3), "WITHSCORE") => true,
-        4 => return Err(Refusal::Syntax),
-        _ => return Err(Refusal::Arity(command)),
+        4 => return Err(ErrorReply::Syntax),
+        _ => return Err(ErrorReply::Arity(command)),
     };
     let location = read_location(ctx, ctx.arg(1))?;
     let zset = zset_at(ctx.keyspace, location);
@@ -91,14 +91,14 @@ fn reply_rank(
 pub(crate) fn zcount(ctx: &mut Ctx<'_>) {
     let range = score_range(ctx.arg(2), ctx.arg(3)).map(Range::Scores);
     let outcome = range.and_then(|range| reply_count(ctx, &range));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZLEXCOUNT key min max`.
 pub(crate) fn zlexcount(ctx: &mut Ctx<'_>) {
     let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Lex);
     let outcome = range.and_then(|range| reply_count(ctx, &range));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn reply_count(ctx: &mut Ctx<'_>, range: &Range<'_>) -> Outcome {

@@ -8,7 +8,7 @@ use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef};
 use crate::encodings::zset::{Zset, ZsetRef};
 use crate::entry::Entry;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::hashing::KeyHasher;
 use crate::keyspace::{Keyspace, Location};
 
@@ -49,13 +49,13 @@ impl<'a> Input<'a> {
 }
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set or sorted set.
-pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, Refusal> {
+pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, ErrorReply> {
     let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
     let mut locations = Vec::with_capacity(keys.len());
     for key in keys.iter() {
         let location = ctx.keyspace.read_location(access, key, ctx.effects);
         if let Some(entry) = ctx.keyspace.entry(location) {
-            Input::of(entry).ok_or(Refusal::WrongType)?;
+            Input::of(entry).ok_or(ErrorReply::WrongType)?;
         }
         locations.push(location);
     }

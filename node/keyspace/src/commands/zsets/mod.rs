@@ -34,14 +34,15 @@ use crate::commands::bulk_item;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::zset::{Full, LexRange, ScoreRange, Zset, ZsetRef};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::keyspace::{Keyspace, Location};
 
-const INVALID_SCORE_BOUND: Refusal = Refusal::Text("ERR min or max is not a float");
+const INVALID_SCORE_BOUND: ErrorReply = ErrorReply::Text("ERR min or max is not a float");
 /// The error for a lexicographic bound other than `-`, `+`, `[text` or `(text`.
-const INVALID_LEX_BOUND: Refusal = Refusal::Text("ERR min or max not valid string range item");
+const INVALID_LEX_BOUND: ErrorReply =
+    ErrorReply::Text("ERR min or max not valid string range item");
 
-impl From<Full> for Refusal {
+impl From<Full> for ErrorReply {
     fn from(_: Full) -> Self {
         Self::Text("ERR the sorted set has too many members")
     }
@@ -49,11 +50,11 @@ impl From<Full> for Refusal {
 
 /// Looks up `key` for reading, and checks that it holds a sorted set if it exists.
 #[inline]
-pub(crate) fn read_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, Refusal> {
+pub(crate) fn read_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, ErrorReply> {
     let access = ctx.access();
     let location = ctx.keyspace.read_location(access, key, ctx.effects);
     match ctx.keyspace.entry(location).map(Zset::view) {
-        Some(None) => Err(Refusal::WrongType),
+        Some(None) => Err(ErrorReply::WrongType),
         _ => Ok(location),
     }
 }
@@ -63,11 +64,11 @@ pub(crate) fn zset_at(keyspace: &Keyspace, location: Location) -> Option<ZsetRef
     keyspace.entry(location).and_then(Zset::view)
 }
 
-fn score_range(min: &[u8], max: &[u8]) -> Result<ScoreRange, Refusal> {
+fn score_range(min: &[u8], max: &[u8]) -> Result<ScoreRange, ErrorReply> {
     ScoreRange::parse(min, max).ok_or(INVALID_SCORE_BOUND)
 }
 
-fn lex_range<'a>(min: &'a [u8], max: &'a [u8]) -> Result<LexRange<'a>, Refusal> {
+fn lex_range<'a>(min: &'a [u8], max: &'a [u8]) -> Result<LexRange<'a>, ErrorReply> {
     LexRange::parse(min, max).ok_or(INVALID_LEX_BOUND)
 }
 

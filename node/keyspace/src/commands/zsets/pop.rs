@@ -6,7 +6,7 @@ use super::{Layout, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::events::EventClass;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
@@ -38,13 +38,13 @@ impl End {
 /// Implements `ZPOPMIN key [count]`.
 pub(crate) fn zpopmin(ctx: &mut Ctx<'_>) {
     let outcome = try_pop(ctx, End::Min);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZPOPMAX key [count]`.
 pub(crate) fn zpopmax(ctx: &mut Ctx<'_>) {
     let outcome = try_pop(ctx, End::Max);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
@@ -52,9 +52,9 @@ fn try_pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
         2 => None,
         3 => {
             let count = parse_int(ctx.arg(2)).and_then(|count| usize::try_from(count).ok());
-            Some(count.ok_or(Refusal::NotPositive)?)
+            Some(count.ok_or(ErrorReply::NotPositive)?)
         }
-        _ => return Err(Refusal::Syntax),
+        _ => return Err(ErrorReply::Syntax),
     };
     let key = ctx.arg(1);
     let location = ctx.locate_for_write::<Zset>(key)?;

@@ -6,7 +6,7 @@ use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use shoal_resp::Args;
@@ -14,13 +14,13 @@ use shoal_resp::Args;
 /// Implements `BZPOPMIN key [key ...] timeout`.
 pub(crate) fn bzpopmin(ctx: &mut Ctx<'_>) {
     let outcome = pop_or_wait(ctx, End::Min);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `BZPOPMAX key [key ...] timeout`.
 pub(crate) fn bzpopmax(ctx: &mut Ctx<'_>) {
     let outcome = pop_or_wait(ctx, End::Max);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
@@ -41,7 +41,7 @@ fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 /// Implements `ZMPOP numkeys key [key ...] MIN|MAX [COUNT count]`.
 pub(crate) fn zmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_zmpop(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_zmpop(ctx: &mut Ctx<'_>) -> Outcome {
@@ -56,7 +56,7 @@ fn try_zmpop(ctx: &mut Ctx<'_>) -> Outcome {
 /// Implements `BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count]`.
 pub(crate) fn bzmpop(ctx: &mut Ctx<'_>) {
     let outcome = try_bzmpop(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_bzmpop(ctx: &mut Ctx<'_>) -> Outcome {
@@ -77,24 +77,24 @@ struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    fn parse(ctx: &Ctx<'a>, number_at: usize) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'a>, number_at: usize) -> Result<Self, ErrorReply> {
         let positive = |at: usize, text| {
             let number = parse_int(ctx.arg(at)).filter(|&number| number > 0);
             let number = number.and_then(|number| usize::try_from(number).ok());
-            number.ok_or(Refusal::Text(text))
+            number.ok_or(ErrorReply::Text(text))
         };
         let keys = positive(number_at, "ERR numkeys should be greater than 0")?;
         let end_at = (number_at + 1).saturating_add(keys);
         let end = match ctx.args.get(end_at) {
             Some(word) if is_word(word, "MIN") => End::Min,
             Some(word) if is_word(word, "MAX") => End::Max,
-            _ => return Err(Refusal::Syntax),
+            _ => return Err(ErrorReply::Syntax),
         };
         let mut count = None;
         let mut at = end_at + 1;
         while at < ctx.args.len() {
             if count.is_some() || !is_word(ctx.arg(at), "COUNT") || at + 1 == ctx.args.len() {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
             count = Some(positive(at + 1, "ERR count should be greater than 0")?);
             at += 2;
@@ -111,7 +111,7 @@ impl<'a> Request<'a> {
 fn first_of<'a>(
     ctx: &mut Ctx<'_>,
     keys: Args<'a>,
-) -> Result<Option<(&'a [u8], Location)>, Refusal> {
+) -> Result<Option<(&'a [u8], Location)>, ErrorReply> {
     for key in keys {
         let location = ctx.locate_for_write::<Zset>(key)?;
         if location.exists() {

@@ -6,7 +6,7 @@ use super::{lex_range, score_range};
 use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::encodings::zset::{Range, ZsetRef, ZsetWalk};
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 
 /// Whether a range's bounds are ranks, scores (BYSCORE) or strings (BYLEX).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -52,7 +52,7 @@ struct Options {
 }
 
 impl Options {
-    fn parse(ctx: &Ctx<'_>, form: Form) -> Result<Self, Refusal> {
+    fn parse(ctx: &Ctx<'_>, form: Form) -> Result<Self, ErrorReply> {
         let mut options = Self {
             by: form.by,
             reverse: form.reverse,
@@ -76,21 +76,21 @@ impl Options {
             } else if options.by.is_none() && is_word(word, "BYSCORE") {
                 options.by = Some(By::Score);
             } else {
-                return Err(Refusal::Syntax);
+                return Err(ErrorReply::Syntax);
             }
             at += 1;
         }
         Ok(options)
     }
 
-    fn check(&self, by: By) -> Result<(), Refusal> {
+    fn check(&self, by: By) -> Result<(), ErrorReply> {
         if self.limit != -1 && by == By::Rank {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
             ));
         }
         if self.with_scores && by == By::Lex {
-            return Err(Refusal::Text(
+            return Err(ErrorReply::Text(
                 "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
             ));
         }
@@ -100,7 +100,7 @@ impl Options {
 
 impl<'a> Query<'a> {
     /// Parses the arguments that follow the key.
-    pub(super) fn parse(ctx: &Ctx<'a>, form: Form) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &Ctx<'a>, form: Form) -> Result<Self, ErrorReply> {
         let options = Options::parse(ctx, form)?;
         let by = options.by.unwrap_or(By::Rank);
         options.check(by)?;

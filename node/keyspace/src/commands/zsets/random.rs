@@ -7,7 +7,7 @@ use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::random::{below, distinct_below};
 use crate::encodings::zset::ZsetRef;
-use crate::error_reply::Refusal;
+use crate::error_reply::ErrorReply;
 use shoal_resp::ReplyWriter;
 
 /// Implements `ZRANDMEMBER key [count [WITHSCORES]]`.
@@ -17,7 +17,7 @@ pub(crate) fn zrandmember(ctx: &mut Ctx<'_>) {
     } else {
         random_member(ctx)
     };
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
@@ -36,10 +36,10 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
     let with_scores = match ctx.args.len() {
         3 => false,
         4 if is_word(ctx.arg(3), "WITHSCORES") => true,
-        _ => return Err(Refusal::Syntax),
+        _ => return Err(ErrorReply::Syntax),
     };
     if with_scores && count.unsigned_abs() > (i64::MAX / 2) as u64 {
-        return Err(Refusal::OutOfRange);
+        return Err(ErrorReply::OutOfRange);
     }
     let location = read_location(ctx, ctx.arg(1))?;
     let mut rng = ctx.keyspace.rng.clone();

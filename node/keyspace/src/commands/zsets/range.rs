@@ -37,7 +37,7 @@ pub(crate) fn zrevrangebylex(ctx: &mut Ctx<'_>) {
 
 fn reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) {
     let outcome = try_reply_range(ctx, by, reverse);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) -> Outcome {

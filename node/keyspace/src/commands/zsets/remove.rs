@@ -10,7 +10,7 @@ use crate::events::EventClass;
 /// Implements `ZREM key member [member ...]`.
 pub(crate) fn zrem(ctx: &mut Ctx<'_>) {
     let outcome = try_zrem(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_zrem(ctx: &mut Ctx<'_>) -> Outcome {
@@ -23,7 +23,7 @@ fn try_zrem(ctx: &mut Ctx<'_>) -> Outcome {
             .filter(|member| zset.remove(member, context.hasher).is_some());
         removed.count()
     });
-    conclude(ctx, updated, "zrem");
+    reply_if_error(ctx, updated, "zrem");
     Ok(())
 }
 
@@ -32,21 +32,21 @@ pub(crate) fn zremrangebyrank(ctx: &mut Ctx<'_>) {
     let first = ctx.int_arg(2);
     let range = first.and_then(|first| Ok(Range::Ranks(first, ctx.int_arg(3)?)));
     let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebyrank"));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZREMRANGEBYSCORE key min max`.
 pub(crate) fn zremrangebyscore(ctx: &mut Ctx<'_>) {
     let range = score_range(ctx.arg(2), ctx.arg(3)).map(Range::Scores);
     let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebyscore"));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZREMRANGEBYLEX key min max`.
 pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) {
     let range = lex_range(ctx.arg(2), ctx.arg(3)).map(Range::Lex);
     let outcome = range.and_then(|range| remove_range(ctx, &range, "zremrangebylex"));
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn remove_range(ctx: &mut Ctx<'_>, range: &Range<'_>, event: &'static str) -> Outcome {
@@ -56,11 +56,11 @@ fn remove_range(ctx: &mut Ctx<'_>, range: &Range<'_>, event: &'static str) -> Ou
         let ranks = zset.as_ref().ranks(range);
         zset.remove_ranks(ranks, context.hasher)
     });
-    conclude(ctx, updated, event);
+    reply_if_error(ctx, updated, event);
     Ok(())
 }
 
-fn conclude(ctx: &mut Ctx<'_>, updated: Updated<usize>, event: &'static str) {
+fn reply_if_error(ctx: &mut Ctx<'_>, updated: Updated<usize>, event: &'static str) {
     let key = ctx.arg(1);
     if updated.result > 0 {
         ctx.notify(EventClass::ZSET, event, key);

@@ -12,7 +12,7 @@ use shoal_resp::ReplyWriter;
 /// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
 pub(crate) fn zscan(ctx: &mut Ctx<'_>) {
     let outcome = try_zscan(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {

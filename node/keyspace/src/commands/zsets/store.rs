@@ -11,7 +11,7 @@ use crate::events::EventClass;
 /// Implements `ZRANGESTORE dst src min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
 pub(crate) fn zrangestore(ctx: &mut Ctx<'_>) {
     let outcome = try_zrangestore(ctx);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
@@ -42,20 +42,20 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
 /// [AGGREGATE SUM|MIN|MAX]`.
 pub(crate) fn zunionstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zunionstore", Operation::Union);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
 /// [AGGREGATE SUM|MIN|MAX]`.
 pub(crate) fn zinterstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zinterstore", Operation::Intersection);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 /// Implements `ZDIFFSTORE destination numkeys key [key ...]`.
 pub(crate) fn zdiffstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zdiffstore", Operation::Difference);
-    ctx.conclude(outcome);
+    ctx.reply_if_error(outcome);
 }
 
 fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -> Outcome {

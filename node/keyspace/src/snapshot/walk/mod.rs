@@ -22,7 +22,7 @@ use crate::database::Database;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Location;
-use crate::lazy_free::Graveyard;
+use crate::lazy_free::LazyFreeQueue;
 use crate::rdb::LargeValue;
 use crate::table::{self, END, Table};
 use large::QueuedValue;
@@ -196,10 +196,10 @@ impl Snapshot {
     }
 
     /// Moves the removed tables that the snapshot has not yet written to the lazy-free queue.
-    pub(super) fn release_tables(&mut self, graveyard: &mut Graveyard) {
+    pub(super) fn release_tables(&mut self, lazy_free_queue: &mut LazyFreeQueue) {
         self.detached_bytes = 0;
         for kept in self.detached.drain(..) {
-            graveyard.lazy_free_table(kept.table);
+            lazy_free_queue.lazy_free_table(kept.table);
         }
     }
 
@@ -209,14 +209,14 @@ impl Snapshot {
         databases: &[Database],
         now: UnixMillis,
         budget: usize,
-        graveyard: &mut Graveyard,
+        lazy_free_queue: &mut LazyFreeQueue,
     ) -> bool {
         self.output.now = now;
         let mut left = budget.max(1);
         while left > 0 {
             let before = self.output.buffered();
             let more = self.step_large(databases)
-                || self.step_detached(graveyard)
+                || self.step_detached(lazy_free_queue)
                 || self.step_databases(databases);
             if !more {
                 self.complete = true;
@@ -230,13 +230,13 @@ impl Snapshot {
 
     /// Writes a few entries of the tables that were removed during the snapshot. Returns `false` if
     /// there are no such tables.
-    fn step_detached(&mut self, graveyard: &mut Graveyard) -> bool {
+    fn step_detached(&mut self, lazy_free_queue: &mut LazyFreeQueue) -> bool {
         let Some(mut kept) = self.detached.pop_front() else {
             return false;
         };
         if kept.position == END {
             self.detached_bytes = self.detached_bytes.saturating_sub(kept.table.memory());
-            graveyard.lazy_free_table(kept.table);
+            lazy_free_queue.lazy_free_table(kept.table);
             return true;
         }
         kept.position = self.write_entries(kept.db, None, &kept.table, kept.position);
