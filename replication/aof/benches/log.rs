@@ -3,7 +3,7 @@
 use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use shoal_aof::{LogLimits, LogReader, LogWriter};
+use shoal_aof::{AofLimits, AofReader, AofWriter};
 use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
@@ -11,8 +11,8 @@ const COMMANDS: u32 = 10_000;
 /// The size in bytes of each read when a node loads an AOF.
 const CHUNK_LEN: usize = 1 << 20;
 
-fn log(value_len: usize) -> Vec<u8> {
-    let (mut writer, mut file, mut command) = (LogWriter::default(), Vec::new(), Vec::new());
+fn aof(value_len: usize) -> Vec<u8> {
+    let (mut writer, mut file, mut command) = (AofWriter::default(), Vec::new(), Vec::new());
     for n in 0..COMMANDS {
         command.clear();
         let key = format!("key:{n:012}");
@@ -28,17 +28,17 @@ fn log(value_len: usize) -> Vec<u8> {
 fn reading(c: &mut Criterion) {
     let mut group = c.benchmark_group("read a log of 10k SET");
     for value_len in [16, 1024] {
-        let file = log(value_len);
+        let file = aof(value_len);
         group.throughput(Throughput::Bytes(file.len() as u64));
         group.bench_with_input(
             BenchmarkId::new("values of", value_len),
             &file,
             |b, file| {
                 b.iter(|| {
-                    let mut reader = LogReader::new(LogLimits::default());
+                    let mut reader = AofReader::new(AofLimits::default());
                     let mut items = 0;
-                    for piece in black_box(file).chunks(CHUNK_LEN) {
-                        reader.feed(piece);
+                    for chunk in black_box(file).chunks(CHUNK_LEN) {
+                        reader.feed(chunk);
                         while let Ok(Some(item)) = reader.next() {
                             black_box(&item);
                             items += 1;
@@ -58,7 +58,7 @@ fn writing(c: &mut Criterion) {
     let mut group = c.benchmark_group("append");
     group.throughput(Throughput::Bytes(command.len() as u64));
     for timestamps in [false, true] {
-        let mut writer = LogWriter::default();
+        let mut writer = AofWriter::default();
         writer.set_timestamps(timestamps);
         let mut out = Vec::with_capacity(CHUNK_LEN);
         group.bench_function(BenchmarkId::new("timestamps", timestamps), |b| {

@@ -5,14 +5,14 @@ const SIGNATURES: [&[u8]; 2] = [b"REDIS", b"VALKEY"];
 
 /// The format that an AOF file starts with.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Form {
+pub enum FileFormat {
     /// An RDB snapshot. In the single-file AOF of Redis 4 to 6, commands may follow the snapshot.
     Rdb,
     /// Commands in RESP.
     Commands,
 }
 
-impl Form {
+impl FileFormat {
     /// Detects the format from the first bytes of a file. Returns `None` if more bytes are needed;
     /// if the file has no more, treat it as commands.
     #[must_use]
@@ -27,14 +27,14 @@ impl Form {
 
 /// The format in which the AOF base file is written (`aof-use-rdb-preamble`).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum BaseForm {
+pub enum BaseFormat {
     /// An RDB snapshot, named `*.base.rdb`.
     Rdb,
     /// Commands in RESP, named `*.base.aof`.
     Commands,
 }
 
-impl BaseForm {
+impl BaseFormat {
     /// Returns the file name extension, including the dot.
     #[must_use]
     pub const fn suffix(self) -> &'static str {
@@ -50,18 +50,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn form_is_detected_from_first_bytes() {
+    fn rdb_or_resp_format_is_detected_from_first_bytes() {
         for (start, form) in [
             (&b""[..], None),
             (b"RED", None),
-            (b"REDIS", Some(Form::Rdb)),
-            (b"REDIS0011", Some(Form::Rdb)),
+            (b"REDIS", Some(FileFormat::Rdb)),
+            (b"REDIS0011", Some(FileFormat::Rdb)),
             (b"VALKE", None),
-            (b"VALKEY080", Some(Form::Rdb)),
-            (b"RESP", Some(Form::Commands)),
-            (b"*2\r\n", Some(Form::Commands)),
+            (b"VALKEY080", Some(FileFormat::Rdb)),
+            (b"RESP", Some(FileFormat::Commands)),
+            (b"*2\r\n", Some(FileFormat::Commands)),
         ] {
-            assert_eq!(Form::of(start), form);
+            assert_eq!(FileFormat::of(start), form);
         }
     }
 }

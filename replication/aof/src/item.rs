@@ -4,7 +4,7 @@ use shoal_resp::{Args, RequestError};
 
 /// One entry of an AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum LogItem<'a> {
+pub enum AofEntry<'a> {
     /// A command.
     Command {
         /// The command name and arguments.
@@ -14,7 +14,7 @@ pub enum LogItem<'a> {
         /// The file offset of the first byte.
         offset: u64,
         /// The position of the command relative to `MULTI` and `EXEC`.
-        place: Place,
+        place: TransactionPosition,
     },
     /// A comment line, which starts with `#`.
     Annotation {
@@ -29,7 +29,7 @@ pub enum LogItem<'a> {
 
 /// The position of a command relative to a transaction.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Place {
+pub enum TransactionPosition {
     /// Outside any transaction.
     Alone,
     /// The `MULTI` that opens a transaction. The following commands take effect only with `EXEC`.
@@ -38,7 +38,8 @@ pub enum Place {
     Within,
     /// The `EXEC` that closes a transaction.
     End,
-    /// A nested `MULTI`, which Redis can leave after repairing an AOF. The transaction stays open.
+    /// A `MULTI` inside an open transaction, which can occur in an AOF that Redis has repaired. The
+    /// transaction stays open.
     NestedBegin,
     /// `EXEC` without `MULTI`: nothing to execute.
     StrayEnd,
@@ -47,17 +48,17 @@ pub enum Place {
 /// Corruption in an AOF. Unlike a truncated file, it cannot be repaired, and reading stops.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{kind} at offset {offset}")]
-pub struct LogError {
+pub struct AofError {
     /// The file offset of the invalid item.
     pub offset: u64,
     /// The kind of corruption.
-    pub kind: LogErrorKind,
+    pub kind: AofErrorKind,
 }
 
 /// The kind of corruption in an AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
-pub enum LogErrorKind {
+pub enum AofErrorKind {
     /// An item starts with a byte other than `*` (command) or `#` (annotation).
     #[error("unexpected byte {got:#04x}")]
     UnexpectedByte {
@@ -77,17 +78,17 @@ pub enum LogErrorKind {
 
 /// The error for a truncated AOF, such as one left by a crash.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("{kind}, sound up to offset {keep}")]
-pub struct Torn {
+#[error("{kind}, valid up to offset {keep}")]
+pub struct TruncatedAof {
     /// The length in bytes of the valid prefix, to which the file can be truncated.
     pub keep: u64,
     /// The kind of incomplete data at the end of the file.
-    pub kind: TornKind,
+    pub kind: TruncationKind,
 }
 
 /// The kind of incomplete data at the end of a truncated AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum TornKind {
+pub enum TruncationKind {
     /// The last command or annotation is incomplete.
     #[error("unexpected end of file")]
     Item,

@@ -5,6 +5,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod compat;
 mod form;
 mod item;
 mod manifest;
@@ -12,9 +13,13 @@ mod names;
 mod reader;
 mod writer;
 
-pub use form::{BaseForm, Form};
-pub use item::{LogError, LogErrorKind, LogItem, Place, Torn, TornKind};
+#[doc(hidden)]
+pub use compat::*;
+pub use form::{BaseFormat, FileFormat};
+pub use item::{
+    AofEntry, AofError, AofErrorKind, TransactionPosition, TruncatedAof, TruncationKind,
+};
 pub use manifest::{FileInfo, FileKind, Manifest, ManifestError, ManifestErrorKind};
 pub use names::Names;
-pub use reader::{LogLimits, LogReader};
-pub use writer::{LogWriter, write_timestamp};
+pub use reader::{AofLimits, AofReader};
+pub use writer::{AofWriter, write_timestamp};

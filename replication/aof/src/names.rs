@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::BaseForm;
+use crate::BaseFormat;
 
 /// The `appenddirname` and `appendfilename` options, from which all AOF file names are derived.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -53,7 +53,7 @@ impl Names {
 
     /// Returns the name of the base file with sequence number `seq`.
     #[must_use]
-    pub fn base(&self, seq: i64, form: BaseForm) -> String {
+    pub fn base(&self, seq: i64, form: BaseFormat) -> String {
         format!("{}.{seq}.base{}", self.file, form.suffix())
     }
 

@@ -4,11 +4,11 @@ use alloc::vec::Vec;
 
 use shoal_resp::{Limits, Progress, RequestParser};
 
-use crate::{LogError, LogErrorKind, LogItem, Place, Torn, TornKind};
+use crate::{AofEntry, AofError, AofErrorKind, TransactionPosition, TruncatedAof, TruncationKind};
 
 /// Size limits for reading an AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct LogLimits {
+pub struct AofLimits {
     /// Maximum bulk string length in bytes (`proto-max-bulk-len`). A greater declared length is
     /// reported as corruption, not as truncation.
     pub bulk_len_max: u64,
@@ -16,7 +16,7 @@ pub struct LogLimits {
     pub line_len_max: usize,
 }
 
-impl Default for LogLimits {
+impl Default for AofLimits {
     fn default() -> Self {
         Self {
             bulk_len_max: 512 * 1024 * 1024,
@@ -27,7 +27,7 @@ impl Default for LogLimits {
 
 /// An incremental AOF parser that accepts input in chunks of any size.
 #[derive(Debug)]
-pub struct LogReader {
+pub struct AofReader {
     parser: RequestParser,
     line_len_max: usize,
     buffer: Vec<u8>,
@@ -39,19 +39,19 @@ pub struct LogReader {
     scanned: usize,
     /// File offset of the open transaction's `MULTI`.
     transaction: Option<u64>,
-    failed: Option<LogError>,
+    failed: Option<AofError>,
 }
 
-impl LogReader {
+impl AofReader {
     /// Creates a reader positioned at the start of a file.
     #[must_use]
-    pub fn new(limits: LogLimits) -> Self {
+    pub fn new(limits: AofLimits) -> Self {
         Self::starting_at(0, limits)
     }
 
     /// Creates a reader whose input starts at file offset `offset`, such as after an RDB preamble.
     #[must_use]
-    pub fn starting_at(offset: u64, limits: LogLimits) -> Self {
+    pub fn starting_at(offset: u64, limits: AofLimits) -> Self {
         let mut requests = Limits::primary_link();
         requests.bulk_len_max = limits.bulk_len_max;
         requests.inline_len_max = limits.line_len_max;
@@ -69,7 +69,8 @@ impl LogReader {
 
     /// Appends the next bytes of the file to the input.
     pub fn feed(&mut self, bytes: &[u8]) {
-        // Compact only when half of the buffer is consumed, which amortizes the copying.
+        // Remove consumed bytes only once they fill at least half of the buffer, so that the rest
+        // is not moved on every call.
         if self.head * 2 >= self.buffer.len() {
             self.buffer.drain(..self.head);
             self.head = 0;
@@ -80,12 +81,12 @@ impl LogReader {
     /// Returns the next item, or `None` if more input is needed.
     ///
     /// # Errors
-    /// Returns [`LogError`] if the input is corrupt. All later calls return the same error.
+    /// Returns [`AofError`] if the input is corrupt. All later calls return the same error.
     #[allow(
         clippy::should_implement_trait,
         reason = "items borrow from the reader"
     )]
-    pub fn next(&mut self) -> Result<Option<LogItem<'_>>, LogError> {
+    pub fn next(&mut self) -> Result<Option<AofEntry<'_>>, AofError> {
         if let Some(error) = self.failed {
             return Err(error);
         }
@@ -94,13 +95,13 @@ impl LogReader {
             None => return Ok(None),
             Some(b'*') => self.command(),
             Some(b'#') => self.annotation(),
-            Some(got) => Err(LogErrorKind::UnexpectedByte { got }),
+            Some(got) => Err(AofErrorKind::UnexpectedByte { got }),
         };
         match found {
             Ok(Some(len)) => Ok(self.take(len)),
             Ok(None) => Ok(None),
             Err(kind) => {
-                let error = LogError {
+                let error = AofError {
                     offset: self.position,
                     kind,
                 };
@@ -118,50 +119,50 @@ impl LogReader {
 
     /// Returns the length of the valid prefix: all items read so far, except an open transaction.
     #[must_use]
-    pub fn sound_up_to(&self) -> u64 {
+    pub fn valid_len(&self) -> u64 {
         self.transaction.unwrap_or(self.position)
     }
 
     /// Checks that the file can end here. Call this after reading the last item.
     ///
     /// # Errors
-    /// Returns [`Torn`] if the file ends within a command, an annotation or a transaction.
-    pub fn finish(&self) -> Result<(), Torn> {
+    /// Returns [`TruncatedAof`] if the file ends within a command, an annotation or a transaction.
+    pub fn finish(&self) -> Result<(), TruncatedAof> {
         let kind = match (self.head < self.buffer.len(), self.transaction) {
-            (true, _) => TornKind::Item,
-            (false, Some(_)) => TornKind::Transaction,
+            (true, _) => TruncationKind::Item,
+            (false, Some(_)) => TruncationKind::Transaction,
             (false, None) => return Ok(()),
         };
-        Err(Torn {
-            keep: self.sound_up_to(),
+        Err(TruncatedAof {
+            keep: self.valid_len(),
             kind,
         })
     }
 
     /// Returns the length of the command at `head`, or `None` if it is incomplete.
-    fn command(&mut self) -> Result<Option<usize>, LogErrorKind> {
+    fn command(&mut self) -> Result<Option<usize>, AofErrorKind> {
         let input = self.buffer.get(self.head..).unwrap_or_default();
         match self.parser.parse(input) {
             Ok(Progress::Request { consumed }) => Ok(Some(consumed)),
-            Ok(Progress::Skipped { .. }) => Err(LogErrorKind::EmptyCommand),
+            Ok(Progress::Skipped { .. }) => Err(AofErrorKind::EmptyCommand),
             Ok(Progress::Incomplete) => Ok(None),
-            Err(error) => Err(LogErrorKind::Command(error)),
+            Err(error) => Err(AofErrorKind::Command(error)),
         }
     }
 
     /// Returns the length of the annotation at `head`, or `None` if it is incomplete.
-    fn annotation(&mut self) -> Result<Option<usize>, LogErrorKind> {
+    fn annotation(&mut self) -> Result<Option<usize>, AofErrorKind> {
         let input = self.buffer.get(self.head..).unwrap_or_default();
         let fresh = input.get(self.scanned..).unwrap_or_default();
         let end = memchr::memchr(b'\n', fresh).map(|at| self.scanned + at + 1);
         if end.unwrap_or(input.len()) > self.line_len_max {
-            return Err(LogErrorKind::AnnotationTooLong);
+            return Err(AofErrorKind::AnnotationTooLong);
         }
         self.scanned = if end.is_some() { 0 } else { input.len() };
         Ok(end)
     }
 
-    fn take(&mut self, len: usize) -> Option<LogItem<'_>> {
+    fn take(&mut self, len: usize) -> Option<AofEntry<'_>> {
         let (start, offset) = (self.head, self.position);
         self.head += len;
         self.position += len as u64;
@@ -169,20 +170,21 @@ impl LogReader {
         if raw.starts_with(b"#") {
             let text = raw.trim_ascii_end();
             let timestamp = read_timestamp(text);
-            return Some(LogItem::Annotation {
+            return Some(AofEntry::Annotation {
                 text,
                 offset,
                 timestamp,
             });
         }
         let args = self.parser.args(raw);
-        let place = place(args.first().unwrap_or_default(), self.transaction.is_some());
+        let place =
+            transaction_position(args.first().unwrap_or_default(), self.transaction.is_some());
         match place {
-            Place::Begin => self.transaction = Some(offset),
-            Place::End => self.transaction = None,
+            TransactionPosition::Begin => self.transaction = Some(offset),
+            TransactionPosition::End => self.transaction = None,
             _ => {}
         }
-        Some(LogItem::Command {
+        Some(AofEntry::Command {
             args,
             raw,
             offset,
@@ -191,14 +193,14 @@ impl LogReader {
     }
 }
 
-fn place(name: &[u8], open: bool) -> Place {
+fn transaction_position(name: &[u8], open: bool) -> TransactionPosition {
     match (name.len(), open) {
-        (5, false) if name.eq_ignore_ascii_case(b"multi") => Place::Begin,
-        (5, true) if name.eq_ignore_ascii_case(b"multi") => Place::NestedBegin,
-        (4, true) if name.eq_ignore_ascii_case(b"exec") => Place::End,
-        (4, false) if name.eq_ignore_ascii_case(b"exec") => Place::StrayEnd,
-        (_, true) => Place::Within,
-        (_, false) => Place::Alone,
+        (5, false) if name.eq_ignore_ascii_case(b"multi") => TransactionPosition::Begin,
+        (5, true) if name.eq_ignore_ascii_case(b"multi") => TransactionPosition::NestedBegin,
+        (4, true) if name.eq_ignore_ascii_case(b"exec") => TransactionPosition::End,
+        (4, false) if name.eq_ignore_ascii_case(b"exec") => TransactionPosition::StrayEnd,
+        (_, true) => TransactionPosition::Within,
+        (_, false) => TransactionPosition::Alone,
     }
 }
 

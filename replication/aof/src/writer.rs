@@ -9,14 +9,14 @@ use shoal_slots::UnixMillis;
 
 /// Appends commands to an AOF, tracking the selected database and the last timestamp.
 #[derive(Clone, Debug, Default)]
-pub struct LogWriter {
+pub struct AofWriter {
     db: Option<u32>,
     timestamps: bool,
     /// Unix time in seconds of the last timestamp annotation.
-    stamped: i64,
+    last_timestamp: i64,
 }
 
-impl LogWriter {
+impl AofWriter {
     /// Sets whether timestamps are written (`aof-timestamp-enabled`), at most once per second.
     pub const fn set_timestamps(&mut self, on: bool) {
         self.timestamps = on;
@@ -31,7 +31,7 @@ impl LogWriter {
     /// Appends an encoded command, preceded by `SELECT` if `db` is not the selected database.
     #[inline]
     pub fn command(&mut self, out: &mut Vec<u8>, now: UnixMillis, db: u32, command: &[u8]) {
-        self.stamp(out, now);
+        self.write_timestamp_if_due(out, now);
         if self.db != Some(db) {
             self.db = Some(db);
             select(out, db);
@@ -41,15 +41,15 @@ impl LogWriter {
 
     /// Appends an encoded `MULTI` or `EXEC`, which needs no `SELECT`.
     #[inline]
-    pub fn frame(&mut self, out: &mut Vec<u8>, now: UnixMillis, command: &[u8]) {
-        self.stamp(out, now);
+    pub fn multi_or_exec(&mut self, out: &mut Vec<u8>, now: UnixMillis, command: &[u8]) {
+        self.write_timestamp_if_due(out, now);
         out.extend_from_slice(command);
     }
 
     #[inline]
-    fn stamp(&mut self, out: &mut Vec<u8>, now: UnixMillis) {
-        if self.timestamps && self.stamped < now.secs() {
-            self.stamped = now.secs();
+    fn write_timestamp_if_due(&mut self, out: &mut Vec<u8>, now: UnixMillis) {
+        if self.timestamps && self.last_timestamp < now.secs() {
+            self.last_timestamp = now.secs();
             write_timestamp(out, now);
         }
     }
@@ -73,11 +73,11 @@ mod tests {
 
     #[test]
     fn select_is_written_when_database_changes() {
-        let (mut writer, mut out) = (LogWriter::default(), Vec::new());
+        let (mut writer, mut out) = (AofWriter::default(), Vec::new());
         let now = UnixMillis(5_000);
         writer.command(&mut out, now, 0, b"a");
         writer.command(&mut out, now, 0, b"b");
-        writer.frame(&mut out, now, b"m");
+        writer.multi_or_exec(&mut out, now, b"m");
         writer.command(&mut out, now, 12, b"c");
         writer.forget_db();
         writer.command(&mut out, now, 12, b"d");
@@ -91,12 +91,12 @@ mod tests {
 
     #[test]
     fn timestamp_is_written_once_per_second() {
-        let (mut writer, mut out) = (LogWriter::default(), Vec::new());
+        let (mut writer, mut out) = (AofWriter::default(), Vec::new());
         writer.set_timestamps(true);
-        writer.frame(&mut out, UnixMillis(5_000), b"a");
-        writer.frame(&mut out, UnixMillis(5_999), b"b");
-        writer.frame(&mut out, UnixMillis(6_000), b"c");
-        writer.frame(&mut out, UnixMillis(5_000), b"d");
+        writer.multi_or_exec(&mut out, UnixMillis(5_000), b"a");
+        writer.multi_or_exec(&mut out, UnixMillis(5_999), b"b");
+        writer.multi_or_exec(&mut out, UnixMillis(6_000), b"c");
+        writer.multi_or_exec(&mut out, UnixMillis(5_000), b"d");
         assert_eq!(out, b"#TS:5\r\nab#TS:6\r\ncd");
     }
 }

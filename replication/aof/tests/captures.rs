@@ -7,7 +7,7 @@ mod common;
 use std::path::{Path, PathBuf};
 
 use common::{OwnedItem, commands, read};
-use shoal_aof::{Form, Manifest, Place, TornKind};
+use shoal_aof::{FileFormat, Manifest, TransactionPosition, TruncationKind};
 
 fn directories() -> Vec<PathBuf> {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
@@ -27,7 +27,7 @@ fn manifest(directory: &Path) -> (Manifest, String) {
 }
 
 #[test]
-fn captured_manifests_round_trip() {
+fn manifests_written_by_redis_and_valkey_round_trip() {
     for directory in directories() {
         let (manifest, text) = manifest(&directory);
         assert_eq!(manifest.to_string(), text, "{directory:?}");
@@ -42,36 +42,45 @@ fn captured_manifests_round_trip() {
 }
 
 #[test]
-fn captured_files_parse_with_any_chunk_size() {
+fn aofs_written_by_redis_and_valkey_parse_identically_with_any_chunk_size() {
     for directory in directories() {
-        let torn = ["10-truncated-before", "12-incomplete-multi-before"]
+        let truncated = ["10-truncated-before", "12-incomplete-multi-before"]
             .iter()
             .any(|name| directory.ends_with(name));
         for file in manifest(&directory).0.files() {
             let bytes = std::fs::read(directory.join(&file.name)).unwrap();
-            if Form::of(&bytes) == Some(Form::Rdb) {
+            if FileFormat::of(&bytes) == Some(FileFormat::Rdb) {
                 assert!(file.name.ends_with(".rdb") || file.name == "appendonly.aof");
                 continue;
             }
             let whole = read(&bytes, bytes.len().max(1));
-            assert_eq!(whole.1.is_ok_and(|end| end.is_ok()), !torn, "{directory:?}");
-            for piece in [1, 3, 17, 64] {
-                assert_eq!(read(&bytes, piece), whole);
+            assert_eq!(
+                whole.1.is_ok_and(|end| end.is_ok()),
+                !truncated,
+                "{directory:?}"
+            );
+            for chunk_len in [1, 3, 17, 64] {
+                assert_eq!(read(&bytes, chunk_len), whole);
             }
         }
     }
 }
 
-/// The `-after` captures are the files that the real servers left after repairing them.
+/// Each `-before` directory holds a truncated AOF. The matching `-after` directory holds that AOF
+/// as the real server repaired it.
 #[test]
 fn truncated_files_are_repaired_to_same_length_as_redis() {
     for server in ["redis-7.0.15", "valkey-8.0.1"] {
         for (before, after, kind) in [
-            ("10-truncated-before", "11-truncated-after", TornKind::Item),
+            (
+                "10-truncated-before",
+                "11-truncated-after",
+                TruncationKind::Item,
+            ),
             (
                 "12-incomplete-multi-before",
                 "13-incomplete-multi-after",
-                TornKind::Transaction,
+                TruncationKind::Transaction,
             ),
         ] {
             let file = |name: &str| {
@@ -79,17 +88,20 @@ fn truncated_files_are_repaired_to_same_length_as_redis() {
                 let directory = data.join(server).join(name);
                 std::fs::read(directory.join("appendonly.aof.1.incr.aof")).unwrap()
             };
-            let torn = read(&file(before), 5).1.unwrap().unwrap_err();
-            assert_eq!((torn.keep, torn.kind), (file(after).len() as u64, kind));
+            let truncated = read(&file(before), 5).1.unwrap().unwrap_err();
+            assert_eq!(
+                (truncated.keep, truncated.kind),
+                (file(after).len() as u64, kind)
+            );
         }
     }
 }
 
 #[test]
-fn reader_reports_transaction_positions() {
+fn reader_classifies_commands_as_inside_or_outside_multi_exec() {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/redis-7.0.15/02-writes");
     let file = std::fs::read(data.join("appendonly.aof.1.incr.aof")).unwrap();
-    let places: Vec<Place> = read(&file, 10)
+    let places: Vec<TransactionPosition> = read(&file, 10)
         .0
         .iter()
         .filter_map(|seen| match seen {
@@ -97,12 +109,17 @@ fn reader_reports_transaction_positions() {
             OwnedItem::Annotation { .. } => None,
         })
         .collect();
-    assert!(places.contains(&Place::Begin) && places.contains(&Place::End));
-    assert!(places.contains(&Place::Within) && places.contains(&Place::Alone));
+    assert!(
+        places.contains(&TransactionPosition::Begin) && places.contains(&TransactionPosition::End)
+    );
+    assert!(
+        places.contains(&TransactionPosition::Within)
+            && places.contains(&TransactionPosition::Alone)
+    );
 }
 
 #[test]
-fn timestamps_are_read() {
+fn timestamp_annotations_written_by_redis_are_parsed() {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/redis-7.0.15/06-timestamps");
     let file = std::fs::read(data.join("appendonly.aof.1.incr.aof")).unwrap();
     let (seen, _) = read(&file, 10);
@@ -121,7 +138,7 @@ fn base_without_rdb_preamble_parses_as_commands() {
             continue;
         }
         let file = std::fs::read(directory.join("appendonly.aof.2.base.aof")).unwrap();
-        assert_eq!(Form::of(&file), Some(Form::Commands));
+        assert_eq!(FileFormat::of(&file), Some(FileFormat::Commands));
         assert!(commands(&read(&file, 100).0) > 0);
     }
 }

@@ -7,7 +7,8 @@ mod common;
 use common::{OwnedItem, commands, read};
 use proptest::prelude::*;
 use shoal_aof::{
-    LogErrorKind, LogItem, LogLimits, LogReader, LogWriter, Manifest, Names, Place, TornKind,
+    AofEntry, AofErrorKind, AofLimits, AofReader, AofWriter, Manifest, Names, TransactionPosition,
+    TruncationKind,
 };
 use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
@@ -38,7 +39,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 /// Returns the AOF for `steps`, and the offsets of the boundaries between steps.
 fn write(steps: &[Step]) -> (Vec<u8>, Vec<u64>) {
-    let (mut writer, mut file, mut cuts) = (LogWriter::default(), Vec::new(), vec![0]);
+    let (mut writer, mut file, mut cuts) = (AofWriter::default(), Vec::new(), vec![0]);
     writer.set_timestamps(true);
     let mut now = UnixMillis(1_000);
     for step in steps {
@@ -48,11 +49,11 @@ fn write(steps: &[Step]) -> (Vec<u8>, Vec<u64>) {
                 writer.command(&mut file, now, *db, &encoded(&args));
             }
             Step::Transaction(db, keys) => {
-                writer.frame(&mut file, now, &encoded(&[b"MULTI"]));
+                writer.multi_or_exec(&mut file, now, &encoded(&[b"MULTI"]));
                 for key in keys {
                     writer.command(&mut file, now, *db, &encoded(&[b"DEL", key]));
                 }
-                writer.frame(&mut file, now, &encoded(&[b"EXEC"]));
+                writer.multi_or_exec(&mut file, now, &encoded(&[b"EXEC"]));
             }
             Step::Second => now.0 += 1_000,
         }
@@ -63,11 +64,11 @@ fn write(steps: &[Step]) -> (Vec<u8>, Vec<u64>) {
 
 proptest! {
     #[test]
-    fn written_aof_parses_identically_with_any_chunk_size(steps in steps(), piece in 1_usize..50) {
+    fn written_aof_parses_identically_with_any_chunk_size(steps in steps(), chunk_len in 1_usize..50) {
         let (file, _) = write(&steps);
         let whole = read(&file, file.len().max(1));
         prop_assert_eq!(&whole.1, &Ok(Ok(())));
-        prop_assert_eq!(read(&file, piece), whole);
+        prop_assert_eq!(read(&file, chunk_len), whole);
     }
 
     #[test]
@@ -77,22 +78,23 @@ proptest! {
         let (seen, end) = read(&file[..len], 16);
         let kept = match end.unwrap() {
             Ok(()) => len as u64,
-            Err(torn) => torn.keep,
+            Err(truncated) => truncated.keep,
         };
         let (again, valid) = read(&file[..usize::try_from(kept).unwrap()], 16);
-        prop_assert_eq!(valid, Ok(Ok(())), "the repaired file is whole");
+        prop_assert_eq!(valid, Ok(Ok(())), "the repaired file is still truncated");
         prop_assert!(again.len() <= seen.len());
-        // No step may be kept partially, apart from its annotations and SELECT.
+        // The repaired file must keep every completely written command or transaction, and nothing
+        // of an incomplete one except a preceding annotation or SELECT.
         let last = *cuts.iter().rfind(|&&cut| cut <= len as u64).unwrap();
         prop_assert!(kept >= last);
-        let effects = |seen: &[OwnedItem]| seen.iter().filter(|seen| !is_select(seen)).count();
+        let effects = |seen: &[OwnedItem]| seen.iter().filter(|seen| !is_select_or_annotation(seen)).count();
         prop_assert_eq!(effects(&again), effects(&read(&file[..usize::try_from(last).unwrap()], 99).0));
     }
 
     #[test]
     fn arbitrary_bytes_parse_identically_with_any_chunk_size(bytes in prop::collection::vec(
-        prop::sample::select(b"*$#1235\r\nTSMULTIEXEC:".to_vec()), 0..80), piece in 1_usize..9) {
-        prop_assert_eq!(read(&bytes, piece), read(&bytes, bytes.len().max(1)));
+        prop::sample::select(b"*$#1235\r\nTSMULTIEXEC:".to_vec()), 0..80), chunk_len in 1_usize..9) {
+        prop_assert_eq!(read(&bytes, chunk_len), read(&bytes, bytes.len().max(1)));
     }
 
     #[test]
@@ -100,7 +102,7 @@ proptest! {
         let mut manifest = Manifest::default();
         for name in &names {
             let names = Names::new("d", name.replace(['/', '\\'], "_"));
-            manifest.replace_base(&names, shoal_aof::BaseForm::Rdb);
+            manifest.replace_base(&names, shoal_aof::BaseFormat::Rdb);
             manifest.add_increment(&names);
             manifest.add_increment(&names);
             manifest.retire_increments(true);
@@ -110,7 +112,7 @@ proptest! {
 }
 
 /// Returns whether the item has no effect on data: a SELECT or an annotation.
-fn is_select(seen: &OwnedItem) -> bool {
+fn is_select_or_annotation(seen: &OwnedItem) -> bool {
     match seen {
         OwnedItem::Command { args, .. } => args[0] == b"SELECT",
         OwnedItem::Annotation { .. } => true,
@@ -118,14 +120,14 @@ fn is_select(seen: &OwnedItem) -> bool {
 }
 
 #[test]
-fn invalid_item_is_rejected_at_its_start_offset() {
+fn corrupt_command_is_rejected_with_its_start_offset() {
     let valid = encoded(&[b"SET", b"a", b"1"]);
     for (bad, kind) in [
-        (&b"!!!"[..], LogErrorKind::UnexpectedByte { got: b'!' }),
-        (b"\r\n", LogErrorKind::UnexpectedByte { got: b'\r' }),
-        (b"SET a 1\r\n", LogErrorKind::UnexpectedByte { got: b'S' }),
-        (b"*0\r\n", LogErrorKind::EmptyCommand),
-        (b"*-1\r\n", LogErrorKind::EmptyCommand),
+        (&b"!!!"[..], AofErrorKind::UnexpectedByte { got: b'!' }),
+        (b"\r\n", AofErrorKind::UnexpectedByte { got: b'\r' }),
+        (b"SET a 1\r\n", AofErrorKind::UnexpectedByte { got: b'S' }),
+        (b"*0\r\n", AofErrorKind::EmptyCommand),
+        (b"*-1\r\n", AofErrorKind::EmptyCommand),
     ] {
         let (seen, end) = read(&[&valid[..], bad].concat(), 4);
         let error = end.unwrap_err();
@@ -142,13 +144,13 @@ fn invalid_item_is_rejected_at_its_start_offset() {
     ] {
         let error = read(&[&valid[..], bad].concat(), 4).1.unwrap_err();
         assert_eq!(error.offset, valid.len() as u64);
-        assert!(matches!(error.kind, LogErrorKind::Command(_)), "{bad:?}");
+        assert!(matches!(error.kind, AofErrorKind::Command(_)), "{bad:?}");
     }
 }
 
 #[test]
 fn reader_repeats_error_after_failure() {
-    let mut reader = LogReader::new(LogLimits::default());
+    let mut reader = AofReader::new(AofLimits::default());
     reader.feed(b"x");
     let error = reader.next().unwrap_err();
     reader.feed(&encoded(&[b"PING"]));
@@ -161,9 +163,9 @@ fn annotation_over_length_limit_is_rejected() {
     assert_eq!(read(&fits, 100).1, Ok(Ok(())));
     let too_long = [&b"#"[..], &[b'x'; 1024]].concat();
     let error = read(&too_long, 100).1.unwrap_err();
-    assert_eq!(error.kind, LogErrorKind::AnnotationTooLong);
-    let torn = read(b"#TS:123", 100).1.unwrap().unwrap_err();
-    assert_eq!((torn.keep, torn.kind), (0, TornKind::Item));
+    assert_eq!(error.kind, AofErrorKind::AnnotationTooLong);
+    let truncated = read(b"#TS:123", 100).1.unwrap().unwrap_err();
+    assert_eq!((truncated.keep, truncated.kind), (0, TruncationKind::Item));
 }
 
 #[test]
@@ -173,8 +175,11 @@ fn truncation_inside_transaction_rolls_back_to_before_multi() {
     file.extend(encoded(&[b"multi"]));
     file.extend(encoded(&[b"SET", b"b", b"1"]));
     file.extend_from_slice(b"*2\r\n$3\r\nDE");
-    let torn = read(&file, 7).1.unwrap().unwrap_err();
-    assert_eq!((torn.keep, torn.kind), (keep, TornKind::Item));
+    let truncated = read(&file, 7).1.unwrap().unwrap_err();
+    assert_eq!(
+        (truncated.keep, truncated.kind),
+        (keep, TruncationKind::Item)
+    );
 }
 
 #[test]
@@ -188,26 +193,27 @@ fn nested_multi_and_stray_exec_are_reported() {
         OwnedItem::Annotation { .. } => unreachable!(),
     });
     assert!(places.eq([
-        Place::StrayEnd,
-        Place::Begin,
-        Place::Within,
-        Place::NestedBegin,
-        Place::End
+        TransactionPosition::StrayEnd,
+        TransactionPosition::Begin,
+        TransactionPosition::Within,
+        TransactionPosition::NestedBegin,
+        TransactionPosition::End
     ]));
 }
 
 #[test]
-fn offsets_continue_after_rdb_preamble() {
-    let mut reader = LogReader::starting_at(89, LogLimits::default());
+fn reader_started_after_rdb_preamble_reports_offsets_from_file_start() {
+    let mut reader = AofReader::starting_at(89, AofLimits::default());
     reader.feed(&encoded(&[b"PING"]));
     let item = reader.next().unwrap();
-    assert!(matches!(item, Some(LogItem::Command { offset: 89, .. })));
+    assert!(matches!(item, Some(AofEntry::Command { offset: 89, .. })));
     reader.feed(b"*1");
     assert_eq!(reader.next(), Ok(None));
     assert_eq!(reader.finish().unwrap_err().keep, 89 + 14);
 }
 
-/// A declared length must not cause an allocation or make each chunk more expensive to parse.
+/// Reads a 1 MiB value in 1000-byte chunks. The string's declared length must not cause an
+/// allocation or make each chunk more expensive to parse.
 #[test]
 fn large_string_parses_from_small_chunks() {
     let value = vec![b'v'; 1 << 20];

@@ -7,7 +7,7 @@ mod write;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::{BaseForm, Names};
+use crate::{BaseFormat, Names};
 
 pub use error::{ManifestError, ManifestErrorKind};
 
@@ -47,11 +47,11 @@ pub struct FileInfo {
 #[derive(Clone, Debug, Default)]
 pub struct Manifest {
     base: Option<FileInfo>,
-    /// Newest first, which is their order in the manifest.
+    /// Files that a rewrite has superseded, newest first, which is their order in the manifest.
     history: Vec<FileInfo>,
-    /// Oldest first.
+    /// The incremental files, oldest first.
     increments: Vec<FileInfo>,
-    /// The highest sequence numbers assigned so far.
+    /// The highest sequence numbers assigned so far, to base files and to incremental files.
     base_seq: i64,
     increment_seq: i64,
 }
@@ -115,7 +115,7 @@ impl Manifest {
     }
 
     /// Adds a new base file and returns its entry. The previous base file moves to the history.
-    pub fn replace_base(&mut self, names: &Names, form: BaseForm) -> &FileInfo {
+    pub fn replace_base(&mut self, names: &Names, form: BaseFormat) -> &FileInfo {
         if let Some(mut old) = self.base.take() {
             old.kind = FileKind::History;
             self.history.insert(0, old);
@@ -140,8 +140,8 @@ impl Manifest {
         name
     }
 
-    /// Moves the incremental files to the history, once a new base file contains their writes.
-    /// Keeps the newest one if `keep_last` is set.
+    /// Marks the incremental files as history (superseded, and safe to delete). Call this once a
+    /// new base file contains their writes. If `keep_last` is set, the newest one stays in use.
     pub fn retire_increments(&mut self, keep_last: bool) {
         let kept = if keep_last {
             self.increments.pop()
@@ -155,8 +155,9 @@ impl Manifest {
         self.increments.extend(kept);
     }
 
-    /// Raises the sequence counters to those of `other`, so that its numbers are not reused.
-    pub fn outnumber(&mut self, other: &Self) {
+    /// Raises this manifest's sequence counters to at least those of `other`, so that new files do
+    /// not reuse the sequence numbers of files in `other`.
+    pub fn reserve_seqs_of(&mut self, other: &Self) {
         self.base_seq = self.base_seq.max(other.base_seq);
         self.increment_seq = self.increment_seq.max(other.increment_seq);
     }
@@ -180,11 +181,11 @@ mod tests {
     #[test]
     fn manifest_after_two_rewrites_matches_redis() {
         let (names, mut manifest) = (names(), Manifest::default());
-        manifest.replace_base(&names, BaseForm::Rdb);
+        manifest.replace_base(&names, BaseFormat::Rdb);
         manifest.add_increment(&names);
         for _ in 0..2 {
             manifest.add_increment(&names);
-            manifest.replace_base(&names, BaseForm::Rdb);
+            manifest.replace_base(&names, BaseFormat::Rdb);
             manifest.retire_increments(true);
         }
         assert_eq!(
@@ -201,16 +202,16 @@ mod tests {
     }
 
     #[test]
-    fn sequence_numbers_in_history_are_not_reused() {
+    fn new_file_does_not_reuse_sequence_number_of_history_file() {
         let names = names();
         let text = b"file a.aof.2.base.rdb seq 2 type b\nfile a.aof.7.incr.aof seq 7 type h\n";
         let mut manifest = Manifest::parse(text).unwrap();
         assert_eq!(manifest.add_increment(&names), "a.aof.8.incr.aof");
-        assert_eq!(manifest.replace_base(&names, BaseForm::Commands).seq, 3);
+        assert_eq!(manifest.replace_base(&names, BaseFormat::Commands).seq, 3);
     }
 
     #[test]
-    fn single_file_aof_is_adopted_as_base() {
+    fn pre_redis_7_single_file_aof_becomes_base_file() {
         let mut manifest = Manifest::default();
         assert!(manifest.is_empty());
         assert_eq!(manifest.adopt(&names()).name, "a.aof");

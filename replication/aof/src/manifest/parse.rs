@@ -51,7 +51,8 @@ impl Manifest {
     }
 
     fn take_line(&mut self, line: &[u8]) -> Result<(), Kind> {
-        // Redis stops reading at a NUL byte, so it misses the newline and reports this error.
+        // Report a NUL byte as "line too long", like Redis, which stops reading the line at the NUL
+        // and therefore does not find the newline.
         if !line.ends_with(b"\n") || line.contains(&0) {
             return Err(Kind::LineTooLong);
         }
@@ -99,7 +100,8 @@ fn trim(line: &[u8]) -> &[u8] {
 }
 
 fn read_line(line: &[u8]) -> Result<FileInfo, Kind> {
-    // The leading space forces inline parsing, even if the line starts with `*`.
+    // Tokenize the line with the parser for inline requests. The leading space keeps that parser
+    // from treating a line that starts with `*` as a RESP array.
     let mut request = Vec::with_capacity(line.len() + 2);
     request.push(b' ');
     request.extend_from_slice(line);
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn unusual_manifests_are_accepted_as_in_redis() {
+    fn manifest_with_comments_reordered_or_unknown_fields_is_accepted() {
         let manifest = Manifest::parse(
             b"# a comment\nTYPE base SEQ 7x FILE \"a \\x41\\n\" later 1 * *\n#\nfile b seq 3 type i\n",
         );

@@ -27,7 +27,8 @@ impl Display for FileInfo {
     }
 }
 
-/// Unlike Redis, also quotes names with a single quote, which Redis writes but cannot parse back.
+/// Returns whether a file name that contains `byte` must be quoted. This includes the single quote,
+/// which Redis leaves unquoted and then cannot parse back.
 const fn needs_quotes(byte: u8) -> bool {
     !byte.is_ascii_graphic() || matches!(byte, b'"' | b'\'' | b'\\')
 }
@@ -65,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn unusual_names_are_quoted() {
+    fn file_names_with_spaces_quotes_or_non_ascii_bytes_are_quoted() {
         assert_eq!(line("a.b"), "file a.b seq 1 type b\n");
         assert_eq!(line("a'b"), "file \"a'b\" seq 1 type b\n");
         assert_eq!(line("a b"), "file \"a b\" seq 1 type b\n");

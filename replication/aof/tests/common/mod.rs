@@ -1,13 +1,13 @@
 //! Shared helpers that read an AOF in chunks into owned items.
 
-use shoal_aof::{LogError, LogItem, LogLimits, LogReader, Place, Torn};
+use shoal_aof::{AofEntry, AofError, AofLimits, AofReader, TransactionPosition, TruncatedAof};
 
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum OwnedItem {
     Command {
         args: Vec<Vec<u8>>,
         offset: u64,
-        place: Place,
+        place: TransactionPosition,
     },
     Annotation {
         text: Vec<u8>,
@@ -20,8 +20,8 @@ pub(crate) enum OwnedItem {
 pub(crate) fn read(
     file: &[u8],
     chunk_len: usize,
-) -> (Vec<OwnedItem>, Result<Result<(), Torn>, LogError>) {
-    let mut reader = LogReader::new(LogLimits::default());
+) -> (Vec<OwnedItem>, Result<Result<(), TruncatedAof>, AofError>) {
+    let mut reader = AofReader::new(AofLimits::default());
     let mut seen = Vec::new();
     for chunk in file.chunks(chunk_len) {
         reader.feed(chunk);
@@ -36,9 +36,9 @@ pub(crate) fn read(
     (seen, Ok(reader.finish()))
 }
 
-fn own(item: &LogItem<'_>) -> OwnedItem {
+fn own(item: &AofEntry<'_>) -> OwnedItem {
     match *item {
-        LogItem::Command {
+        AofEntry::Command {
             args,
             offset,
             place,
@@ -48,7 +48,7 @@ fn own(item: &LogItem<'_>) -> OwnedItem {
             offset,
             place,
         },
-        LogItem::Annotation {
+        AofEntry::Annotation {
             text,
             offset,
             timestamp,
@@ -60,7 +60,7 @@ fn own(item: &LogItem<'_>) -> OwnedItem {
     }
 }
 
-#[allow(dead_code, reason = "not every test counts")]
+#[allow(dead_code, reason = "not every test binary uses it")]
 pub(crate) fn commands(seen: &[OwnedItem]) -> usize {
     let is_command = |seen: &&OwnedItem| matches!(seen, OwnedItem::Command { .. });
     seen.iter().filter(is_command).count()
