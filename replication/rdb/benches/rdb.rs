@@ -33,12 +33,12 @@ fn write(pairs: &[(Vec<u8>, Vec<u8>)], chunk: usize) -> Vec<u8> {
     file
 }
 
-fn read(file: &[u8], piece: usize) -> usize {
+fn read(file: &[u8], chunk_len: usize) -> usize {
     let mut reader = Reader::new(Limits::default());
     let mut entries = 0;
-    for piece in file.chunks(piece) {
-        reader.feed(piece);
-        while let Some(item) = reader.next().expect("a sound file") {
+    for chunk in file.chunks(chunk_len) {
+        reader.feed(chunk);
+        while let Some(item) = reader.next().expect("the file is valid") {
             entries += usize::from(matches!(item, Item::Entry { .. } | Item::More { .. }));
         }
     }
@@ -51,12 +51,12 @@ fn strings(c: &mut Criterion) {
     let mut group = c.benchmark_group("100k strings");
     group.sample_size(20).throughput(Throughput::Elements(KEYS));
     group.bench_function("write", |b| b.iter(|| write(black_box(&pairs), 1 << 16)));
-    for piece in [4096, 1 << 16] {
+    for chunk_len in [4096, 1 << 16] {
         group.bench_with_input(
-            BenchmarkId::new("read in pieces of", piece),
-            &piece,
-            |b, &piece| {
-                b.iter(|| assert_eq!(read(black_box(&file), piece) as u64, KEYS));
+            BenchmarkId::new("read in pieces of", chunk_len),
+            &chunk_len,
+            |b, &chunk_len| {
+                b.iter(|| assert_eq!(read(black_box(&file), chunk_len) as u64, KEYS));
             },
         );
     }
@@ -83,7 +83,7 @@ fn compression(c: &mut Criterion) {
     let noise: Vec<u8> = (0..4096_u64)
         .map(|n| (n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) as u8)
         .collect();
-    let packed = lzf::compress(&text, text.len()).expect("it shrinks");
+    let packed = lzf::compress(&text, text.len()).expect("the text is compressible");
     let mut group = c.benchmark_group("lzf");
     group.throughput(Throughput::Bytes(4096));
     group.bench_function("compress text", |b| {
@@ -107,7 +107,7 @@ fn listpacks(c: &mut Criterion) {
     let mut list = Listpack::new();
     texts
         .iter()
-        .for_each(|text| list.push(text).expect("small"));
+        .for_each(|text| list.push(text).expect("the listpack is below 1 GiB"));
     let mut group = c.benchmark_group("listpack of 128");
     group.throughput(Throughput::Elements(128));
     group.bench_function("parse", |b| {
@@ -140,8 +140,9 @@ fn collections(c: &mut Criterion) {
 
     let mut list = Listpack::new();
     for (n, member) in members.iter().take(128).enumerate() {
-        list.push(member).expect("small");
-        list.push(format!("{n}.5").as_bytes()).expect("small");
+        list.push(member).expect("the listpack is below 1 GiB");
+        list.push(format!("{n}.5").as_bytes())
+            .expect("the listpack is below 1 GiB");
     }
     let payloads = [
         ("hash", dump::hash_listpack(list.as_bytes(), 11, false)),

@@ -57,7 +57,7 @@ impl Blob {
             Self::HashListpack => check::hash_listpack(bytes),
             Self::HashZiplist => check::hash_ziplist(&bytes),
             Self::HashZipmap => check::hash_zipmap(&bytes),
-            Self::HashTimedListpack => check::hash_timed_listpack(&bytes),
+            Self::HashTimedListpack => check::hash_listpack_with_ttls(&bytes),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::error::RdbErrorKind;
 use crate::intset::IntsetRef;
 use crate::listpack::{Element, Listpack, ListpackRef, canonical_integer};
 use crate::score;
-use crate::value::{ListNode, TimedField, Value, owned};
+use crate::value::{FieldWithTtl, ListNode, Value, owned};
 use crate::ziplist::{Entries, Ziplist};
 use crate::zipmap::Zipmap;
 
@@ -45,7 +45,7 @@ pub(crate) fn hash_listpack(bytes: Bytes) -> Checked {
 }
 
 /// Decodes a listpack of field, value and expiry time triples. A time of zero means no TTL.
-pub(crate) fn hash_timed_listpack(bytes: &[u8]) -> Checked {
+pub(crate) fn hash_listpack_with_ttls(bytes: &[u8]) -> Checked {
     let list = listpack(bytes)?;
     let (mut elements, mut fields) = (list.iter(), Vec::new());
     while let Some(field) = elements.next() {
@@ -56,7 +56,7 @@ pub(crate) fn hash_timed_listpack(bytes: &[u8]) -> Checked {
             Element::Int(time @ 1..) => Some(time),
             Element::Int(_) | Element::Str(_) => return Err(RdbErrorKind::BadFieldTime),
         };
-        fields.push(TimedField {
+        fields.push(FieldWithTtl {
             field: owned(field),
             value: owned(value),
             expire_at,
@@ -173,14 +173,16 @@ pub(crate) fn list_elements(elements: &[Bytes]) -> Vec<ListNode> {
     nodes
 }
 
-/// Validates and appends a quicklist node of `kind` 1 (plain) or 2 (listpack, dropped if empty).
+/// Validates a quicklist node and appends it to `nodes`. A `kind` of 1 is a single large element (a
+/// plain node), and 2 is a listpack. An empty listpack is dropped.
 pub(crate) fn list_node(
     kind: u64,
     bytes: Bytes,
     nodes: &mut Vec<ListNode>,
 ) -> Result<(), RdbErrorKind> {
     match kind {
-        // Only large elements get a plain node, so an empty one indicates corruption.
+        // A plain node (kind 1) exists only to hold one large element, so an empty one indicates
+        // corruption.
         1 if bytes.is_empty() => return Err(RdbErrorKind::EmptyListNode),
         1 => nodes.push(ListNode::Plain(bytes)),
         2 if listpack(&bytes)?.is_empty() => {}
@@ -223,7 +225,8 @@ fn ziplist(bytes: &[u8]) -> Result<Entries<'_>, RdbErrorKind> {
 
 fn distinct_elements(mut elements: Vec<Element<'_>>) -> bool {
     for element in &mut elements {
-        // An integer equals the string of its digits, so normalize before comparing.
+        // The same member can be encoded as an integer or as a string of digits. Convert such
+        // strings to integers, so that the two encodings are detected as duplicates.
         if let Element::Str(text) = element
             && let Some(number) = canonical_integer(text)
         {
@@ -241,8 +244,10 @@ fn distinct_elements(mut elements: Vec<Element<'_>>) -> bool {
     elements.is_sorted_by(|a, b| a != b)
 }
 
-/// Detects duplicates while a list is still growing. A small compressed input can expand to many
-/// elements, but not to many distinct ones, so an early check bounds memory use.
+/// Detects duplicate members or fields while a collection is still being decoded.
+///
+/// A small compressed input can expand to a huge number of elements, but only by repeating them.
+/// Rejecting duplicates early therefore bounds the memory that such an input can use.
 #[derive(Debug)]
 pub(crate) struct Unique {
     next: usize,

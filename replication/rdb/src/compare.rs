@@ -16,11 +16,11 @@ impl Value {
     /// use shoal_rdb::Value;
     ///
     /// let one = Value::Set(vec!["a".into(), "b".into()]);
-    /// assert!(one.holds_same(&Value::Set(vec!["b".into(), "a".into()])));
-    /// assert!(!one.holds_same(&Value::List(Vec::new())));
+    /// assert!(one.has_same_content(&Value::Set(vec!["b".into(), "a".into()])));
+    /// assert!(!one.has_same_content(&Value::List(Vec::new())));
     /// ```
     #[must_use]
-    pub fn holds_same(&self, other: &Self) -> bool {
+    pub fn has_same_content(&self, other: &Self) -> bool {
         fn in_order<T: Ord>(mut elements: Vec<T>) -> Vec<T> {
             elements.sort_unstable();
             elements
@@ -36,10 +36,10 @@ impl Value {
         let both = [self, other];
         match both {
             [Self::String(one), Self::String(other)] => return one == other,
-            [Self::Stream(one), Self::Stream(other)] => return one.holds_same(other),
+            [Self::Stream(one), Self::Stream(other)] => return one.has_same_content(other),
             _ => {}
         }
-        let [hash, hashes] = both.map(|value| value.timed_fields().map(in_order));
+        let [hash, hashes] = both.map(|value| value.fields_with_ttls().map(in_order));
         let [set, sets] = both.map(|value| value.set_members().map(in_order));
         let [list, lists] = both.map(Self::list_elements);
         let [zset, zsets] = both.map(scored);
@@ -51,8 +51,8 @@ impl Value {
 
 impl Stream {
     /// Compares streams by content, ignoring node boundaries and consumer activity times.
-    fn holds_same(&self, other: &Self) -> bool {
-        let numbers = |stream: &Self| {
+    fn has_same_content(&self, other: &Self) -> bool {
+        let metadata = |stream: &Self| {
             (
                 stream.length,
                 stream.last_id,
@@ -74,7 +74,7 @@ impl Stream {
             groups.sort_unstable();
             groups
         };
-        numbers(self) == numbers(other)
+        metadata(self) == metadata(other)
             && groups(self) == groups(other)
             && entries(&self.nodes).eq(entries(&other.nodes))
     }
@@ -111,20 +111,23 @@ mod tests {
     }
 
     #[test]
-    fn holds_same_ignores_encoding_and_order() {
+    fn value_comparison_ignores_encoding_and_element_order() {
         let pairs: Vec<(Bytes, Bytes)> = vec![("b".into(), "2".into()), ("a".into(), "1".into())];
         let compact = Value::HashListpack(listpack(&[b"a", b"1", b"b", b"2"]));
-        assert!(Value::Hash(pairs).holds_same(&compact));
+        assert!(Value::Hash(pairs).has_same_content(&compact));
         let other = Value::HashListpack(listpack(&[b"a", b"1", b"b", b"3"]));
-        assert!(!compact.holds_same(&other));
+        assert!(!compact.has_same_content(&other));
 
         let zset = Value::Zset(vec![("b".into(), 2.5), ("a".into(), 1.0)]);
         let compact = Value::ZsetListpack(listpack(&[b"a", b"1", b"b", b"2.5"]));
-        assert!(zset.holds_same(&compact) && compact.holds_same(&zset));
-        assert!(!zset.holds_same(&Value::Set(vec!["a".into(), "b".into()])));
+        assert!(zset.has_same_content(&compact) && compact.has_same_content(&zset));
+        assert!(!zset.has_same_content(&Value::Set(vec!["a".into(), "b".into()])));
 
         let one = Value::String("1".into());
-        assert!(one.holds_same(&one.clone()) && !one.holds_same(&Value::Set(vec!["1".into()])));
+        assert!(
+            one.has_same_content(&one.clone())
+                && !one.has_same_content(&Value::Set(vec!["1".into()]))
+        );
     }
 
     #[test]
@@ -134,7 +137,7 @@ mod tests {
         let old = dump::for_version(&new, 10).unwrap();
         assert_ne!(*old, new[..]);
         let read = dump::read(&old, &Limits::default()).unwrap();
-        assert!(matches!(read, Value::Set(_)) && read.holds_same(&set));
+        assert!(matches!(read, Value::Set(_)) && read.has_same_content(&set));
         assert_eq!(*dump::for_version(&old, 10).unwrap(), *old);
         assert!(dump::for_version(&new[1..], 10).is_err());
     }

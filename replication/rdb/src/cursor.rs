@@ -57,7 +57,8 @@ pub(crate) struct Cursor<'a> {
     string_max: u64,
 }
 
-/// A length, or the number of a special string encoding.
+/// A decoded RDB length prefix: either a length, or the code of a special string encoding (an
+/// integer or LZF) that appears in its place.
 enum Length {
     Plain(u64),
     Special(u8),
@@ -139,7 +140,8 @@ impl<'a> Cursor<'a> {
                 let packed_len = self.number()?;
                 let len = self.number()?;
                 let len = self.within_limit(len, at)?;
-                // Check limits before decompression too, to avoid waiting for unusable bytes.
+                // `counted` applies the string limit to the compressed length too, so that an
+                // oversized string is rejected without waiting for its bytes to arrive.
                 let packed = self.counted(packed_len, at)?;
                 self.inflated = self.inflated.saturating_add(len);
                 Ok(RawString::Lzf { packed, len })

@@ -6,6 +6,8 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
+#[doc(hidden)]
+pub use crate::compat::dump::*;
 pub use crate::long_string::LongString;
 pub use crate::parts::Parts;
 
@@ -44,10 +46,10 @@ impl DumpError {
     /// Returns the unsupported feature, if `payload` was rejected because it comes from a newer
     /// server and contains a value that this crate cannot represent.
     #[must_use]
-    pub fn lack(self, payload: &[u8]) -> Option<RdbErrorKind> {
+    pub fn unsupported_feature(self, payload: &[u8]) -> Option<RdbErrorKind> {
         match self {
             Self::BadFormat(kind) if version_of(payload) > Some(VERSION_MAX) => {
-                Some(kind).filter(|kind| kind.is_lack())
+                Some(kind).filter(|kind| kind.is_unsupported())
             }
             _ => None,
         }
@@ -64,9 +66,10 @@ impl DumpError {
     }
 }
 
-/// Returns the payload of the value that `write` writes.
+/// Builds a DUMP payload. The closure `write` writes the value, and this function adds the footer.
 ///
-/// The footer names `version`, except that a hash with field TTLs raises versions below 12 to 12.
+/// The footer names RDB `version`, except that a hash with field TTLs raises versions below 12 to
+/// 12.
 ///
 /// ```
 /// use shoal_rdb::{Limits, Value, dump};
@@ -90,7 +93,7 @@ pub fn write(version: u16, compress: bool, write: impl FnOnce(ValueWriter<'_>)) 
     write(ValueWriter::new(&mut writer, None));
     let raised = writer.version() > initial;
     let version = if raised { writer.version() } else { version };
-    seal(writer.take(), version)
+    append_footer(writer.take(), version)
 }
 
 /// Returns the payload of a string.
@@ -117,7 +120,7 @@ pub fn hash_listpack(listpack: &[u8], version: u16, compress: bool) -> Vec<u8> {
 /// Appends the footer to `body`, which is normally a type byte and a value. The body is empty for
 /// FUNCTION DUMP without libraries.
 #[must_use]
-pub fn seal(mut body: Vec<u8>, version: u16) -> Vec<u8> {
+pub fn append_footer(mut body: Vec<u8>, version: u16) -> Vec<u8> {
     body.extend_from_slice(&version.to_le_bytes());
     let checksum = Crc64::of(&body);
     body.extend_from_slice(&checksum.to_le_bytes());
@@ -140,7 +143,7 @@ fn version_of(payload: &[u8]) -> Option<u16> {
 ///
 /// # Errors
 /// Returns [`DumpError::VersionOrChecksum`] if the footer is invalid.
-pub fn open(payload: &[u8]) -> Result<&[u8], DumpError> {
+pub fn strip_footer(payload: &[u8]) -> Result<&[u8], DumpError> {
     body_of(payload, true).map(|(_, body)| body)
 }
 
@@ -169,8 +172,8 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
         .ok_or(DumpError::VersionOrChecksum)
 }
 
-/// Converts a payload for a server that reads RDB versions up to `version`. Versions from 80 select
-/// Valkey's format. Returns the payload itself if it needs no conversion.
+/// Converts a payload for a server that reads RDB versions up to `version`. A `version` of 80 or
+/// more selects Valkey's format. Returns the payload itself if it needs no conversion.
 ///
 /// # Errors
 /// Returns [`DumpError`] if the payload is invalid or `version` cannot represent its value.
@@ -210,7 +213,8 @@ pub fn read(payload: &[u8], limits: &Limits) -> Result<Value, DumpError> {
     whole.ok_or(DumpError::BadFormat(RdbErrorKind::EmptyAggregate))
 }
 
-/// Fails on a duplicate member or field. Until `ended` is set, checks only periodically.
+/// Fails if `value`, which may be partially decoded, has a duplicate member or field. Unless
+/// `ended` is set, checks only when the value has doubled in length since the last check.
 fn check_duplicates(value: &Value, unique: &mut Unique, ended: bool) -> Result<(), RdbErrorKind> {
     let (fine, kind) = match value {
         Value::Set(members) => (

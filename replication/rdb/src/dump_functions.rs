@@ -38,7 +38,7 @@ pub fn write<'a>(
     for source in sources {
         writer.function(source);
     }
-    dump::seal(writer.take(), version)
+    dump::append_footer(writer.take(), version)
 }
 
 /// Returns the source code of each library in a payload.
@@ -56,7 +56,7 @@ pub fn write<'a>(
 /// Returns [`DumpFunctionsError`] if the payload is invalid or a source exceeds `source_len_max`
 /// bytes.
 pub fn read(payload: &[u8], source_len_max: u64) -> Result<Vec<Vec<u8>>, DumpFunctionsError> {
-    let body = dump::open(payload).map_err(|_| DumpFunctionsError::VersionOrChecksum)?;
+    let body = dump::strip_footer(payload).map_err(|_| DumpFunctionsError::VersionOrChecksum)?;
     let mut cursor = Cursor::new(body, source_len_max);
     let mut sources = Vec::new();
     while cursor.position() < body.len() {
@@ -77,17 +77,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invalid_payloads_return_matching_error() {
-        let sealed = |body: &[u8]| dump::seal(body.to_vec(), 11);
+    fn invalid_function_restore_payloads_return_specific_errors() {
+        let with_footer = |body: &[u8]| dump::append_footer(body.to_vec(), 11);
         for (payload, error) in [
             (b"x".to_vec(), DumpFunctionsError::VersionOrChecksum),
-            (sealed(&[0xf6, 1, b'x']), DumpFunctionsError::OldFunction),
-            (sealed(&[0, 1, b'x']), DumpFunctionsError::NotAFunction),
-            (sealed(&[0xf5, 9, b'x']), DumpFunctionsError::BadSource),
-            (sealed(&[0xf5, 0xff]), DumpFunctionsError::BadSource),
+            (
+                with_footer(&[0xf6, 1, b'x']),
+                DumpFunctionsError::OldFunction,
+            ),
+            (with_footer(&[0, 1, b'x']), DumpFunctionsError::NotAFunction),
+            (with_footer(&[0xf5, 9, b'x']), DumpFunctionsError::BadSource),
+            (with_footer(&[0xf5, 0xff]), DumpFunctionsError::BadSource),
         ] {
             assert_eq!(read(&payload, 1000), Err(error));
         }
-        assert_eq!(read(&sealed(&[]), 1000), Ok(Vec::new()));
+        assert_eq!(read(&with_footer(&[]), 1000), Ok(Vec::new()));
     }
 }

@@ -36,7 +36,8 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     if let Some(value) = small_integer(text) {
         return integer(value, out);
     }
-    // Leave room for the lengths and a checksum, to avoid reallocating a long string.
+    // Reserve 32 extra bytes for the length prefixes and a DUMP footer, so that appending those
+    // does not reallocate and copy a long string.
     out.reserve(text.len() + 32);
     if compress && text.len() > COMPRESS_MIN {
         let start = out.len();
@@ -52,7 +53,8 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     out.extend_from_slice(text);
 }
 
-/// Returns the exclusive upper bound on the compressed length for a string of `len` bytes.
+/// Returns the length that the compressed form of a `len`-byte string must stay below. A longer
+/// result saves too little, and the string is stored uncompressed.
 pub(crate) const fn packed_len_max(len: usize) -> usize {
     len.saturating_sub(SAVING_MIN) + 1
 }

@@ -63,7 +63,7 @@ pub enum RdbErrorKind {
     BadSignature,
     /// The whole file is compressed, as Valkey 9.2 can write it.
     #[error(
-        "compressed as a whole; 'rdbcompression yes' of the server that wrote it makes one that can be read"
+        "compressed as a whole, which is not supported; set 'rdbcompression yes' on the server that wrote it and save again"
     )]
     Compressed,
     /// The RDB version is zero or newer than this crate supports.
@@ -93,16 +93,16 @@ pub enum RdbErrorKind {
     #[error("unknown opcode or value type {0}")]
     UnknownOpcode(u8),
     /// A hash has a field TTL, which RDB versions before 12 cannot encode.
-    #[error("hash with a field that has a time to live")]
+    #[error("hash field TTLs are not supported by this RDB version")]
     FieldExpires,
     /// A hash refers to a field-name template that the file does not define.
-    #[error("hash with the fields of template {0}, which is missing")]
+    #[error("hash refers to undefined field template {0}")]
     UnknownTemplate(u64),
     /// The input contains module data, which only that module can decode.
     #[error("data of module {0}, which is not loaded")]
     Module(ModuleName),
     /// A function library uses the format of a Redis 7.0 pre-release.
-    #[error("functions of a pre-release version")]
+    #[error("function library uses the unsupported Redis 7.0 pre-release format")]
     OldFunction,
     /// LZF-compressed data is corrupt.
     #[error("{0}")]
@@ -120,19 +120,19 @@ pub enum RdbErrorKind {
     #[error("{0}")]
     Intset(IntsetError),
     /// A quicklist node is neither a plain element nor a listpack.
-    #[error("list node of kind {0}")]
+    #[error("unknown quicklist node type {0}")]
     BadListNode(u64),
     /// A plain quicklist node holds an empty element.
-    #[error("list node of an empty element")]
+    #[error("plain quicklist node is empty")]
     EmptyListNode,
     /// A sorted set score is NaN or cannot be parsed.
     #[error("bad score")]
     BadScore,
     /// A compactly encoded sorted set has a member without a score.
-    #[error("sorted set with a member without score")]
+    #[error("sorted set member has no score")]
     OddZset,
     /// A compactly encoded sorted set is out of order.
-    #[error("sorted set that is not sorted")]
+    #[error("sorted set members are out of order")]
     UnsortedZset,
     /// A set or sorted set has a duplicate member.
     #[error("duplicate member")]
@@ -144,19 +144,19 @@ pub enum RdbErrorKind {
     #[error("{0}")]
     Stream(StreamError),
     /// A compactly encoded hash has a field without a value.
-    #[error("hash with a field without value")]
+    #[error("hash field has no value")]
     OddHash,
     /// The expiry time of a hash field is invalid.
-    #[error("hash with a field whose time to live makes no sense")]
+    #[error("hash field has an invalid expiry time")]
     BadFieldTime,
     /// A hash has a duplicate field.
     #[error("hash with a duplicate field")]
     DuplicateField,
     /// A collection is empty where it cannot be skipped, such as in a DUMP payload.
-    #[error("aggregate without elements")]
+    #[error("empty collection")]
     EmptyAggregate,
     /// A DUMP payload has extra bytes after its value.
-    #[error("bytes behind the value")]
+    #[error("trailing bytes after the value")]
     TrailingBytes,
     /// The checksum is wrong.
     #[error("checksum is {found:016x}, should be {computed:016x}")]
@@ -171,7 +171,7 @@ pub enum RdbErrorKind {
 impl RdbErrorKind {
     /// Returns whether the error indicates an unsupported feature instead of corruption.
     #[must_use]
-    pub const fn is_lack(&self) -> bool {
+    pub const fn is_unsupported(&self) -> bool {
         matches!(
             self,
             Self::UnknownOpcode(_) | Self::FieldExpires | Self::Module(_)
@@ -218,19 +218,19 @@ impl fmt::Display for DamagedValue {
 #[non_exhaustive]
 pub enum StreamError {
     /// The ID of a node is not 16 bytes long.
-    #[error("stream node with a bad id")]
+    #[error("stream node ID is not 16 bytes long")]
     BadNodeId,
     /// A node's ID is not greater than the last entry of the previous node.
     #[error("stream nodes out of order")]
     NodesUnordered,
     /// The stored length is wrong. No longer returned, because the reader recounts the entries.
-    #[error("stream of another length than it says")]
+    #[error("stream length does not match its number of entries")]
     WrongLength,
     /// An entry's ID exceeds the last ID. No longer returned: the reader raises the last ID.
-    #[error("stream entry beyond the last id")]
+    #[error("stream entry ID exceeds the stream's last ID")]
     BeyondLastId,
     /// A counter is out of range. No longer returned, because the reader treats it as unknown.
-    #[error("bad counter of a stream")]
+    #[error("stream counter out of range")]
     BadCounter,
     /// Two consumer groups have the same name.
     #[error("duplicate consumer group")]
@@ -242,13 +242,13 @@ pub enum StreamError {
     #[error("pending entries out of order")]
     PendingUnordered,
     /// A consumer has a pending entry that its group does not have.
-    #[error("pending entry of a consumer that its group does not know")]
+    #[error("consumer has a pending entry that is not in its group's PEL")]
     PendingUnknown,
     /// Two consumers have the same pending entry.
-    #[error("pending entry of two consumers")]
+    #[error("pending entry belongs to two consumers")]
     PendingShared,
     /// A pending entry of the group belongs to no consumer.
-    #[error("pending entry without consumer")]
+    #[error("pending entry belongs to no consumer")]
     PendingUnowned,
 }
 

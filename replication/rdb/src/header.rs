@@ -4,7 +4,7 @@
 //! `VALKEY` by three, and their version numbers do not overlap.
 
 use crate::error::{RdbError, RdbErrorKind};
-use crate::types::VERSION_WITH_TIMED_FIELDS;
+use crate::types::VERSION_WITH_FIELD_TTLS;
 use crate::writer::VERSION_VALKEY;
 
 /// The server family that defines an RDB format.
@@ -22,9 +22,9 @@ impl Family {
 
     /// Returns the RDB version that is written for this family when a hash has field TTLs.
     #[must_use]
-    pub const fn version_with_timed_fields(self) -> u16 {
+    pub const fn version_with_field_ttls(self) -> u16 {
         match self {
-            Self::Redis => VERSION_WITH_TIMED_FIELDS,
+            Self::Redis => VERSION_WITH_FIELD_TTLS,
             Self::Valkey => VERSION_VALKEY,
         }
     }
@@ -36,8 +36,8 @@ impl Family {
         }
     }
 
-    /// Returns whether this crate knows the format of `version`. Unsupported types in a known
-    /// version are rejected when they are encountered.
+    /// Returns whether this crate can read RDB `version` of this server family. A readable version
+    /// may still contain unsupported value types, which are rejected when they are encountered.
     const fn is_supported(self, version: u16) -> bool {
         match self {
             Self::Redis => 1 <= version && version <= 17,
@@ -69,8 +69,9 @@ impl Header {
         known.next().map(|family| Self { family, version })
     }
 
-    /// Parses the header at the start of a file, so that the caller can validate it before
-    /// discarding existing data. Returns `None` if the input is valid so far but incomplete.
+    /// Parses the header at the start of a file. This lets the caller check that a file is readable
+    /// before it discards its current dataset. Returns `None` if the input is valid so far but
+    /// incomplete.
     ///
     /// # Errors
     /// Returns [`RdbErrorKind::BadSignature`] as soon as the magic string differs, and otherwise

@@ -14,16 +14,19 @@ const RECORDS_PER_STEP: u64 = 1024;
 
 /// Input that has been received but not consumed.
 ///
-/// Items are split off `front` and share its memory. At most one of `front` and `back` is nonempty.
+/// New input is appended to `back`. To consume it, it is frozen and moved to `front`, so that
+/// decoded strings can share its memory instead of being copied. At most one of `front` and `back`
+/// is nonempty.
 #[derive(Debug)]
 pub(crate) struct Input {
     front: Bytes,
-    /// Bytes that are still being appended to: an incomplete item, or input not yet examined.
+    /// Input that can still be appended to, because nothing has been consumed from it since the
+    /// last call to `feed`.
     back: BytesMut,
     /// File offset of the first unconsumed byte.
     pub(crate) offset: u64,
-    /// `front`, preceded by the bytes consumed since the last checksum update.
-    unsummed: Bytes,
+    /// The bytes that were consumed but not yet added to `crc`, followed by the bytes of `front`.
+    not_checksummed: Bytes,
     crc: Crc64,
     /// Whether to compute the checksum.
     summed: bool,
@@ -52,7 +55,7 @@ impl Input {
             front: Bytes::new(),
             back: BytesMut::new(),
             offset: 0,
-            unsummed: Bytes::new(),
+            not_checksummed: Bytes::new(),
             crc: Crc64::new(),
             summed: true,
             string_max,
@@ -69,7 +72,8 @@ impl Input {
     }
 
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
-        // Copy the remainder and drop `front`, so that `back` can reuse the shared allocation.
+        // Copy out the unconsumed bytes and drop `front`. It shares an allocation with `back`,
+        // which can reuse that allocation only when no other reference to it remains.
         let remainder = self.take_front().to_vec();
         self.back.extend_from_slice(&remainder);
         self.back.extend_from_slice(bytes);
@@ -77,7 +81,7 @@ impl Input {
 
     fn take_front(&mut self) -> Bytes {
         self.update_checksum();
-        self.unsummed = Bytes::new();
+        self.not_checksummed = Bytes::new();
         core::mem::take(&mut self.front)
     }
 
@@ -110,7 +114,7 @@ impl Input {
     pub(crate) fn consume<R>(&mut self, len: usize, read: impl FnOnce(&Bytes) -> R) -> R {
         if self.front.is_empty() {
             self.front = self.take_all();
-            self.unsummed = self.front.clone();
+            self.not_checksummed = self.front.clone();
         }
         let result = read(&self.front);
         self.front.advance(len.min(self.front.len()));
@@ -124,11 +128,12 @@ impl Input {
         self.crc.value()
     }
 
-    /// Updates the checksum. Doing so once for many items is faster than once per item.
+    /// Adds the bytes consumed since the last call to the checksum. One update for many items is
+    /// faster than one update per item.
     fn update_checksum(&mut self) {
         if self.summed {
-            let taken = self.unsummed.len() - self.front.len();
-            self.crc.update(&self.unsummed.split_to(taken));
+            let taken = self.not_checksummed.len() - self.front.len();
+            self.crc.update(&self.not_checksummed.split_to(taken));
         }
     }
 
@@ -151,7 +156,8 @@ impl Input {
         for _ in 0..budget.records.min(RECORDS_PER_STEP) {
             match R::scan(&mut cursor) {
                 Ok(raw) => raws.push((end, raw)),
-                // Defer this error, because errors in the preceding records must be reported first.
+                // Decode the records before this one first, because an error in one of them must be
+                // reported first. The next call encounters this error again.
                 Err(_) if !raws.is_empty() => break,
                 Err(stop) => return Err(stop),
             }

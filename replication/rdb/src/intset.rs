@@ -11,13 +11,13 @@ const HEADER: usize = 8;
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum IntsetError {
     /// The input is shorter than the header, or its length does not match the width and count.
-    #[error("intset of another size than it says")]
+    #[error("intset size does not match its header")]
     WrongSize,
     /// The element width is not 2, 4 or 8 bytes.
-    #[error("intset with a width of {0}")]
+    #[error("intset has invalid element width {0}")]
     BadWidth(u32),
     /// The integers are not strictly increasing.
-    #[error("intset that is not sorted, or has a member twice")]
+    #[error("intset members are out of order or duplicated")]
     Unsorted,
 }
 

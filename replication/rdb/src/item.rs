@@ -76,7 +76,7 @@ pub enum Item {
         /// The expiry time and eviction metadata.
         attributes: Attributes,
     },
-    /// A key that was skipped because its value is an empty collection.
+    /// A key that the reader skipped because its value is a collection without elements.
     Empty {
         /// The key.
         key: Bytes,
@@ -97,7 +97,7 @@ pub enum Item {
         said: u64,
     },
     /// A notice that unsupported data was skipped; see
-    /// [`Reader::leave_out_unknown`](crate::Reader::leave_out_unknown).
+    /// [`Reader::skip_unsupported`](crate::Reader::skip_unsupported).
     LeftOut {
         /// The key, or `None` for a module's auxiliary data.
         key: Option<Bytes>,

@@ -9,6 +9,7 @@ mod assembly;
 mod blob;
 mod check;
 mod compare;
+mod compat;
 mod crc64;
 mod cursor;
 pub mod dump;
@@ -37,15 +38,17 @@ mod writer;
 mod ziplist;
 mod zipmap;
 
+#[doc(hidden)]
+pub use compat::root::*;
 pub use crc64::Crc64;
 pub use error::{DamagedValue, ModuleName, RdbError, RdbErrorKind, StreamError, VersionTooOld};
 pub use header::{Family, Header};
 pub use item::{Attributes, Checksum, Item, Limits};
 pub use reader::Reader;
 pub use stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode};
-pub use types::{VERSION_MAX, VERSION_WITH_TIMED_FIELDS, ValueType};
-pub use value::{ListNode, TimedField, Value};
-pub use value_writer::{RowWriter, StreamNumbers, StreamWriter, ValueWriter};
+pub use types::{VERSION_MAX, VERSION_WITH_FIELD_TTLS, ValueType};
+pub use value::{FieldWithTtl, ListNode, Value};
+pub use value_writer::{CollectionWriter, StreamMetadata, StreamWriter, ValueWriter};
 pub use writer::{Writer, WriterConfig};
 pub use ziplist::ZiplistError;
 pub use zipmap::ZipmapError;

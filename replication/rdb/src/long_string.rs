@@ -17,7 +17,7 @@ use crate::{encode, lzf};
 ///
 /// let text = b"lorem ipsum ".repeat(100_000);
 /// let mut long = LongString::new(text.clone().into(), 10);
-/// while long.go_on() {}
+/// while long.step() {}
 /// assert_eq!(long.finish().concat(), dump::string(&text, 10, true));
 /// ```
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl LongString {
     }
 
     /// Processes the next 256 KiB. Returns whether work remains.
-    pub fn go_on(&mut self) -> bool {
+    pub fn step(&mut self) -> bool {
         match &mut self.stage {
             Stage::Compressing { done, packed } => {
                 let len = self.text.len();
@@ -93,11 +93,13 @@ impl LongString {
         }
     }
 
-    /// Completes any remaining work and returns three pieces whose concatenation is the payload.
+    /// Completes any remaining work and returns the DUMP payload as three buffers to concatenate:
+    /// the type and length prefix, the string data, and the footer. A short string is entirely in
+    /// the first buffer.
     #[must_use]
     pub fn finish(mut self) -> [Bytes; 3] {
         loop {
-            if !self.go_on()
+            if !self.step()
                 && let Stage::Checksumming {
                     head,
                     body,
@@ -141,7 +143,7 @@ mod tests {
     use crate::{Limits, Value, dump};
 
     #[test]
-    fn incremental_payload_matches_dump_string_for_any_compressibility() {
+    fn incremental_dump_of_string_equals_one_shot_dump() {
         let mut state = 1_u64;
         let mut noise = |len: usize| -> Vec<u8> {
             let next = |_| {

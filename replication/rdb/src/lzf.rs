@@ -16,34 +16,36 @@ use alloc::vec::Vec;
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum LzfError {
     /// The input ends inside a literal or a reference.
-    #[error("compressed data ends early")]
+    #[error("LZF data is truncated")]
     Truncated,
     /// A reference points before the start of the output.
-    #[error("compressed data refers to before its start")]
+    #[error("LZF back-reference points before the start of the data")]
     BadReference,
     /// The output length differs from the declared length.
-    #[error("compressed data does not have the promised length")]
+    #[error("LZF data does not decompress to its declared length")]
     WrongLength,
 }
 
 const LITERAL_MAX: usize = 32;
-/// Maximum match length: 7 + 255 + 2.
+/// Maximum length in bytes of an LZF back-reference. Its three-bit length field holds up to 7, the
+/// extra length byte adds up to 255, and the stored length is 2 less than the real one.
 const MATCH_MAX: usize = 264;
 const DISTANCE_MAX: usize = 8192;
-/// Number of positions at the end of a match that are added to the hash table.
+/// After a match, the compressor adds this many of its last positions to the hash table that it
+/// uses to find later matches.
 const INDEXED_TAIL: usize = 2;
-/// Shorter matches save no space.
+/// Minimum length in bytes of a back-reference. Encoding a shorter match would save no space.
 const MATCH_MIN: usize = 3;
 /// Maximum expansion ratio: three input bytes produce at most [`MATCH_MAX`] output bytes.
 const EXPANSION_MAX: usize = MATCH_MAX / 3;
 
 /// Size in bytes of the independently compressed blocks, between which a caller can pause.
 pub(crate) const BLOCK: usize = 256 * 1024;
-/// The search stride grows by one after each run of this many bytes without a match, so that
-/// incompressible data is scanned quickly.
+/// The compressor skips ahead faster the longer it finds no match, so that incompressible data is
+/// scanned quickly. It skips one more position for every `SKIP_AFTER` bytes since the last match.
 const SKIP_AFTER: usize = 64;
-/// Maximum number of positions skipped per probe. The resulting stride of 13 is prime, so it rarely
-/// aligns with fixed-size records.
+/// Maximum number of positions that the compressor skips between two searches for a match. It then
+/// advances by 13 bytes, a prime, which rarely aligns with fixed-size records in the data.
 const SKIP_MAX: usize = 12;
 
 /// Decompresses `input` to exactly `len` bytes.
@@ -105,7 +107,8 @@ fn copy_reference<'a>(
         .checked_sub(distance)
         .ok_or(LzfError::BadReference)?;
     let mut left = len + 2;
-    // Copy a match that overlaps its own output in non-overlapping pieces.
+    // A back-reference may be longer than its distance, and then repeats bytes that it produces
+    // itself. Copy it in steps, each limited to the bytes that already exist.
     while left > 0 {
         let piece = left.min(output.len() - start);
         output.extend_from_within(start..start + piece);
@@ -134,8 +137,8 @@ pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) 
 /// Compresses one [`BLOCK`] onto `output`. Returns `false` once `output` reaches `len_max` bytes.
 pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
     let bits = (usize::BITS - input.len().leading_zeros()).clamp(6, 14);
-    // Each entry is a position plus one, or zero if empty. The table is sized to the input, so that
-    // zeroing it never dominates the cost.
+    // A hash table from three input bytes to their most recent position plus one, or zero if there
+    // is none. The table is sized to the input, so that zeroing it never dominates the cost.
     let mut table = vec![0_u32; 1 << bits];
     let (mut position, mut literals) = (0, 0);
     while position < input.len() {
@@ -143,7 +146,8 @@ pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>)
             Some((distance, len)) => {
                 push_literals(output, input, literals, position);
                 push_match(output, distance, len);
-                // Index only the end of the match; earlier positions rarely match again.
+                // Add only the last positions of the match to the hash table. Earlier ones rarely
+                // lead to another match.
                 for back in (1..=INDEXED_TAIL).rev() {
                     insert_position(input, position + len - back, &mut table, bits);
                 }
@@ -205,7 +209,8 @@ fn common_len(one: &[u8], other: &[u8]) -> usize {
 
 #[inline(always)]
 fn push_literals(output: &mut Vec<u8>, input: &[u8], from: usize, to: usize) {
-    // Most runs between two matches have zero or one byte, which is not worth a `memcpy` call.
+    // There are usually zero or one literal bytes between two matches. Handle those cases without a
+    // `memcpy` call.
     match input.get(from..to).unwrap_or_default() {
         [] => {}
         [byte] => output.extend_from_slice(&[0, *byte]),

@@ -43,13 +43,14 @@ pub struct Parts {
 
 #[derive(Debug)]
 enum Next {
-    /// Decode a value that is stored as one string.
+    /// Decode a value that is stored as one RDB string: a string value or a compact encoding such
+    /// as a listpack.
     Whole(Blob),
     /// Return a value that is already decoded.
     Decoded(Value),
-    /// Decode the first part of a sequence.
+    /// Decode the first batch of elements of a collection that is stored element by element.
     First(Assembly),
-    /// Decode a later part of a sequence.
+    /// Decode a further batch of elements, after at least one has been returned.
     More(Assembly),
     End,
 }
@@ -66,7 +67,7 @@ impl Parts {
         Ok(Self { input, next })
     }
 
-    /// Returns whether all parts have been returned.
+    /// Returns whether [`next`](Self::next) has no more of the value to return.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         matches!(self.next, Next::End)
@@ -77,7 +78,8 @@ impl Parts {
         matches!(self.next, Next::Whole(_) | Next::Decoded(_))
     }
 
-    /// Returns the next part, or `None` after the last one. Every payload has at least one part.
+    /// Returns the next part of the value (a batch of its elements), or `None` after the last one.
+    /// Every payload has at least one part.
     ///
     /// # Errors
     /// Returns [`DumpError`] if the value is invalid. The caller must then discard all earlier
@@ -135,7 +137,8 @@ impl Next {
                 let value = named_hash(&names, &values).map_err(|kind| Stop::bad(kind, 0))?;
                 return Ok(Self::Decoded(value));
             }
-            // These types refer to a template, which only an RDB file can define.
+            // These hash types take their field names from a shared template. Only an RDB file can
+            // define templates, so the types are invalid in a DUMP payload.
             ValueType::HashTemplate | ValueType::HashTemplateListpack => {
                 return Err(Stop::bad(RdbErrorKind::UnknownOpcode(id), 0));
             }
@@ -150,7 +153,8 @@ impl Next {
             return Ok(Self::Whole(blob));
         }
         let count = input.record()?;
-        // Only module types remain, and for those `count` is the module ID.
+        // `Assembly::new` returns `None` only for module values. In those, the number just read as
+        // `count` is the module ID.
         let module = || Stop::bad(RdbErrorKind::Module(ModuleName::of_id(count)), 0);
         Assembly::new(kind, base, count)
             .map(Self::First)

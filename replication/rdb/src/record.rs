@@ -1,4 +1,5 @@
-//! The records that make up collections.
+//! Records: the units in which the reader consumes a collection, such as a member, a field-value
+//! pair or a stream ID.
 //!
 //! A record is read atomically in two phases: `scan` checks that it is complete, and `take` decodes
 //! it, sharing the input buffer where possible.
@@ -12,14 +13,16 @@ use crate::stream::{PendingEntry, StreamId};
 
 /// A unit of input that is consumed either completely or not at all.
 pub(crate) trait Record: Sized {
-    /// The scanned but undecoded form.
+    /// The result of `scan`, which locates the record's strings in the input without copying or
+    /// decompressing them.
     type Raw;
     fn scan(cursor: &mut Cursor<'_>) -> Result<Self::Raw, Stop>;
     /// Decodes a scanned record. `bytes` must be the cursor's input.
     fn take(raw: &Self::Raw, bytes: &Bytes) -> Result<Self, Stop>;
 }
 
-/// Decodes a string. A plain string shares the memory of `bytes`.
+/// Decodes a string. A string that is neither compressed nor integer-encoded shares the memory of
+/// `bytes`.
 pub(crate) fn text(raw: &RawString, bytes: &Bytes) -> Result<Bytes, Stop> {
     match raw {
         RawString::Plain(range) => Ok(bytes.slice(range.clone())),
@@ -117,9 +120,9 @@ impl Record for StreamId {
 
 /// A stream ID stored as two length-encoded integers.
 #[derive(Debug)]
-pub(crate) struct NumberedId(pub(crate) StreamId);
+pub(crate) struct LengthEncodedId(pub(crate) StreamId);
 
-impl Record for NumberedId {
+impl Record for LengthEncodedId {
     type Raw = StreamId;
 
     fn scan(cursor: &mut Cursor<'_>) -> Result<StreamId, Stop> {

@@ -31,9 +31,11 @@ enum Field {
 
 use Field::{Array, Bytes, Element, Module, Number, Repeated, Text};
 
-/// Module metadata for a key: a four-byte identifier and module data for each class.
+/// The layout of the metadata that modules attach to a key: a count, then for each metadata class a
+/// four-byte identifier and module data.
 const METADATA: &[Field] = &[Repeated(&[Bytes(4), Module])];
-/// The name of a migration, and the first and last slot of each range.
+/// The layout of Valkey's record of a slot import in progress: the name of the migration, then the
+/// first and last slot of each slot range.
 const SLOT_IMPORT: &[Field] = &[Text, Repeated(&[Number, Number])];
 const MODULE: &[Field] = &[Number, Module];
 
@@ -49,13 +51,14 @@ fn layout(header: Header, kind: u8) -> Option<&'static [Field]> {
         // Sets with member TTLs.
         (Family::Redis, 34) if newer => &[Bytes(8), Text],
         (Family::Redis, 35) if newer => &[Bytes(8), Repeated(&[Number, Text])],
-        // Path hashes.
+        // Valkey's path hash type: a list of paths, each with its own field-value pairs.
         (Family::Valkey, 23) => &[Repeated(&[Text, Repeated(&[Text, Text])])],
         _ => return None,
     })
 }
 
-/// A stack entry: `fields` must be skipped `times` more times, continuing at index `next`.
+/// The progress through one repeated group of fields in a value's layout. `fields` must be skipped
+/// `times` more times, and `next` is the index in `fields` at which to continue.
 #[derive(Clone, Copy, Debug)]
 struct Frame {
     times: u64,
@@ -82,9 +85,9 @@ impl Skipper {
         Self::once(METADATA)
     }
 
-    /// Skips the record of a slot import that was in progress on the writer. The keys imported so
-    /// far are stored with the other keys. If the migration fails, the replication stream that
-    /// follows the snapshot deletes them.
+    /// Skips Valkey's record of an atomic slot migration that was importing slots when the file was
+    /// saved. The record is not needed: the keys imported so far are stored with the other keys,
+    /// and if the migration fails, the replication stream that follows the snapshot deletes them.
     pub(crate) fn slot_import() -> Self {
         Self::once(SLOT_IMPORT)
     }
@@ -109,7 +112,8 @@ impl Skipper {
                     break;
                 }
                 Ok(false) => end = cursor.position(),
-                // Report the progress made before the incomplete field.
+                // The next field has not fully arrived, but earlier ones were skipped. Return
+                // success for those; the next call reports the incomplete input.
                 Err(Stop::Incomplete) if end > 0 => break,
                 Err(stop) => {
                     result = Err(stop);

@@ -20,19 +20,19 @@ pub enum StreamNodeError {
     #[error("{0}")]
     Listpack(ListpackError),
     /// A count, flag or ID difference is not an integer or is out of range.
-    #[error("stream node with a bad number")]
+    #[error("stream node has an invalid count, flag or ID")]
     BadNumber,
     /// The node ends in the middle of an entry.
-    #[error("stream node that ends early")]
+    #[error("stream node is truncated")]
     Truncated,
     /// An entry's size differs from the element count that follows it.
-    #[error("stream entry of another size than it says")]
+    #[error("stream entry size does not match its stored element count")]
     WrongEntrySize,
     /// The entry IDs are not strictly increasing, or are below the node's ID.
     #[error("stream entries out of order")]
     Unordered,
     /// The number of live or deleted entries differs from the count in the master entry.
-    #[error("stream node with another number of entries than it says")]
+    #[error("stream node entry count does not match its master entry")]
     WrongCount,
 }
 

@@ -43,7 +43,8 @@ impl Templates {
     }
 }
 
-/// Decodes a hash from a listpack that holds one leading element, then a value for each of `names`.
+/// Builds a hash from the field `names` and a listpack of their values. The first element of the
+/// listpack precedes the values and is ignored.
 pub(crate) fn named_hash(names: &[Bytes], bytes: &[u8]) -> Result<Value, RdbErrorKind> {
     let values = elements(bytes)?;
     if values.len() != names.len() + 1 {

@@ -9,7 +9,7 @@ pub(crate) const VERSION_WITH_CHECKSUM: u16 = 5;
 /// but hash field TTLs. Newer versions can also be read; see [`Header`](crate::Header).
 pub const VERSION_MAX: u16 = 11;
 /// The RDB version that introduced hash field TTLs (Redis 7.4), written when a hash has any.
-pub const VERSION_WITH_TIMED_FIELDS: u16 = 12;
+pub const VERSION_WITH_FIELD_TTLS: u16 = 12;
 
 pub(crate) mod opcode {
     //! Opcodes, which appear in the position of a value type byte.
@@ -95,15 +95,15 @@ value_types! {
     Stream2 = 19, "Stream listpack";
     SetListpack = 20, "Set listpack";
     Stream3 = 21, "Stream listpack";
-    HashTimedValkey = 22, "Hash with times to live";
-    HashTimed = 24, "Hash with times to live";
-    HashTimedListpack = 25, "Hash listpack with times to live";
+    HashTimedValkey = 22, "Hash with field TTLs";
+    HashTimed = 24, "Hash with field TTLs";
+    HashTimedListpack = 25, "Hash listpack with field TTLs";
     Stream4 = 26, "Stream listpack";
     Stream5 = 27, "Stream listpack";
-    HashNamedListpack = 29, "Hash listpack behind its fields";
-    HashTemplateListpack = 30, "Hash listpack with fields elsewhere";
-    HashNamed = 31, "Hash behind its fields";
-    HashTemplate = 32, "Hash with fields elsewhere";
+    HashNamedListpack = 29, "Hash listpack with inline template";
+    HashTemplateListpack = 30, "Hash listpack with shared template";
+    HashNamed = 31, "Hash with inline template";
+    HashTemplate = 32, "Hash with shared template";
 }
 
 impl ValueType {
@@ -120,7 +120,9 @@ impl ValueType {
         known.then_some(kind)
     }
 
-    /// Returns whether the value starts with an 8-byte time: a hint, or the base of field expiries.
+    /// Returns whether a value of this type starts with an 8-byte timestamp. In a `HashTimed`, the
+    /// expiry times of the fields are relative to it. In a `HashTimedListpack`, it is only a hint,
+    /// which the reader ignores.
     pub(crate) const fn begins_with_time(self) -> bool {
         matches!(self, Self::HashTimed | Self::HashTimedListpack)
     }

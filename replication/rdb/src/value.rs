@@ -36,7 +36,7 @@ pub enum Value {
     /// A hash, as a listpack of unique fields and their values.
     HashListpack(Bytes),
     /// A hash in which at least one field has a time to live.
-    TimedHash(Vec<TimedField>),
+    TimedHash(Vec<FieldWithTtl>),
     /// Leading nodes of a large stream, whose last part is a [`Value::Stream`].
     StreamNodes(Vec<StreamNode>),
     /// A whole stream, or the last part of a large one.
@@ -45,7 +45,7 @@ pub enum Value {
 
 /// A hash field with an optional expiry time.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub struct TimedField {
+pub struct FieldWithTtl {
     /// The field name.
     pub field: Bytes,
     /// The field value.
@@ -98,7 +98,7 @@ impl Value {
                 a @ (Self::Hash(_) | Self::TimedHash(_)),
                 b @ (Self::Hash(_) | Self::TimedHash(_)),
             ) => {
-                let fields = |part: &Self| part.timed_fields().unwrap_or_default();
+                let fields = |part: &Self| part.fields_with_ttls().unwrap_or_default();
                 Self::TimedHash(both(fields(&a), fields(&b)))
             }
             (Self::StreamNodes(a), Self::StreamNodes(b)) => Self::StreamNodes(both(a, b)),
@@ -112,12 +112,12 @@ impl Value {
 
     /// Returns a copy of the fields, values and expiry times of a hash in any encoding.
     #[must_use]
-    pub fn timed_fields(&self) -> Option<Vec<TimedField>> {
+    pub fn fields_with_ttls(&self) -> Option<Vec<FieldWithTtl>> {
         if let Self::TimedHash(fields) = self {
             return Some(fields.clone());
         }
         let pairs = self.hash_pairs()?.into_iter();
-        let persistent = pairs.map(|(field, value)| TimedField {
+        let persistent = pairs.map(|(field, value)| FieldWithTtl {
             field,
             value,
             expire_at: None,

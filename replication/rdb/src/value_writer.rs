@@ -25,7 +25,7 @@ pub struct ValueWriter<'a> {
 /// Writes the elements of a set, hash, sorted set or list, which must match the declared count.
 #[derive(Debug)]
 #[must_use]
-pub struct RowWriter<'a> {
+pub struct CollectionWriter<'a> {
     writer: &'a mut Writer,
     /// Number of elements still expected, checked in debug builds.
     missing: usize,
@@ -53,10 +53,10 @@ impl<'a> ValueWriter<'a> {
         writer.flush_if_full();
     }
 
-    fn row(self, kind: ValueType, len: usize) -> RowWriter<'a> {
+    fn collection(self, kind: ValueType, len: usize) -> CollectionWriter<'a> {
         let writer = self.begin(kind);
         writer.number(len as u64);
-        RowWriter {
+        CollectionWriter {
             writer,
             missing: len,
         }
@@ -67,9 +67,9 @@ impl<'a> ValueWriter<'a> {
         self.blob(ValueType::String, text);
     }
 
-    /// Begins a hash of `len` fields; follow with [`RowWriter::pair`].
-    pub fn hash(self, len: usize) -> RowWriter<'a> {
-        self.row(ValueType::Hash, len)
+    /// Begins a hash of `len` fields; follow with [`CollectionWriter::pair`].
+    pub fn hash(self, len: usize) -> CollectionWriter<'a> {
+        self.collection(ValueType::Hash, len)
     }
 
     /// Writes a hash with the given field-value pairs.
@@ -82,21 +82,22 @@ impl<'a> ValueWriter<'a> {
         pairs.for_each(|(field, value)| hash.pair(field, value));
     }
 
-    /// Begins a hash of `len` fields with TTLs; follow with [`RowWriter::timed`].
+    /// Begins a hash of `len` fields with TTLs; follow with [`CollectionWriter::pair_with_ttl`].
     ///
     /// Raises versions 10 and 11 to 12; see [`Writer::allow_field_ttls`].
-    pub fn timed_hash(self, len: usize) -> RowWriter<'a> {
+    pub fn hash_with_ttls(self, len: usize) -> CollectionWriter<'a> {
         self.writer.require_field_ttls();
         let writer = if self.writer.version() >= VERSION_VALKEY {
             self.begin(ValueType::HashTimedValkey)
         } else {
             let writer = self.begin(ValueType::HashTimed);
-            // The base time, to which the field expiry times are relative.
+            // Redis' format stores field expiry times as offsets from a base time. Use a base of
+            // zero.
             writer.raw(&0_i64.to_le_bytes());
             writer
         };
         writer.number(len as u64);
-        RowWriter {
+        CollectionWriter {
             writer,
             missing: len,
         }
@@ -107,14 +108,15 @@ impl<'a> ValueWriter<'a> {
         self.blob(ValueType::HashListpack, listpack);
     }
 
-    /// Begins a list of `nodes` nodes; follow with [`RowWriter::plain`] or [`RowWriter::listpack`].
-    pub fn list(self, nodes: usize) -> RowWriter<'a> {
-        self.row(ValueType::ListQuicklist2, nodes)
+    /// Begins a list of `nodes` nodes; follow with [`CollectionWriter::plain`] or
+    /// [`CollectionWriter::listpack`].
+    pub fn list(self, nodes: usize) -> CollectionWriter<'a> {
+        self.collection(ValueType::ListQuicklist2, nodes)
     }
 
-    /// Begins a set of `len` members; follow with [`RowWriter::member`].
-    pub fn set(self, len: usize) -> RowWriter<'a> {
-        self.row(ValueType::Set, len)
+    /// Begins a set of `len` members; follow with [`CollectionWriter::member`].
+    pub fn set(self, len: usize) -> CollectionWriter<'a> {
+        self.collection(ValueType::Set, len)
     }
 
     /// Writes a set that is encoded as an intset.
@@ -122,13 +124,14 @@ impl<'a> ValueWriter<'a> {
         self.blob(ValueType::SetIntset, intset);
     }
 
-    /// Writes a set that is encoded as a listpack, or a plain set before RDB version 11.
+    /// Writes a set that is encoded as a listpack. RDB versions before 11 lack that encoding, so
+    /// for those the members are written one by one.
     pub fn set_listpack(self, listpack: &[u8]) {
         if self.writer.version() >= VERSION_7_2 {
             return self.blob(ValueType::SetListpack, listpack);
         }
         let Ok(list) = ListpackRef::parse(listpack) else {
-            debug_assert!(false, "only sound listpacks are written");
+            debug_assert!(false, "the caller passed an invalid listpack");
             return;
         };
         let mut set = self.set(list.len());
@@ -137,10 +140,11 @@ impl<'a> ValueWriter<'a> {
             .for_each(|member| set.member(member.text(&mut digits)));
     }
 
-    /// Begins a sorted set of `len` members; follow with [`RowWriter::scored`]. Write the members
-    /// in descending order, so that a loader always inserts at the head.
-    pub fn zset(self, len: usize) -> RowWriter<'a> {
-        self.row(ValueType::Zset, len)
+    /// Begins a sorted set of `len` members; follow with [`CollectionWriter::scored`]. Write the
+    /// members in descending order, so that the server that loads them always inserts at the head
+    /// of its skiplist.
+    pub fn zset(self, len: usize) -> CollectionWriter<'a> {
+        self.collection(ValueType::Zset, len)
     }
 
     /// Writes a sorted set that is encoded as a listpack of members and scores in ascending order.
@@ -169,9 +173,9 @@ impl<'a> ValueWriter<'a> {
             Value::Hash(pairs) => self.hash_of(pairs.iter().map(|(f, v)| (&f[..], &v[..]))),
             Value::HashListpack(listpack) => self.hash_listpack(listpack),
             Value::TimedHash(fields) => {
-                let mut hash = self.timed_hash(fields.len());
+                let mut hash = self.hash_with_ttls(fields.len());
                 for entry in fields {
-                    hash.timed(&entry.field, &entry.value, entry.expire_at);
+                    hash.pair_with_ttl(&entry.field, &entry.value, entry.expire_at);
                 }
             }
             Value::Set(members) => {
@@ -209,8 +213,8 @@ impl<'a> ValueWriter<'a> {
         for (id, node) in &stream.nodes {
             writer.node(*id, node);
         }
-        writer.numbers(
-            &StreamNumbers {
+        writer.metadata(
+            &StreamMetadata {
                 length: stream.length,
                 last_id: stream.last_id,
                 first_id: stream.first_id,
@@ -237,7 +241,7 @@ impl<'a> ValueWriter<'a> {
     }
 }
 
-impl<'a> RowWriter<'a> {
+impl<'a> CollectionWriter<'a> {
     /// Continues a partially written value. The caller must track how many elements remain.
     pub(crate) const fn resume(writer: &'a mut Writer) -> Self {
         Self {
@@ -260,7 +264,7 @@ impl<'a> RowWriter<'a> {
     }
 
     /// Writes a hash field, its value, and its optional expiry time in Unix milliseconds.
-    pub fn timed(&mut self, field: &[u8], value: &[u8], expire_at: Option<i64>) {
+    pub fn pair_with_ttl(&mut self, field: &[u8], value: &[u8], expire_at: Option<i64>) {
         let valkey = self.writer.version() >= VERSION_VALKEY;
         if !valkey {
             let offset = expire_at.map_or(0, |time| time.max(0).cast_unsigned() + 1);
@@ -299,7 +303,7 @@ impl<'a> RowWriter<'a> {
     }
 
     fn element_done(&mut self) {
-        debug_assert!(self.missing > 0, "more elements than announced");
+        debug_assert!(self.missing > 0, "more elements written than declared");
         self.missing = self.missing.wrapping_sub(1);
         self.writer.flush_if_full();
     }
@@ -307,7 +311,7 @@ impl<'a> RowWriter<'a> {
 
 /// The stream metadata that follows the nodes in an RDB file.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct StreamNumbers {
+pub struct StreamMetadata {
     /// The number of live (not deleted) entries.
     pub length: u64,
     /// The last ID assigned to an entry.
@@ -320,8 +324,14 @@ pub struct StreamNumbers {
     pub entries_added: u64,
 }
 
-/// Writes a stream: its nodes, [`Self::numbers`], then for each group [`Self::group`], its pending entries,
-/// [`Self::consumers`], and for each consumer [`Self::consumer`] and the ids that it [owns](Self::owned).
+/// Writes a stream value. Call the methods in this order:
+///
+/// 1. [`Self::node`] for each node.
+/// 2. [`Self::metadata`].
+/// 3. For each consumer group: [`Self::group`], [`Self::pending`] for each pending entry, and
+///    [`Self::consumers`].
+/// 4. For each consumer of that group, before the next group: [`Self::consumer`], and
+///    [`Self::owned`] for each of its pending entries.
 #[derive(Debug)]
 #[must_use]
 pub struct StreamWriter<'a> {
@@ -353,13 +363,13 @@ impl<'a> StreamWriter<'a> {
     }
 
     /// Writes the stream metadata and the number of consumer groups.
-    pub fn numbers(&mut self, numbers: &StreamNumbers, groups: usize) {
-        self.writer.number(numbers.length);
-        for id in [numbers.last_id, numbers.first_id, numbers.max_deleted_id] {
+    pub fn metadata(&mut self, metadata: &StreamMetadata, groups: usize) {
+        self.writer.number(metadata.length);
+        for id in [metadata.last_id, metadata.first_id, metadata.max_deleted_id] {
             self.writer.number(id.ms);
             self.writer.number(id.seq);
         }
-        self.writer.number(numbers.entries_added);
+        self.writer.number(metadata.entries_added);
         self.writer.number(groups as u64);
     }
 

@@ -9,8 +9,8 @@ use crate::encode;
 use crate::error::VersionTooOld;
 use crate::header::Header;
 use crate::item::Attributes;
-use crate::types::{VERSION_WITH_TIMED_FIELDS, ValueType, opcode};
-use crate::value_writer::{RowWriter, StreamWriter, ValueWriter};
+use crate::types::{VERSION_WITH_FIELD_TTLS, ValueType, opcode};
+use crate::value_writer::{CollectionWriter, StreamWriter, ValueWriter};
 
 /// The oldest RDB version written, which is that of Redis 7.0.
 const VERSION_WRITTEN_MIN: u16 = 10;
@@ -62,9 +62,10 @@ enum HeaderState {
     Absent,
     /// The header is at the start of the buffer and can still be changed.
     Buffered,
-    /// The header has been emitted.
+    /// The header has been handed to the caller, so its RDB version can no longer be changed.
     Final,
-    /// The header has been emitted, and a later value needed a newer version.
+    /// The header has been handed to the caller, and a hash with field TTLs was written afterward
+    /// that needs a newer RDB version than the header states.
     TooOld,
 }
 
@@ -109,7 +110,7 @@ impl Writer {
     pub(crate) fn headless(config: WriterConfig) -> Self {
         let version = match config.version {
             VERSION_VALKEY.. => VERSION_VALKEY,
-            older => older.clamp(VERSION_WRITTEN_MIN, VERSION_WITH_TIMED_FIELDS),
+            older => older.clamp(VERSION_WRITTEN_MIN, VERSION_WITH_FIELD_TTLS),
         };
         Self {
             config: WriterConfig { version, ..config },
@@ -136,19 +137,19 @@ impl Writer {
     /// Returns [`VersionTooOld`] if a header with version 10 or 11 has already been handed out.
     pub fn allow_field_ttls(&mut self) -> Result<(), VersionTooOld> {
         let version = self.version();
-        if version >= VERSION_WITH_TIMED_FIELDS {
+        if version >= VERSION_WITH_FIELD_TTLS {
             return Ok(());
         }
         match self.header_state {
             HeaderState::Absent => {}
             HeaderState::Buffered => {
                 if let Some(start) = self.out.first_chunk_mut() {
-                    *start = header(VERSION_WITH_TIMED_FIELDS);
+                    *start = header(VERSION_WITH_FIELD_TTLS);
                 }
             }
             HeaderState::Final | HeaderState::TooOld => return Err(VersionTooOld { version }),
         }
-        self.config.version = VERSION_WITH_TIMED_FIELDS;
+        self.config.version = VERSION_WITH_FIELD_TTLS;
         Ok(())
     }
 
@@ -166,7 +167,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Raises the version for a hash with field TTLs, or records that it is too late for that.
+    /// Raises the RDB version to one that supports hash field TTLs. If the header has already been
+    /// handed out, records the mismatch for `check_version` instead.
     pub(crate) fn require_field_ttls(&mut self) {
         if self.allow_field_ttls().is_err() {
             self.header_state = HeaderState::TooOld;
@@ -204,29 +206,32 @@ impl Writer {
         ValueWriter::new(self, Some((attributes, key)))
     }
 
-    /// Returns a writer for the remaining elements of the last, incomplete value.
-    pub const fn resume_row(&mut self) -> RowWriter<'_> {
-        RowWriter::resume(self)
+    /// Returns a writer for the remaining elements of the collection that was begun last. This lets
+    /// a caller write a large value over several steps.
+    pub const fn resume_collection(&mut self) -> CollectionWriter<'_> {
+        CollectionWriter::resume(self)
     }
 
-    /// Like [`Self::resume_row`], but for a stream.
+    /// Returns a writer for the rest of the stream that was begun last. This lets a caller write a
+    /// large stream over several steps.
     pub const fn resume_stream(&mut self) -> StreamWriter<'_> {
         StreamWriter::resume(self)
     }
 
-    /// Returns a separate writer that buffers other keys while a value is incomplete. Pass it to
-    /// [`Self::append`] once that value is complete.
+    /// Returns a separate writer that buffers other keys while this one is in the middle of a large
+    /// value, where no other key can be inserted. Pass it to [`Self::append`] once that value is
+    /// complete.
     #[must_use]
-    pub fn aside(&self) -> Self {
+    pub fn side_buffer(&self) -> Self {
         Self::headless(self.config)
     }
 
-    /// Appends the output of a writer that [`Self::aside`] created.
-    pub fn append(&mut self, mut aside: Self) {
-        if aside.version() > self.version() {
+    /// Appends the output of a writer that [`Self::side_buffer`] created.
+    pub fn append(&mut self, mut side: Self) {
+        if side.version() > self.version() {
             self.require_field_ttls();
         }
-        self.out.append(&mut aside.out);
+        self.out.append(&mut side.out);
     }
 
     /// Writes a key with a string value.

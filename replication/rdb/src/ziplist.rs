@@ -15,22 +15,22 @@ const UNCOUNTED: u16 = u16::MAX;
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ZiplistError {
     /// The input is too short for a ziplist, or its length differs from the size in the header.
-    #[error("ziplist of another size than it says")]
+    #[error("ziplist size does not match its header")]
     WrongSize,
     /// The last byte is not the terminator.
-    #[error("ziplist without end mark")]
+    #[error("ziplist has no terminator")]
     NoEnd,
     /// The entry at this offset is invalid or overlaps the terminator.
-    #[error("ziplist with a bad entry at {0}")]
+    #[error("invalid ziplist entry at offset {0}")]
     BadEntry(usize),
     /// The entry at this offset stores a wrong length for the previous entry.
-    #[error("ziplist with a bad previous length at {0}")]
+    #[error("invalid previous-entry length in the ziplist entry at offset {0}")]
     BadPreviousLength(usize),
     /// The tail offset in the header does not point to the last entry.
-    #[error("ziplist with a bad tail offset")]
+    #[error("ziplist tail offset does not point to the last entry")]
     BadTail,
     /// The number of entries differs from the count in the header.
-    #[error("ziplist with another number of entries than it says")]
+    #[error("ziplist entry count does not match its header")]
     WrongCount,
 }
 

@@ -8,13 +8,13 @@
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ZipmapError {
     /// The entry at this offset is invalid.
-    #[error("zipmap with a bad entry at {0}")]
+    #[error("invalid zipmap entry at offset {0}")]
     BadEntry(usize),
     /// The terminator is missing or is followed by more bytes.
-    #[error("zipmap of another size than its entries")]
+    #[error("zipmap has no terminator or has trailing bytes")]
     WrongSize,
     /// The number of entries differs from the count in the first byte.
-    #[error("zipmap with another number of entries than it says")]
+    #[error("zipmap entry count does not match its header")]
     WrongCount,
 }
 

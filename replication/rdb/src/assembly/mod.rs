@@ -1,7 +1,9 @@
 //! Incremental decoding of values that are stored as a sequence of records.
 //!
-//! A large value is returned in parts, so memory use is bounded by the largest element instead of
-//! the whole value. Part boundaries depend only on the data, not on how the input is chunked.
+//! A *record* is one element as stored in the file, such as a set member, a field-value pair or a
+//! quicklist node. A large value is returned in *parts*, each of which holds a bounded number of
+//! records, so memory use depends on the largest element instead of the whole value. Part
+//! boundaries depend only on the data, not on how the input is chunked.
 
 mod stream;
 
@@ -18,13 +20,15 @@ use crate::input::{Budget, Input};
 use crate::record::{Millis, Record, TextScore};
 use crate::template::Names;
 use crate::types::ValueType;
-use crate::value::{ListNode, TimedField, Value};
+use crate::value::{FieldWithTtl, ListNode, Value};
 
-/// A part ends with the first record that reaches either of these limits.
+/// A large value is returned in several parts. A part is complete once it holds `PART_RECORDS`
+/// records (elements) or `PART_BYTES` decoded bytes, whichever comes first.
 const PART_RECORDS: u64 = 1024;
 const PART_BYTES: usize = 64 * 1024;
 
-/// A partially decoded value.
+/// The state of a collection that is being decoded: the progress through its elements, and the
+/// elements that have been decoded but not yet returned.
 #[derive(Debug)]
 pub(crate) enum Assembly {
     List(Sequence, Vec<Bytes>),
@@ -34,18 +38,20 @@ pub(crate) enum Assembly {
     Zset(Sequence, Vec<(Bytes, f64)>),
     TextZset(Sequence, Vec<(Bytes, f64)>),
     Hash(Sequence, Vec<(Bytes, Bytes)>),
-    /// A hash with field TTLs (Redis). Each field follows its expiry, relative to the base time.
-    TimedHash(Sequence, i64, Vec<TimedField>),
-    /// A hash with field TTLs (Valkey). Each expiry time follows its value.
-    ValkeyHash(Sequence, Vec<TimedField>),
-    /// A hash whose field names are already known, with the index of the next field.
+    /// A hash with field TTLs in Redis' format. Each field is preceded by its expiry time, stored
+    /// as an offset from a base time. The `i64` is that base time in Unix milliseconds.
+    TimedHash(Sequence, i64, Vec<FieldWithTtl>),
+    /// A hash with field TTLs in Valkey's format, where each value is followed by its expiry time.
+    ValkeyHash(Sequence, Vec<FieldWithTtl>),
+    /// A hash that stores only values, because its field names were read earlier. The `usize` is
+    /// the index of the name that belongs to the next value.
     NamedHash(Sequence, Names, usize, Vec<(Bytes, Bytes)>),
     Stream(Box<StreamAssembly>),
 }
 
 #[derive(Debug)]
 pub(crate) enum Assembled {
-    /// No part is complete yet.
+    /// Too few elements have been decoded to return a part of the value yet.
     Nothing,
     /// One part of the value, with more to follow.
     Part(Value),
@@ -54,8 +60,9 @@ pub(crate) enum Assembled {
 }
 
 impl Assembly {
-    /// Starts decoding a value of `count` records. `base` is the base time for hash field TTLs.
-    /// Returns `None` if `kind` is not stored as a sequence.
+    /// Starts decoding a value that consists of `count` records (elements or nodes). `base` is the
+    /// time to which the expiry times of hash fields are relative. Returns `None` if values of type
+    /// `kind` are not stored as a sequence of records.
     pub(crate) fn new(kind: ValueType, base: Option<i64>, count: u64) -> Option<Self> {
         let sequence = Sequence::new(count);
         Some(match kind {
@@ -82,7 +89,8 @@ impl Assembly {
         Self::NamedHash(Sequence::new(names.len() as u64), names, 0, Vec::new())
     }
 
-    /// Decodes the available records, and returns a part once one is complete.
+    /// Decodes the elements that have arrived in `input`. Returns them as a part of the value once
+    /// the part's size limit or the end of the value is reached.
     pub(crate) fn step(&mut self, input: &mut Input) -> Result<Assembled, Stop> {
         let progress = match self {
             Self::List(sequence, decoded) | Self::Set(sequence, decoded) => {
@@ -97,7 +105,7 @@ impl Assembly {
                         Some(None | Some(..0)) => return Err(RdbErrorKind::BadFieldTime),
                         time => time.flatten(),
                     };
-                    decoded.push(TimedField {
+                    decoded.push(FieldWithTtl {
                         field,
                         value,
                         expire_at,
@@ -112,7 +120,7 @@ impl Assembly {
                         time @ 0.. => Some(time),
                         _ => return Err(RdbErrorKind::BadFieldTime),
                     };
-                    decoded.push(TimedField {
+                    decoded.push(FieldWithTtl {
                         field,
                         value,
                         expire_at,
@@ -174,7 +182,7 @@ impl Assembly {
     }
 }
 
-fn hash_of(fields: Vec<TimedField>) -> Value {
+fn hash_of(fields: Vec<FieldWithTtl>) -> Value {
     if fields.iter().any(|entry| entry.expire_at.is_some()) {
         return Value::TimedHash(fields);
     }
@@ -186,7 +194,7 @@ fn hash_of(fields: Vec<TimedField>) -> Value {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sequence {
     missing: u64,
-    /// Number of records in the current part.
+    /// Number of records read since the last part of the value was returned.
     records: u64,
     bytes: usize,
 }
@@ -207,7 +215,8 @@ impl Sequence {
         }
     }
 
-    /// Consumes the available records, up to the end of the current part.
+    /// Passes the records that have arrived to `accept`. Stops early once enough have been read to
+    /// return a part of the value (`PART_RECORDS` or `PART_BYTES`).
     fn step<R: Record>(
         &mut self,
         input: &mut Input,

@@ -15,7 +15,7 @@ use super::{Assembled, Progress, Sequence};
 use crate::cursor::Stop;
 use crate::error::{RdbErrorKind, StreamError};
 use crate::input::Input;
-use crate::record::{Millis, NumberedId};
+use crate::record::{LengthEncodedId, Millis};
 use crate::stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId, StreamNode};
 use crate::stream_node::StreamNodeRef;
 use crate::value::Value;
@@ -32,9 +32,11 @@ enum Stage {
     Owned(Sequence),
     /// Pending entries that were released with `XNACK` and have no consumer.
     Released(Sequence),
-    /// Unsupported `XADD IDMP` state to skip, with the number of remaining producers.
+    /// Skipping the deduplication state of `XADD IDMP` (idempotent adds), which Shoal does not
+    /// support. Holds the number of producers that remain to be skipped.
     Producers(u64),
-    /// The idempotency entries of one producer, and the number of producers after it.
+    /// Skipping the `XADD IDMP` deduplication entries of one producer. The `u64` is the number of
+    /// producers that follow it.
     ProducerEntries(Sequence, u64),
     End,
 }
@@ -48,7 +50,7 @@ pub(crate) struct StreamAssembly {
     pub(super) nodes: Vec<StreamNode>,
     seen: NodeSummary,
     stream: Stream,
-    /// The stored length, if it differs from the actual number of entries.
+    /// The stream length stored in the file, if it differs from the actual number of entries.
     wrong_length: Option<u64>,
     groups_missing: u64,
     group_names: BTreeSet<Bytes>,
@@ -91,10 +93,11 @@ impl StreamAssembly {
     pub(super) fn step(&mut self, input: &mut Input) -> Result<Assembled, Stop> {
         self.stage = match self.stage {
             Stage::Nodes(sequence) => return self.read_nodes(sequence, input),
-            Stage::Metadata => self.numbers(input)?,
+            Stage::Metadata => self.read_metadata(input)?,
             Stage::Group if self.groups_missing == 0 && self.encoding < 4 => Stage::End,
             Stage::Group if self.groups_missing == 0 => {
-                // Ignore the IDMP duration and maximum size.
+                // Skip the settings of `XADD IDMP` (idempotent adds): a duration and a maximum
+                // size.
                 let (_, producers): ((u64, u64), u64) = input.record()?;
                 Stage::Producers(producers)
             }
@@ -107,7 +110,7 @@ impl StreamAssembly {
                 Stage::ProducerEntries(Sequence::new(entries), missing - 1)
             }
             Stage::ProducerEntries(mut sequence, missing) => {
-                match sequence.step(input, |_: (Bytes, NumberedId)| Ok(()))? {
+                match sequence.step(input, |_: (Bytes, LengthEncodedId)| Ok(()))? {
                     Progress::End => Stage::Producers(missing),
                     _ => Stage::ProducerEntries(sequence, missing),
                 }
@@ -169,23 +172,23 @@ impl StreamAssembly {
         })
     }
 
-    fn numbers(&mut self, input: &mut Input) -> Result<Stage, Stop> {
-        type Form1 = (u64, NumberedId);
-        type Form2 = (Form1, ((NumberedId, NumberedId), u64));
-        let (form1, groups) = if self.encoding == 1 {
-            let (form1, groups): (Form1, u64) = input.record()?;
+    fn read_metadata(&mut self, input: &mut Input) -> Result<Stage, Stop> {
+        type V1 = (u64, LengthEncodedId);
+        type V2 = (V1, ((LengthEncodedId, LengthEncodedId), u64));
+        let (v1, groups) = if self.encoding == 1 {
+            let (v1, groups): (V1, u64) = input.record()?;
             self.stream.first_id = self.seen.first_live.unwrap_or_default();
-            self.stream.entries_added = form1.0;
-            (form1, groups)
+            self.stream.entries_added = v1.0;
+            (v1, groups)
         } else {
-            let ((form1, more), groups): (Form2, u64) = input.record()?;
+            let ((v1, more), groups): (V2, u64) = input.record()?;
             let ((first, max_deleted), added) = more;
             self.stream.first_id = first.0;
             self.stream.max_deleted_id = max_deleted.0;
             self.stream.entries_added = added;
-            (form1, groups)
+            (v1, groups)
         };
-        let (stored_length, last_id) = (form1.0, form1.1.0);
+        let (stored_length, last_id) = (v1.0, v1.1.0);
         self.wrong_length = (stored_length != self.seen.live).then_some(stored_length);
         self.stream.length = self.seen.live;
         self.stream.last_id = last_id.max(self.seen.last.unwrap_or_default());
@@ -194,14 +197,15 @@ impl StreamAssembly {
     }
 
     fn group_head(&mut self, input: &mut Input) -> Result<Stage, Stop> {
-        type Form1 = (Bytes, NumberedId);
+        type V1 = (Bytes, LengthEncodedId);
         let ((name, last), entries_read, pending) = if self.encoding == 1 {
-            let (head, pending): (Form1, u64) = input.record()?;
+            let (head, pending): (V1, u64) = input.record()?;
             let known = self.stream.guess_entries_read(head.1.0);
             (head, known, pending)
         } else {
-            let ((head, read), pending): ((Form1, u64), u64) = input.record()?;
-            // -1 means unknown. Treat other out-of-range values the same way.
+            let ((head, read), pending): ((V1, u64), u64) = input.record()?;
+            // The file stores -1 if `entries_read` is unknown. Treat every value that does not fit
+            // in an `i64` as unknown.
             (
                 head,
                 Some(read).filter(|read| i64::try_from(*read).is_ok()),
@@ -228,7 +232,8 @@ impl StreamAssembly {
     fn consumer(&mut self, input: &mut Input) -> Result<Stage, Stop> {
         let ((name, seen), active, pending) = if self.encoding < 3 {
             let (head, pending): ((Bytes, Millis), u64) = input.record()?;
-            // Older encodings have no active time, so use the seen time.
+            // Stream encodings 1 and 2 do not store the consumer's active time, so use its seen
+            // time instead.
             let active = head.1.0;
             (head, active, pending)
         } else {
@@ -323,7 +328,8 @@ fn push_pending(pending: &mut Vec<PendingEntry>, entry: PendingEntry) -> Result<
     Ok(())
 }
 
-/// Returns `next` if the sequence has ended, or else `same` with the updated progress.
+/// Returns the stage `next` if the sequence of records has ended. Otherwise, stays in the current
+/// stage, which `same` rebuilds from the updated `sequence`.
 fn next_stage(
     sequence: Sequence,
     progress: Progress,

@@ -1,4 +1,5 @@
-//! Batched appends and in-place integer updates, which a stream performs for every entry.
+//! Listpack edits that a stream performs for every new entry: appending several elements at once,
+//! and updating an integer in place.
 
 use alloc::vec::Vec;
 
@@ -66,7 +67,8 @@ impl Listpack {
     /// # Errors
     /// Returns [`ListpackFull`] if the result would be too large, leaving the listpack unchanged.
     pub fn replace_number(&mut self, position: usize, number: i64) -> Result<(), ListpackFull> {
-        // Fast path: counters and flags almost always fit the one-byte encoding.
+        // Counters and flags are almost always below 128 and take one byte. If both the old and the
+        // new value do, overwrite that byte in place.
         let small = u8::try_from(number).ok().filter(|small| *small < 0x80);
         let byte = self.0.get_mut(position).filter(|_| position >= HEADER);
         match (small, byte.filter(|first| **first < 0x80)) {
@@ -97,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn append_matches_repeated_push() {
+    fn batch_append_builds_same_listpack_as_individual_pushes() {
         let (mut at_once, mut one_by_one) = (Listpack::with_capacity(100), Listpack::new());
         for round in 0..200_i64 {
             let appended = at_once.append(|out| {
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn replace_number_handles_width_changes() {
+    fn replace_number_works_when_integer_encoding_grows_or_shrinks() {
         for (old, new) in [(0, 127), (127, 128), (128, 1), (5000, -1), (-1, 1 << 40)] {
             let mut list = Listpack::new();
             let (mut expected, mut at) = (Listpack::new(), 0);

@@ -1,5 +1,5 @@
-//! Backward traversal, using the back length (`backlen`) that follows each element. The back length
-//! stores the element's size, with the lowest bits last.
+//! Backward traversal of a listpack. Each element is followed by a back length (`backlen`), which
+//! stores the element's size so that it can be decoded from its last byte, lowest bits first.
 
 use super::{Element, HEADER, Listpack, ListpackIter, ListpackRef, entry};
 

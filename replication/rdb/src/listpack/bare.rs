@@ -1,21 +1,21 @@
-//! Listpack elements without the header, terminator and back lengths. Such a sequence of elements
-//! is called a *row*.
+//! Sequences of *bare* listpack elements, which omit the listpack header, the terminator and the
+//! back length after each element. They can only be traversed forward.
 //!
-//! For millions of small collections, rows take about a fifth less memory than listpacks. Convert a
-//! row to a listpack to save it.
+//! For millions of small collections, this form takes about a fifth less memory than listpacks.
+//! Convert it with [`to_listpack`] to save it in an RDB file.
 //!
 //! ```
 //! use shoal_rdb::listpack::{Element, Listpack, ListpackRef, bare};
 //!
-//! let mut row = Vec::new();
-//! bare::encode(b"field", &mut row);
-//! bare::encode(b"17", &mut row);
-//! assert_eq!(row.len(), 7);
-//! assert_eq!(bare::decode(&row), Some((Element::Str(b"field"), 6)));
+//! let mut encoded = Vec::new();
+//! bare::encode(b"field", &mut encoded);
+//! bare::encode(b"17", &mut encoded);
+//! assert_eq!(encoded.len(), 7);
+//! assert_eq!(bare::decode(&encoded), Some((Element::Str(b"field"), 6)));
 //!
-//! let framed = bare::to_listpack(&row);
+//! let framed = bare::to_listpack(&encoded);
 //! let list = ListpackRef::parse(&framed)?;
-//! assert_eq!(bare::from_listpack(list), row);
+//! assert_eq!(bare::from_listpack(list), encoded);
 //! # Ok::<(), shoal_rdb::listpack::ListpackError>(())
 //! ```
 
@@ -23,70 +23,76 @@ use alloc::vec::Vec;
 
 use super::{END, Element, EncodedElement, HEADER, ListpackRef, UNCOUNTED, entry};
 
-/// Returns the first element of `row` and its size in bytes, or `None` if the row is empty.
+/// Decodes the first element of `encoded`, a sequence of listpack elements without back lengths.
+/// Returns the element and its size in bytes, or `None` if `encoded` is empty.
 #[inline]
 #[must_use]
-pub fn decode(row: &[u8]) -> Option<(Element<'_>, usize)> {
-    entry::decode(row)
+pub fn decode(encoded: &[u8]) -> Option<(Element<'_>, usize)> {
+    entry::decode(encoded)
 }
 
-/// Returns the size in bytes of the first element of `row`, or `None` if the row is empty.
+/// Returns the size in bytes of the first listpack element in `encoded`, or `None` if `encoded` is
+/// empty.
 #[inline]
 #[must_use]
-pub fn size(row: &[u8]) -> Option<usize> {
-    let &first = row.first()?;
+pub fn size(encoded: &[u8]) -> Option<usize> {
+    let &first = encoded.first()?;
     match first {
         0..=0x7f => Some(1),
         0x80..=0xbf => Some(1 + usize::from(first & 0x3f)),
         0xc0..=0xdf => Some(2),
         0xf1..=0xf3 => Some(usize::from(first - 0xf1) + 3),
-        _ => decode(row).map(|(_, size)| size),
+        _ => decode(encoded).map(|(_, size)| size),
     }
 }
 
-/// Counts the elements in `row` without decoding their values.
+/// Counts the elements in `encoded`, a sequence of listpack elements without back lengths. Does not
+/// decode their values.
 #[inline]
 #[must_use]
-pub fn count(row: &[u8]) -> usize {
+pub fn count(encoded: &[u8]) -> usize {
     let (mut at, mut count) = (0, 0);
-    while let Some(size) = row.get(at..).and_then(size) {
+    while let Some(size) = encoded.get(at..).and_then(size) {
         at += size;
         count += 1;
     }
     count
 }
 
-/// Appends `text`, using an integer encoding if it is a canonical integer.
+/// Appends `text` to `encoded` as a listpack element without a back length. Uses an integer
+/// encoding if `text` is a canonical integer.
 #[inline]
-pub fn encode(text: &[u8], row: &mut Vec<u8>) {
-    EncodedElement::new(text).append_bare_to(row);
+pub fn encode(text: &[u8], encoded: &mut Vec<u8>) {
+    EncodedElement::new(text).append_bare_to(encoded);
 }
 
-/// Appends an element.
+/// Appends `element` to `encoded` in its listpack encoding, without a back length.
 #[inline]
-pub fn encode_element(element: Element<'_>, row: &mut Vec<u8>) {
+pub fn encode_element(element: Element<'_>, encoded: &mut Vec<u8>) {
     match element {
-        Element::Str(text) => EncodedElement::new(text).append_bare_to(row),
-        Element::Int(number) => EncodedElement::number(number).append_bare_to(row),
+        Element::Str(text) => EncodedElement::new(text).append_bare_to(encoded),
+        Element::Int(number) => EncodedElement::number(number).append_bare_to(encoded),
     }
 }
 
-/// Converts a validated listpack to a row.
+/// Returns the encoded elements of a validated listpack, without the header, the terminator and the
+/// back lengths.
 #[must_use]
 pub fn from_listpack(list: ListpackRef<'_>) -> Vec<u8> {
-    let mut row = Vec::with_capacity(list.as_bytes().len());
+    let mut encoded = Vec::with_capacity(list.as_bytes().len());
     for element in list {
-        encode_element(element, &mut row);
+        encode_element(element, &mut encoded);
     }
-    row
+    encoded
 }
 
-/// Converts a row to a listpack that is byte-identical to the one Redis would write.
+/// Builds a listpack from `encoded`, a sequence of encoded elements, by adding the header, the back
+/// lengths and the terminator. The result is byte-identical to the one that Redis would write.
 #[must_use]
-pub fn to_listpack(row: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(HEADER + row.len() + row.len() / 4 + 1);
+pub fn to_listpack(encoded: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(HEADER + encoded.len() + encoded.len() / 4 + 1);
     out.resize(HEADER, 0);
-    let (mut rest, mut count) = (row, 0_u32);
+    let (mut rest, mut count) = (encoded, 0_u32);
     while let Some((_, size)) = decode(rest) {
         let (element, tail) = rest.split_at_checked(size).unwrap_or((rest, &[]));
         out.extend_from_slice(element);

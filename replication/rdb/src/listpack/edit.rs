@@ -137,7 +137,8 @@ impl Listpack {
     }
 
     fn check_size(&self, text: &[u8]) -> Result<(), ListpackFull> {
-        // Encoding and back length take at most ten bytes.
+        // An element takes at most ten bytes more than its text: five for the encoding header and
+        // five for the back length.
         let size = self.0.len().saturating_add(text.len()).saturating_add(10);
         if size > SIZE_MAX {
             Err(ListpackFull)
@@ -156,7 +157,8 @@ impl Listpack {
     /// Updates the size in the header, and adjusts the element count by `change`.
     pub(super) fn update_header(&mut self, change: i64) {
         let count = match self.count() {
-            // After the count has overflowed, recount only when elements are removed.
+            // The header holds `UNCOUNTED` once there are too many elements for its 16-bit count.
+            // Only a removal can make the count fit again, so recount only then.
             UNCOUNTED if change < 0 => i64::try_from(self.iter().count()).unwrap_or(i64::MAX),
             UNCOUNTED => i64::from(UNCOUNTED),
             count => i64::from(count) + change,

@@ -11,9 +11,9 @@ use super::entry::{back_length, canonical_integer, low_byte};
 /// use shoal_rdb::listpack::EncodedElement;
 ///
 /// let element = EncodedElement::new(b"hi");
-/// let mut place = vec![0; element.len()];
-/// element.write_to(&mut place);
-/// assert_eq!(place, b"\x82hi\x03");
+/// let mut target = vec![0; element.len()];
+/// element.write_to(&mut target);
+/// assert_eq!(target, b"\x82hi\x03");
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct EncodedElement<'a> {
@@ -59,7 +59,8 @@ impl<'a> EncodedElement<'a> {
     }
 
     /// Writes the element to the start of `target`, which should have at least [`len`](Self::len)
-    /// bytes. Parts that do not fit are omitted.
+    /// bytes. In a shorter `target`, the encoding header, the string data and the back length are
+    /// each omitted if they do not fit.
     #[inline]
     pub fn write_to(&self, target: &mut [u8]) {
         let mut at = 0;
@@ -71,21 +72,23 @@ impl<'a> EncodedElement<'a> {
         }
     }
 
-    /// Returns whether the [bare](super::bare) `row` starts with this element. The encoding starts
-    /// with the length, so a longer element cannot match.
+    /// Returns whether `encoded`, a sequence of [listpack elements without back
+    /// lengths](super::bare), starts with this element. An encoded string starts with its length,
+    /// so a longer string with the same prefix does not match.
     ///
     /// ```
     /// use shoal_rdb::listpack::{EncodedElement, bare};
     ///
-    /// let mut row = Vec::new();
-    /// bare::encode(b"12", &mut row);
-    /// assert!(EncodedElement::new(b"12").is_at(&row));
-    /// assert!(!EncodedElement::new(b"1").is_at(&row));
+    /// let mut encoded = Vec::new();
+    /// bare::encode(b"12", &mut encoded);
+    /// assert!(EncodedElement::new(b"12").is_at(&encoded));
+    /// assert!(!EncodedElement::new(b"1").is_at(&encoded));
     /// ```
     #[inline]
     #[must_use]
-    pub fn is_at(&self, row: &[u8]) -> bool {
-        row.strip_prefix(self.head.as_slice())
+    pub fn is_at(&self, encoded: &[u8]) -> bool {
+        encoded
+            .strip_prefix(self.head.as_slice())
             .is_some_and(|rest| rest.starts_with(self.text))
     }
 
@@ -196,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_decode_from_both_ends() {
+    fn encoded_elements_decode_both_forward_and_backward() {
         let texts: [&[u8]; 6] = [
             b"",
             b"a",
@@ -205,13 +208,13 @@ mod tests {
             &[b'y'; 5000],
             &[b'z'; 20_000],
         ];
-        let mut row = Vec::new();
+        let mut encoded = Vec::new();
         for text in texts {
-            let (start, element) = (row.len(), EncodedElement::new(text));
-            row.resize(start + element.len(), 0);
-            element.write_to(&mut row[start..]);
+            let (start, element) = (encoded.len(), EncodedElement::new(text));
+            encoded.resize(start + element.len(), 0);
+            element.write_to(&mut encoded[start..]);
         }
-        let (mut front, mut back) = (&row[..], &row[..]);
+        let (mut front, mut back) = (&encoded[..], &encoded[..]);
         for (first, last) in texts.iter().zip(texts.iter().rev()) {
             let (element, next) = first_element(front).unwrap();
             assert!(element.is(first));

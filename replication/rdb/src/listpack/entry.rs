@@ -129,30 +129,30 @@ pub(crate) fn signed_le(bytes: &[u8]) -> i64 {
         .cast_signed()
 }
 
-/// Returns the first element of `row` and the offset of the next one. `row` holds elements with
-/// back lengths, without a listpack header or terminator.
+/// Returns the first element of `encoded` and the offset of the next one. `encoded` holds elements
+/// with back lengths, without a listpack header or terminator.
 #[inline]
 #[must_use]
-pub fn first_element(row: &[u8]) -> Option<(Element<'_>, usize)> {
-    let (element, size) = decode(row)?;
+pub fn first_element(encoded: &[u8]) -> Option<(Element<'_>, usize)> {
+    let (element, size) = decode(encoded)?;
     Some((element, size + back_length_size(size)))
 }
 
-/// Returns the last element of `row` and its offset. `row` holds elements with back lengths,
-/// without a listpack header or terminator.
+/// Returns the last element of `encoded` and its offset. `encoded` holds elements with back
+/// lengths, without a listpack header or terminator.
 #[inline]
 #[must_use]
-pub fn last_element(row: &[u8]) -> Option<(Element<'_>, usize)> {
-    let (size, back_size) = size_before(row)?;
-    let start = row.len().checked_sub(size + back_size)?;
-    let (element, found) = decode(row.get(start..)?)?;
+pub fn last_element(encoded: &[u8]) -> Option<(Element<'_>, usize)> {
+    let (size, back_size) = size_before(encoded)?;
+    let start = encoded.len().checked_sub(size + back_size)?;
+    let (element, found) = decode(encoded.get(start..)?)?;
     (found == size).then_some((element, start))
 }
 
-/// Returns the value and the encoded size of the back length at the end of `row`.
-fn size_before(row: &[u8]) -> Option<(usize, usize)> {
+/// Returns the value and the encoded size of the back length at the end of `encoded`.
+fn size_before(encoded: &[u8]) -> Option<(usize, usize)> {
     let mut size = 0;
-    for (index, &byte) in row.iter().rev().take(5).enumerate() {
+    for (index, &byte) in encoded.iter().rev().take(5).enumerate() {
         size |= usize::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
             return Some((size, index + 1));
@@ -161,8 +161,9 @@ fn size_before(row: &[u8]) -> Option<(usize, usize)> {
     None
 }
 
-/// Returns the number of bytes in the back length of an element of `size` bytes. A size of 16383
-/// takes three bytes although two would suffice, and readers depend on this.
+/// Returns the number of bytes in the back length of an element of `size` bytes. For a size of
+/// 16383, Redis uses three bytes although two would suffice. This must match, because a reader
+/// computes the size of the back length in order to skip it.
 pub(super) const fn back_length_size(size: usize) -> usize {
     match size {
         0..=127 => 1,
@@ -195,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn canonical_integer_rejects_other_forms() {
+    fn canonical_integer_rejects_overflow_leading_zeros_and_plus_sign() {
         for (text, number) in [
             (&b"0"[..], Some(0)),
             (b"-1", Some(-1)),

@@ -25,26 +25,27 @@ pub use entry::{Element, canonical_integer, first_element, last_element};
 
 const HEADER: usize = 6;
 const END: u8 = 0xff;
-/// The header count which means that the elements must be counted by traversal.
+/// The element count that the header stores when the real count is unknown or does not fit in 16
+/// bits. The elements must then be counted by traversal.
 const UNCOUNTED: u16 = u16::MAX;
 
 /// An error from parsing a listpack.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ListpackError {
     /// The input is too short for a listpack, or its length differs from the size in the header.
-    #[error("listpack of another size than it says")]
+    #[error("listpack size does not match its header")]
     WrongSize,
     /// The last byte is not the terminator.
-    #[error("listpack without end mark")]
+    #[error("listpack has no terminator")]
     NoEnd,
     /// The element at this offset is invalid or overlaps the terminator.
-    #[error("listpack with a bad element at {0}")]
+    #[error("invalid listpack element at offset {0}")]
     BadElement(usize),
     /// The back length of the element at this offset does not match the element's size.
-    #[error("listpack with a bad back length at {0}")]
+    #[error("invalid back length for the listpack element at offset {0}")]
     BadBackLength(usize),
     /// The number of elements differs from the count in the header.
-    #[error("listpack with another number of elements than it says")]
+    #[error("listpack element count does not match its header")]
     WrongCount,
 }
 
@@ -100,7 +101,7 @@ impl<'a> ListpackRef<'a> {
 
     /// Returns the bytes between the header and the terminator. The inverse of [`framed`].
     #[must_use]
-    pub fn row(&self) -> &'a [u8] {
+    pub fn body(&self) -> &'a [u8] {
         let end = self.bytes.len() - 1;
         self.bytes.get(HEADER..end).unwrap_or_default()
     }
@@ -121,12 +122,19 @@ impl<'a> ListpackRef<'a> {
     }
 }
 
-/// Adds a listpack header and terminator to `row`, which holds `count` elements with back lengths.
+/// Adds a listpack header and terminator to `encoded`, which holds `count` elements with back
+/// lengths.
 #[must_use]
-pub fn framed(row: &[u8], count: usize) -> Vec<u8> {
-    let size = u32::try_from(HEADER + row.len() + 1).unwrap_or(u32::MAX);
+pub fn framed(encoded: &[u8], count: usize) -> Vec<u8> {
+    let size = u32::try_from(HEADER + encoded.len() + 1).unwrap_or(u32::MAX);
     let count = u16::try_from(count).unwrap_or(UNCOUNTED);
-    [&size.to_le_bytes(), &count.to_le_bytes()[..], row, &[END]].concat()
+    [
+        &size.to_le_bytes(),
+        &count.to_le_bytes()[..],
+        encoded,
+        &[END],
+    ]
+    .concat()
 }
 
 impl<'a> IntoIterator for ListpackRef<'a> {

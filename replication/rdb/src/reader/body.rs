@@ -24,7 +24,8 @@ use crate::value::Value;
 pub(super) struct Partial {
     pub(super) key: Bytes,
     attributes: Attributes,
-    /// Whether the first part has been returned.
+    /// Whether some elements of the value have already been returned in an `Item::Entry`, so that
+    /// the rest must be returned as `Item::More`.
     begun: bool,
     assembly: Assembly,
 }
@@ -70,18 +71,19 @@ impl Reader {
                 Ok(Step::Continue)
             }
             opcode::FUNCTION_PRE_RELEASE => Err(Stop::bad(RdbErrorKind::OldFunction, 0)),
-            // A streaming writer may have sent its header before it encountered this type; see
+            // Accept a hash with field TTLs even if the header's version is too old for it. A
+            // streaming writer may have sent its header before it encountered the hash; see
             // `Writer::check_version`. Redis 8 accepts such files too.
             _ if code == ValueType::HashTimed.id() && is_redis => self.entry(ValueType::HashTimed),
             _ => match ValueType::for_header(self.header, code) {
                 Some(ValueType::Module) if self.skips_unsupported => {
                     cursor.string()?;
                     let module = ModuleName::of_id(cursor.number()?);
-                    self.leave_out(code, RdbErrorKind::Module(module))
+                    self.skip_key(code, RdbErrorKind::Module(module))
                 }
                 Some(kind) => self.entry(kind),
                 None if self.skips_unsupported => {
-                    self.leave_out(code, RdbErrorKind::UnknownOpcode(code))
+                    self.skip_key(code, RdbErrorKind::UnknownOpcode(code))
                 }
                 None => Err(self.unknown(code)),
             },
@@ -95,18 +97,18 @@ impl Reader {
         let (id, count) = (cursor.number()?, cursor.number()?);
         let used = cursor.position();
         self.skip(used);
-        let row = Assembly::new(ValueType::Set, None, count);
-        let row = row.ok_or(Stop::bad(RdbErrorKind::EmptyAggregate, 0))?;
-        self.state = State::Names(id, Vec::new(), row);
+        let assembly = Assembly::new(ValueType::Set, None, count);
+        let assembly = assembly.ok_or(Stop::bad(RdbErrorKind::EmptyAggregate, 0))?;
+        self.state = State::Names(id, Vec::new(), assembly);
         Ok(Step::Continue)
     }
 
     /// Continues reading the field names of a template.
     pub(super) fn names(&mut self) -> Result<Step, Stop> {
-        let State::Names(id, names, row) = &mut self.state else {
+        let State::Names(id, names, assembly) = &mut self.state else {
             return Ok(Step::Continue);
         };
-        let (part, ended) = match row.step(&mut self.input)? {
+        let (part, ended) = match assembly.step(&mut self.input)? {
             Assembled::Nothing => return Ok(Step::Continue),
             Assembled::Part(part) => (part, false),
             Assembled::End(part) => (part, true),
@@ -122,7 +124,7 @@ impl Reader {
     }
 
     /// Starts skipping a key with an unsupported value. Fails if the value's layout is unknown.
-    fn leave_out(&mut self, code: u8, why: RdbErrorKind) -> Result<Step, Stop> {
+    fn skip_key(&mut self, code: u8, why: RdbErrorKind) -> Result<Step, Stop> {
         let Some(value) = Skipper::value(self.header, code) else {
             return Err(self.unknown(code));
         };
@@ -148,7 +150,7 @@ impl Reader {
         self.state = State::Skipping(skipper, notice);
     }
 
-    pub(super) fn skip_unsupported(&mut self) -> Result<Step, Stop> {
+    pub(super) fn continue_skipping(&mut self) -> Result<Step, Stop> {
         let State::Skipping(skipper, notice) = &mut self.state else {
             return Ok(Step::Continue);
         };
@@ -160,8 +162,9 @@ impl Reader {
         Ok(notice.map_or(Step::Continue, Step::Item))
     }
 
-    /// Returns the error for an unknown type byte. In newer RDB versions the byte may be a new
-    /// value type, so this first waits for the key in order to report it.
+    /// Returns the error for an unknown type byte. In RDB versions after 11, the byte may be a new
+    /// value type that is followed by a key. This method then returns `Stop::Incomplete` until the
+    /// key has arrived, and stores it in `refused_key` for the error report.
     fn unknown(&mut self, code: u8) -> Stop {
         let newer = self.header.version > VERSION_MAX && code < opcode::PROTECTED;
         if newer && self.refused_key.is_none() {
@@ -267,7 +270,8 @@ impl Reader {
         }))
     }
 
-    /// Reads a key, and either its whole value or the header of its record sequence.
+    /// Reads a key. If its value is stored as one string, reads the whole value too. Otherwise,
+    /// reads the number of elements and prepares to decode them in later steps.
     fn entry(&mut self, kind: ValueType) -> Result<Step, Stop> {
         match kind {
             ValueType::Module | ValueType::ModuleOld => return Err(self.module()),
@@ -344,14 +348,16 @@ impl Reader {
         Ok(self.finish_entry(key, value, attributes))
     }
 
-    /// Continues decoding the current value, and returns a part once one is complete.
+    /// Continues decoding the current collection, and returns its elements once enough have been
+    /// decoded for one `Item::Entry` or `Item::More`.
     pub(super) fn value(&mut self) -> Result<Step, Stop> {
         let State::Value(partial) = &mut self.state else {
             return Ok(Step::Continue);
         };
         let (value, ended) = match partial.assembly.step(&mut self.input)? {
             Assembled::Nothing => return Ok(Step::Continue),
-            // Empty list nodes are dropped, and only the end shows whether the whole list is empty.
+            // Empty quicklist nodes are dropped, so a batch of nodes can contain no elements. Do
+            // not report it as an empty list, because later nodes may have some.
             Assembled::Part(value) if value.is_empty_aggregate() => return Ok(Step::Continue),
             Assembled::Part(value) => (value, false),
             Assembled::End(value) => (value, true),
@@ -360,8 +366,8 @@ impl Reader {
         let attributes = core::mem::take(&mut partial.attributes);
         partial.begun = true;
         if ended {
-            let said = partial.assembly.wrong_length();
-            self.notice = said.map(|said| Item::Recounted {
+            let stored_length = partial.assembly.wrong_length();
+            self.notice = stored_length.map(|said| Item::Recounted {
                 key: key.clone(),
                 said,
             });

@@ -36,8 +36,8 @@ use crate::types::VERSION_WITH_CHECKSUM;
 ///
 /// let mut reader = Reader::new(Default::default());
 /// let mut seen = Vec::new();
-/// for piece in file.chunks(7) {
-///     reader.feed(piece);
+/// for chunk in file.chunks(7) {
+///     reader.feed(chunk);
 ///     while let Some(item) = reader.next()? {
 ///         seen.push(item);
 ///     }
@@ -55,7 +55,8 @@ pub struct Reader {
     header: Header,
     attributes: Attributes,
     skipped_empty: u64,
-    /// A notice about the previous item, to be returned next.
+    /// An `Item::Recounted` for the stream that was just returned. The next call to `next` returns
+    /// it.
     notice: Option<Item>,
     refused_key: Option<Bytes>,
     skips_unsupported: bool,
@@ -107,7 +108,7 @@ impl Reader {
 
     /// Makes the reader skip unsupported values whose layout is known, instead of failing. Each one
     /// is reported as [`Item::LeftOut`]. Call this before feeding any input.
-    pub fn leave_out_unknown(&mut self) {
+    pub fn skip_unsupported(&mut self) {
         self.skips_unsupported = true;
     }
 
@@ -232,7 +233,7 @@ impl Reader {
             State::Body => self.body(),
             State::Value(_) => self.value(),
             State::Names(..) => self.names(),
-            State::Skipping(..) => self.skip_unsupported(),
+            State::Skipping(..) => self.continue_skipping(),
             State::Checksum => self.checksum(),
             State::Done => Err(Stop::Incomplete),
             State::Failed(error) => Err(Stop::bad(error.kind, 0)),

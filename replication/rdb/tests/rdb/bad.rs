@@ -28,10 +28,11 @@ fn with_body(body: &[u8]) -> Vec<u8> {
     [b"REDIS0010", body].concat()
 }
 
-/// Reads a version 10 payload whose value is one short string in a compact encoding.
+/// Wraps `bytes`, a short compact encoding such as a ziplist, in a version 10 DUMP payload of type
+/// `value_type`, and decodes that payload.
 fn read_compact(value_type: u8, bytes: &[u8]) -> Result<Value, RdbErrorKind> {
     let head = [value_type, u8::try_from(bytes.len()).unwrap()];
-    read(&dump::seal([&head, bytes].concat(), 10))
+    read(&dump::append_footer([&head, bytes].concat(), 10))
 }
 
 fn sample() -> Vec<u8> {
@@ -66,7 +67,7 @@ fn sample() -> Vec<u8> {
 }
 
 #[test]
-fn row_27_truncation_at_any_byte_is_unexpected_end() {
+fn row_27_rdb_truncated_at_any_byte_returns_unexpected_end_error() {
     let stream = sample();
     assert_eq!(items(&stream).unwrap().len(), 8);
     for len in 0..stream.len() {
@@ -83,12 +84,13 @@ fn row_27_truncation_at_any_byte_is_unexpected_end() {
 }
 
 #[test]
-fn row_27_no_bit_flip_passes_checksum_verification() {
+fn row_27_rdb_with_any_bit_flipped_never_passes_checksum_verification() {
     let stream = sample();
     for bit in 0..stream.len() * 8 {
         let mut damaged = stream.clone();
         damaged[bit / 8] ^= 1 << (bit % 8);
-        // A flip causes a parse error or a checksum error, or selects a version without checksums.
+        // The flipped bit must cause a parse error or a checksum error, or else change the header
+        // to an RDB version without checksums.
         let fine =
             items(&damaged).is_ok_and(|items| items.last() == Some(&Item::Eof(Checksum::Verified)));
         assert!(!fine, "bit {bit}");
@@ -99,14 +101,14 @@ fn row_27_no_bit_flip_passes_checksum_verification() {
 fn row_27_hash_payload_with_any_byte_changed_is_valid_or_rejected() {
     let list = listpack(&[&b"field"[..], b"1", b"2", b"-4097", b"x", &[b'z'; 70]]);
     let payload = dump::hash_listpack(&list, 11, false);
-    let body = dump::open(&payload).unwrap().to_vec();
+    let body = dump::strip_footer(&payload).unwrap().to_vec();
     let mut refused = 0;
     for index in 0..body.len() {
         for change in 1..=255 {
             let mut damaged = body.clone();
             damaged[index] ^= change;
             // Recompute the checksum, so that only content validation can reject the payload.
-            match dump::read(&dump::seal(damaged, 11), &Limits::default()) {
+            match dump::read(&dump::append_footer(damaged, 11), &Limits::default()) {
                 Ok(value) => assert!(value.hash_pairs().is_none_or(|pairs| !pairs.is_empty())),
                 Err(_) => refused += 1,
             }
@@ -210,14 +212,14 @@ fn row_28_duplicate_fields_are_rejected_in_every_encoding() {
     body.extend_from_slice(&[1, 0xff]);
     body[1] = u8::try_from(body.len() - 2).unwrap();
     body[2] = body[1];
-    assert_eq!(read(&dump::seal(body, 10)), duplicate);
+    assert_eq!(read(&dump::append_footer(body, 10)), duplicate);
 
     let pair: (&[u8], &[u8]) = (b"a", b"1");
     assert_eq!(read(&dump::hash([pair, pair], 10, true)), duplicate);
     let ziplist = b"\x0d\x15\x15\0\0\0\x12\0\0\0\x04\0\0\x01f\x03\xf1\x02\x01f\x03\xf1\xff";
-    assert_eq!(read(&dump::seal(ziplist.to_vec(), 10)), duplicate);
+    assert_eq!(read(&dump::append_footer(ziplist.to_vec(), 10)), duplicate);
     let zipmap = b"\x09\x0c\x02\x01f\x01\0v\x01f\x01\0v\xff";
-    assert_eq!(read(&dump::seal(zipmap.to_vec(), 10)), duplicate);
+    assert_eq!(read(&dump::append_footer(zipmap.to_vec(), 10)), duplicate);
 }
 
 #[test]
@@ -256,7 +258,7 @@ fn row_32_invalid_or_excessive_lengths_are_rejected() {
             RdbErrorKind::BadStringEncoding(code)
         );
     }
-    // A string encoding where a length is required.
+    // SELECTDB must be followed by a number, but 0xc0 starts an integer-encoded string.
     assert_eq!(
         kind(&with_body(b"\xfe\xc0\x01")),
         RdbErrorKind::BadLength(0xc0)
@@ -351,7 +353,7 @@ fn row_32_bad_signature_or_version_is_rejected() {
 }
 
 #[test]
-fn row_32_unknown_opcodes_and_modules_are_rejected_but_not_aux_fields() {
+fn row_32_unknown_opcodes_and_module_data_are_rejected_and_unknown_aux_fields_accepted() {
     for code in (26..=0xf3).chain([0xf4]) {
         assert_eq!(kind(&with_body(&[code])), RdbErrorKind::UnknownOpcode(code));
     }
@@ -389,7 +391,7 @@ fn row_32_unknown_opcodes_and_modules_are_rejected_but_not_aux_fields() {
 }
 
 #[test]
-fn empty_hashes_are_skipped_in_files_and_rejected_in_payloads() {
+fn empty_hash_is_skipped_in_rdb_file_and_rejected_in_dump_payload() {
     let stream = with_body(
         b"\x04\x01a\x00\x10\x01b\x07\x07\0\0\0\0\0\xff\0\x01c\xc0\x05\xff\0\0\0\0\0\0\0\0",
     );
@@ -409,11 +411,13 @@ fn empty_hashes_are_skipped_in_files_and_rejected_in_payloads() {
 }
 
 #[test]
-fn trailing_bytes_are_rejected_in_payloads_and_returned_after_files() {
-    let mut body = dump::open(&dump::string(b"v", 10, true)).unwrap().to_vec();
+fn trailing_bytes_are_rejected_in_dump_payload_and_returned_after_rdb_file() {
+    let mut body = dump::strip_footer(&dump::string(b"v", 10, true))
+        .unwrap()
+        .to_vec();
     body.push(0);
     let refused = Err(RdbErrorKind::TrailingBytes);
-    assert_eq!(read(&dump::seal(body, 10)), refused);
+    assert_eq!(read(&dump::append_footer(body, 10)), refused);
 
     let mut reader = Reader::new(Limits::default());
     reader.feed(&sample());
@@ -425,7 +429,7 @@ fn trailing_bytes_are_rejected_in_payloads_and_returned_after_files() {
 }
 
 #[test]
-fn errors_are_permanent_and_use_redis_messages() {
+fn reader_repeats_its_error_and_error_messages_match_redis() {
     let mut reader = Reader::new(Limits::default());
     reader.feed(b"REDIS0018");
     let error = reader.next().unwrap_err();
@@ -435,7 +439,11 @@ fn errors_are_permanent_and_use_redis_messages() {
         error.to_string(),
         "at offset 5: can't handle RDB format version 18"
     );
-    assert_eq!(reader.buffered(), 0, "nothing is kept any more");
+    assert_eq!(
+        reader.buffered(),
+        0,
+        "input must be discarded after an error"
+    );
     assert_eq!(
         dump::DumpError::VersionOrChecksum.to_string(),
         "DUMP payload version or checksum are wrong"
@@ -447,17 +455,17 @@ fn errors_are_permanent_and_use_redis_messages() {
 }
 
 #[test]
-fn first_error_is_reported_for_any_chunk_size() {
+fn rdb_with_two_errors_reports_the_first_for_any_chunk_size() {
     // A hash with an invalid LZF back-reference, followed by an invalid string encoding.
     let stream = with_body(b"\x04\x01h\x02\x01f\xc3\x02\x03\x20\x00\xe0");
     let expected = items(&stream).unwrap_err();
     assert_eq!(expected.kind, RdbErrorKind::Lzf(LzfError::BadReference));
-    for piece in 1..stream.len() {
+    for chunk_len in 1..stream.len() {
         let mut reader = Reader::new(Limits::default());
-        let error = stream.chunks(piece).find_map(|piece| {
-            reader.feed(piece);
+        let error = stream.chunks(chunk_len).find_map(|chunk| {
+            reader.feed(chunk);
             std::iter::from_fn(|| reader.next().transpose()).find_map(Result::err)
         });
-        assert_eq!(error, Some(expected), "pieces of {piece}");
+        assert_eq!(error, Some(expected), "chunks of {chunk_len}");
     }
 }

@@ -40,7 +40,7 @@ fn samples() -> Vec<Vec<u8>> {
 #[test]
 fn row_27_collection_with_any_byte_changed_round_trips_or_is_rejected() {
     for payload in samples() {
-        let body = dump::open(&payload).unwrap();
+        let body = dump::strip_footer(&payload).unwrap();
         assert!(read_body(body).is_ok());
         let mut refused = 0;
         for index in 0..body.len() {
@@ -69,7 +69,7 @@ fn row_27_collection_with_any_byte_changed_round_trips_or_is_rejected() {
 #[test]
 fn row_27_truncated_collections_are_rejected() {
     for payload in samples() {
-        let body = dump::open(&payload).unwrap();
+        let body = dump::strip_footer(&payload).unwrap();
         for len in 1..body.len() {
             let refused = Err(RdbErrorKind::UnexpectedEnd);
             assert_eq!(read_body(&body[..len]), refused, "{len} of {body:?}");
@@ -163,7 +163,7 @@ fn row_28_sorted_set_listpack_with_bad_score_order_or_duplicate_is_rejected() {
 }
 
 #[test]
-fn row_28_other_sorted_set_encodings_reject_nan_and_duplicates() {
+fn row_28_non_listpack_sorted_set_with_nan_score_or_duplicate_is_rejected() {
     let binary = |members: &[(&str, f64)]| {
         read(&dump::write(11, true, |value| {
             let mut zset = value.zset(members.len());
@@ -190,7 +190,7 @@ fn row_28_other_sorted_set_encodings_reject_nan_and_duplicates() {
     for bad in [&b"\xfd"[..], b"\x03nan", b"\0", b"\x02x1"] {
         assert_eq!(text(bad), Err(RdbErrorKind::BadScore), "{bad:?}");
     }
-    // The member "f" with the integer 1, twice.
+    // A sorted set ziplist that contains the member "f", with score 1, twice.
     let ziplist = b"\x15\0\0\0\x12\0\0\0\x04\0\0\x01f\x03\xf2\x02\x01f\x03\xf2\xff";
     assert_eq!(
         read_body(&blob(12, ziplist)),
@@ -244,7 +244,8 @@ fn row_31_malformed_intsets_are_rejected() {
             "{index} {byte}"
         );
     }
-    // Width times count wraps around in 32 bits.
+    // An empty intset that declares 2^29 members of 8 bytes. In 32-bit arithmetic, that size would
+    // wrap around to zero and appear correct.
     let mut wrapped = 8_u32.to_le_bytes().to_vec();
     wrapped.extend_from_slice(&0x2000_0000_u32.to_le_bytes());
     assert_eq!(read(&wrapped), refused(IntsetError::WrongSize));
@@ -258,7 +259,7 @@ fn row_31_malformed_intsets_are_rejected() {
 }
 
 #[test]
-fn row_31_huge_count_without_elements_is_unexpected_end() {
+fn row_31_huge_declared_element_count_returns_unexpected_end_error() {
     // A huge element count must not cause allocation, and fails at the end of the input.
     for kind in [1, 2, 3, 4, 5, 14, 18, 15, 19, 21] {
         let body = [&[kind, 0x81], &u64::MAX.to_be_bytes()[..], b"\x05a"].concat();
@@ -277,13 +278,13 @@ fn row_31_set_of_a_million_duplicates_is_rejected() {
     assert_eq!(read_body(&body), Err(RdbErrorKind::DuplicateMember));
 }
 
-/// Reads a file in chunks of `piece` bytes. Returns the total number of elements, the number in the
-/// largest part, and the peak number of buffered bytes.
-fn read_in_chunks(stream: &[u8], piece: usize) -> (usize, usize, usize) {
+/// Reads a file in chunks of `chunk_len` bytes. Returns the total number of elements, the number in
+/// the largest part, and the peak number of buffered bytes.
+fn read_in_chunks(stream: &[u8], chunk_len: usize) -> (usize, usize, usize) {
     let mut reader = Reader::new(Limits::default());
     let (mut elements, mut largest, mut buffered) = (0, 0, 0);
-    for piece in stream.chunks(piece) {
-        reader.feed(piece);
+    for chunk in stream.chunks(chunk_len) {
+        reader.feed(chunk);
         while let Some(item) = reader.next().unwrap() {
             if let Item::Entry { value, .. } | Item::More { value, .. } = item {
                 let part = match value {
@@ -301,7 +302,7 @@ fn read_in_chunks(stream: &[u8], piece: usize) -> (usize, usize, usize) {
 }
 
 #[test]
-fn row_33_large_values_are_streamed_in_bounded_parts() {
+fn row_33_large_set_and_list_are_written_and_read_with_bounded_buffers() {
     const LEN: usize = 200_000;
     let (chunks, chunk) = (Arc::new(Mutex::new(Vec::new())), 1 << 14);
     let sink = Arc::clone(&chunks);
@@ -324,5 +325,8 @@ fn row_33_large_values_are_streamed_in_bounded_parts() {
     let (elements, largest, buffered) = read_in_chunks(&stream, 4096);
     assert_eq!(elements, LEN + 90_000);
     assert!(largest <= 65_536 / 7 + 900, "{largest} elements at once");
-    assert!(buffered < 4096 + node.len(), "{buffered} bytes waited");
+    assert!(
+        buffered < 4096 + node.len(),
+        "{buffered} bytes were buffered"
+    );
 }

@@ -103,7 +103,7 @@ fn valid_stream_round_trips_in_versions_10_and_11() {
 #[test]
 fn row_27_stream_with_any_byte_changed_round_trips_or_is_rejected() {
     let payload = write(&valid_stream(), 11);
-    let body = dump::open(&payload).unwrap();
+    let body = dump::strip_footer(&payload).unwrap();
     for index in 0..body.len() {
         assert_eq!(
             read_body(&body[..index.max(1)]),
@@ -121,7 +121,7 @@ fn row_27_stream_with_any_byte_changed_round_trips_or_is_rejected() {
 }
 
 #[test]
-fn row_27_node_with_invalid_element_is_rejected() {
+fn row_27_stream_node_with_invalid_count_flag_or_id_is_rejected() {
     use StreamNodeError as E;
     let parse = |elements: &[&str]| StreamNodeRef::parse(id(10, 0), &node(elements)).map(drop);
     assert_eq!(parse(&NODE), Ok(()));
@@ -148,7 +148,7 @@ fn row_27_node_with_invalid_element_is_rejected() {
         let mut elements = NODE;
         elements[index] = text;
         if (index, text) == (15, "0") {
-            // The same millisecond with a greater sequence number is in order.
+            // This change is valid: the second entry becomes 10-5, which still follows 10-0.
             assert_eq!(parse(&elements), Ok(()));
             continue;
         }
@@ -166,7 +166,7 @@ fn row_27_node_with_invalid_element_is_rejected() {
 }
 
 #[test]
-fn row_27_unordered_nodes_are_rejected_and_wrong_metadata_is_corrected() {
+fn row_27_unordered_stream_nodes_are_rejected_and_wrong_length_or_last_id_is_corrected() {
     assert!(read_after(|_| ()).is_ok());
     let unordered = || refused(StreamError::NodesUnordered);
     assert_eq!(read_after(|stream| stream.nodes.swap(0, 1)), unordered());
@@ -182,7 +182,7 @@ fn row_27_unordered_nodes_are_rejected_and_wrong_metadata_is_corrected() {
     }
     assert_eq!(read_after(|stream| stream.last_id = id(21, 4)), whole);
     let Ok(Value::Stream(empty)) = read_after(|stream| stream.nodes.clear()) else {
-        panic!("a stream whose entries were all deleted is one");
+        panic!("a stream without entries must be accepted");
     };
     assert_eq!((empty.length, empty.last_id), (0, id(21, 5)));
     // A node ID that is not 16 bytes long.
@@ -243,7 +243,8 @@ fn row_31_extreme_counters_and_id_differences_do_not_overflow() {
     let unknown = read_after(|stream| stream.groups[0].entries_read = None);
     assert!(unknown.is_ok());
     assert_eq!(read(1 << 63), unknown);
-    // ID differences wrap around, as when written: 5-9 and 6-0 in a node with ID 5-9.
+    // Entry IDs are stored as signed differences from the node's ID. In a node with ID 5-9, the
+    // differences (1, -9) give the ID 6-0.
     let mut elements = NODE;
     (elements[15], elements[16]) = ("1", "-9");
     let bytes = node(&elements);
@@ -257,7 +258,7 @@ fn row_31_extreme_counters_and_id_differences_do_not_overflow() {
 }
 
 #[test]
-fn nodes_without_live_entries_are_dropped() {
+fn stream_node_with_only_deleted_entries_is_dropped_on_load() {
     let mut elements = NODE;
     (elements[0], elements[1], elements[5], elements[14]) = ("0", "2", "1", "3");
     let dead: Vec<u8> = node(&elements);

@@ -34,7 +34,7 @@ fn files() -> Vec<(String, Vec<u8>, Json)> {
         }
     }
     files.sort_by(|a, b| a.0.cmp(&b.0));
-    assert_eq!(files.len(), 83, "captures got lost");
+    assert_eq!(files.len(), 83, "unexpected number of captured RDB files");
     files
 }
 
@@ -47,11 +47,11 @@ fn bytes(json: &Json) -> Vec<u8> {
         .collect()
 }
 
-fn read(file: &[u8], piece: usize) -> (Vec<Item>, Result<(), RdbError>) {
+fn read(file: &[u8], chunk_len: usize) -> (Vec<Item>, Result<(), RdbError>) {
     let mut reader = Reader::new(Limits::default());
     let mut items = Vec::new();
-    for piece in file.chunks(piece) {
-        reader.feed(piece);
+    for chunk in file.chunks(chunk_len) {
+        reader.feed(chunk);
         loop {
             match reader.next() {
                 Ok(Some(item)) => items.push(item),
@@ -257,7 +257,7 @@ fn decoded(items: &[Item]) -> Keys {
 }
 
 #[test]
-fn captured_files_decode_to_reported_content() {
+fn rdb_files_from_real_servers_decode_to_the_data_that_the_servers_reported() {
     for (name, file, json) in files() {
         let (items, result) = read(&file, usize::MAX);
         result.expect(&name);
@@ -279,7 +279,7 @@ fn captured_files_decode_to_reported_content() {
 }
 
 #[test]
-fn captured_files_keep_content_when_rewritten() {
+fn rdb_files_from_real_servers_keep_their_data_when_read_and_rewritten() {
     for (name, file, _) in files() {
         let (items, _) = read(&file, usize::MAX);
         for version in [10, 11] {
@@ -310,17 +310,21 @@ fn captured_files_keep_content_when_rewritten() {
 }
 
 #[test]
-fn captured_files_parse_identically_with_any_chunk_size() {
+fn rdb_files_from_real_servers_parse_identically_with_any_chunk_size() {
     for (name, file, _) in files() {
         let whole = read(&file, usize::MAX);
-        for piece in [1, 2, 3, 7, 64] {
-            assert_eq!(read(&file, piece), whole, "{name} in pieces of {piece}");
+        for chunk_len in [1, 2, 3, 7, 64] {
+            assert_eq!(
+                read(&file, chunk_len),
+                whole,
+                "{name} in chunks of {chunk_len}"
+            );
         }
     }
 }
 
 #[test]
-fn attributes_and_aux_fields_are_read() {
+fn reader_returns_lru_lfu_functions_aux_fields_and_resizedb_hints() {
     let items_of = |name: &str| {
         let (_, file, _) = files().into_iter().find(|(file, ..)| file == name).unwrap();
         read(&file, 3).0
@@ -360,7 +364,7 @@ fn attributes_and_aux_fields_are_read() {
 }
 
 #[test]
-fn captured_payloads_round_trip() {
+fn dump_payloads_from_real_servers_round_trip() {
     let (mut same, mut packed) = (0, 0);
     for server in ["redis-7.0.15", "redis-7.2.6", "valkey-8.0.1"] {
         let dumps = fs::read_to_string(data().join(server).join("dumps.json")).unwrap();
@@ -386,7 +390,8 @@ fn captured_payloads_round_trip() {
             };
             let (found, _) = found.values().next().unwrap();
             assert!(contents.contains(&found), "{server} {file}: {value:?}");
-            // A compressed string (marked by 0xc3) has many valid encodings; other values have one.
+            // Compare bytes only if the payload has no LZF-compressed string (marked by 0xc3),
+            // because compressors may encode the same string differently.
             let version = u16::from(payload[payload.len() - 10]);
             let compress = file != "string-uncompressed";
             let written = dump::write(version, compress, |writer| writer.value(&value));

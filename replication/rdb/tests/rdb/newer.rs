@@ -24,7 +24,8 @@ fn text(bytes: &[u8]) -> String {
     bytes.iter().map(|&byte| char::from(byte)).collect()
 }
 
-/// Returns a value's content as rows of strings, sorted unless the value is a list.
+/// Returns one vector of strings for each element of a value, such as `[field, value]` for a hash.
+/// The result is sorted unless the value is a list.
 fn rows_of(value: &Value) -> Vec<Vec<String>> {
     let texts = |items: Vec<bytes::Bytes>| items.iter().map(|item| vec![text(item)]).collect();
     if let Some(elements) = value.list_elements() {
@@ -97,11 +98,14 @@ fn rows_in(json: &Json) -> Vec<Vec<String>> {
     rows
 }
 
-/// Reads a file in chunks of `piece` bytes. Returns its entries, and any error with its key.
-fn read(file: &[u8], piece: usize) -> (BTreeMap<String, Value>, Option<(RdbErrorKind, String)>) {
+/// Reads a file in chunks of `chunk_len` bytes. Returns its entries, and any error with its key.
+fn read(
+    file: &[u8],
+    chunk_len: usize,
+) -> (BTreeMap<String, Value>, Option<(RdbErrorKind, String)>) {
     let (mut reader, mut entries) = (Reader::new(Limits::default()), BTreeMap::new());
-    for piece in file.chunks(piece) {
-        reader.feed(piece);
+    for chunk in file.chunks(chunk_len) {
+        reader.feed(chunk);
         loop {
             match reader.next() {
                 Ok(None) => break,
@@ -121,7 +125,7 @@ fn read(file: &[u8], piece: usize) -> (BTreeMap<String, Value>, Option<(RdbError
 }
 
 #[test]
-fn common_types_from_newer_servers_are_read() {
+fn common_data_types_in_redis_8_and_valkey_9_files_are_read() {
     let files = SERVERS.map(|server| format!("{server}-plain"));
     for name in files
         .iter()
@@ -129,8 +133,8 @@ fn common_types_from_newer_servers_are_read() {
         .chain(["redis-8.6.3-stream-idmp"])
     {
         let (file, expected) = capture(name);
-        for piece in [1, 7, usize::MAX] {
-            let (entries, error) = read(&file, piece);
+        for chunk_len in [1, 7, usize::MAX] {
+            let (entries, error) = read(&file, chunk_len);
             assert_eq!(error, None, "{name}");
             assert!(entries.keys().eq(expected.keys()), "{name}");
             for (key, value) in &entries {
@@ -142,7 +146,7 @@ fn common_types_from_newer_servers_are_read() {
 
 /// Returns the expiry time of each field that has one.
 fn times_of(value: &Value) -> BTreeMap<String, i64> {
-    let fields = value.timed_fields().unwrap_or_default().into_iter();
+    let fields = value.fields_with_ttls().unwrap_or_default().into_iter();
     fields
         .filter_map(|entry| Some((text(&entry.field), entry.expire_at?)))
         .collect()
@@ -159,8 +163,8 @@ fn times_in(json: &Json) -> BTreeMap<String, i64> {
 fn hash_field_ttls_are_read() {
     for server in SERVERS {
         let (file, expected) = capture(&format!("{server}-hash-field-expiry"));
-        for piece in [1, usize::MAX] {
-            let (entries, error) = read(&file, piece);
+        for chunk_len in [1, usize::MAX] {
+            let (entries, error) = read(&file, chunk_len);
             assert_eq!(error, None, "{server}");
             assert!(entries.keys().eq(expected.keys()), "{server}");
             for (key, value) in &entries {
@@ -220,8 +224,8 @@ fn unsupported_type_error_names_its_key() {
         ("VALKEY080", 25),
     ] {
         let file = [magic.as_bytes(), b"\xfe\0", &[kind], b"\x03key\x01x"].concat();
-        for piece in [1, usize::MAX] {
-            let (_, error) = read(&file, piece);
+        for chunk_len in [1, usize::MAX] {
+            let (_, error) = read(&file, chunk_len);
             let refused = (RdbErrorKind::UnknownOpcode(kind), "key".to_owned());
             assert_eq!(error, Some(refused), "{magic}");
         }
@@ -229,7 +233,7 @@ fn unsupported_type_error_names_its_key() {
 }
 
 #[test]
-fn partial_header_is_pending_unless_already_invalid() {
+fn incomplete_header_needs_more_input_unless_its_magic_is_already_wrong() {
     for (start, family, version) in [
         ("REDIS0011", Family::Redis, 11),
         ("REDIS0017", Family::Redis, 17),
@@ -267,21 +271,22 @@ fn listpack(elements: &[&[u8]]) -> Vec<u8> {
 }
 
 #[test]
-fn template_hashes_get_shared_field_names() {
-    let in_a_row: &[u8] = b"\x20\x03row\x07\x01x\xc0\x05";
+fn hashes_stored_without_field_names_take_them_from_their_template() {
+    let unpacked: &[u8] = b"\x20\x03row\x07\x01x\xc0\x05";
     let packed = [b"\x1e\x06packed", &listpack(&[b"7", b"x", b"5"])[..]].concat();
     let names = b"\xf2\x07\x02\x01a\x02bb\xfe\x00";
     let expected = [["a", "x"], ["bb", "5"]].map(|pair| pair.map(str::to_owned).to_vec());
-    for piece in [1, usize::MAX] {
-        let (entries, error) = read(&file("REDIS0015", &[names, in_a_row, &packed]), piece);
+    for chunk_len in [1, usize::MAX] {
+        let (entries, error) = read(&file("REDIS0015", &[names, unpacked, &packed]), chunk_len);
         assert_eq!((entries.len(), error), (2, None));
         for value in entries.values() {
             assert_eq!(rows_of(value), expected);
         }
-        let (_, error) = read(&file("REDIS0015", &[in_a_row]), piece);
+        let (_, error) = read(&file("REDIS0015", &[unpacked]), chunk_len);
         assert_eq!(error.unwrap().0, RdbErrorKind::UnknownTemplate(7));
     }
-    // In a payload, the names precede the values, and Redis omits the checksum.
+    // A DUMP payload has no templates, so the field names directly precede the values. The checksum
+    // is zero, as in transfers between Redis servers.
     let names = listpack(&[b"a", b"bb"]);
     let values = listpack(&[b"7", b"x", b"5"]);
     for body in [
@@ -295,17 +300,18 @@ fn template_hashes_get_shared_field_names() {
 }
 
 #[test]
-fn newer_key_and_stream_metadata_is_tolerated() {
+fn files_with_module_metadata_xnack_entries_or_slot_imports_are_read() {
     let stream: &[u8] = b"\x1b\x01s\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0\0\0\0\x40\x64\x40\x64\0\0\0";
     let metadata: &[u8] = b"\xf3\x01abcd\x02\x05\x05\x02xy\x00";
     let string: &[u8] = b"\0\x01k\x01v";
-    for piece in [1, usize::MAX] {
+    for chunk_len in [1, usize::MAX] {
         let parts = [b"\xfe\0\xf4\x01\x01\0", metadata, string, b"\xf1", stream];
-        let (entries, error) = read(&file("REDIS0017", &parts), piece);
+        let (entries, error) = read(&file("REDIS0017", &parts), chunk_len);
         assert_eq!(error, None);
         assert!(entries.keys().eq(["k", "s"]));
     }
-    // An entry released with XNACK follows the consumers and has no owner, so the reader adds one.
+    // A pending stream entry that was released with XNACK belongs to no consumer. The reader must
+    // create a consumer named XNACK to own it.
     let mut released = b"\x1b\x01s\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0\x01".to_vec();
     let id: &[u8] = b"\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x01";
     for part in [id, &[0; 8], b"\x01\0\x01", id, b"\0\0\0\0\0"] {
@@ -323,7 +329,7 @@ fn newer_key_and_stream_metadata_is_tolerated() {
         (&consumer.name[..], consumer.pending.len()),
         (&b"XNACK"[..], 1)
     );
-    // A Valkey slot import in progress.
+    // Valkey's record of a slot import in progress must be skipped.
     let import: &[u8] = b"\xf3\x04name\x02\x01\x02\x40\x64\x40\x65";
     let (entries, error) = read(&file("VALKEY080", &[import, string]), 1);
     assert_eq!(error, None);
@@ -331,7 +337,7 @@ fn newer_key_and_stream_metadata_is_tolerated() {
 }
 
 #[test]
-fn unsupported_values_are_skipped_on_request() {
+fn skip_unsupported_reports_unsupported_keys_and_reads_the_rest() {
     let module = b"\x81\x48\x9e\0\0\0\0\0\0\x05\x02xy\x03abcd\x04abcdefgh\x01\x09\0";
     let values: [(&str, u8, &[u8]); 6] = [
         (
@@ -359,16 +365,16 @@ fn unsupported_values_are_skipped_on_request() {
                 b"\0\x01k\x01v",
             ],
         );
-        for piece in [1, usize::MAX] {
+        for chunk_len in [1, usize::MAX] {
             let mut reader = Reader::new(Limits::default());
-            reader.leave_out_unknown();
+            reader.skip_unsupported();
             let (mut left_out, mut kept) = (Vec::new(), Vec::new());
-            for piece in file.chunks(piece) {
-                reader.feed(piece);
+            for chunk in file.chunks(chunk_len) {
+                reader.feed(chunk);
                 while let Some(item) = reader.next().unwrap() {
                     match item {
                         Item::LeftOut { key, why } => {
-                            assert!(why.is_lack(), "{why}");
+                            assert!(why.is_unsupported(), "{why}");
                             left_out.push(key.map(|key| text(&key)));
                         }
                         Item::Entry { key, .. } => kept.push(text(&key)),

@@ -50,7 +50,7 @@ fn sample(config: WriterConfig) -> Vec<u8> {
 }
 
 #[test]
-fn redis_loads_and_resaves_written_file() {
+fn redis_loads_rdb_written_by_shoal_and_saves_the_same_data() {
     for (name, compress, checksum) in [
         ("full", true, true),
         ("plain", false, true),
@@ -97,7 +97,7 @@ fn redis_loads_and_resaves_written_file() {
 }
 
 #[test]
-fn redis_restores_written_payloads() {
+fn redis_restore_accepts_dump_payloads_written_by_shoal() {
     let Some(server) = Server::start("dump", &Writer::new(WriterConfig::default()).finish()) else {
         return;
     };
@@ -135,6 +135,6 @@ fn redis_restores_written_payloads() {
     let refused = server.cli(&["RESTORE", "newer", "0"], &dump::string(b"v", 11, true));
     assert_eq!(
         refused, b"ERR DUMP payload version or checksum are wrong\n\n",
-        "what 7.0 says to version 11"
+        "Redis 7.0 must reject a version 11 payload"
     );
 }

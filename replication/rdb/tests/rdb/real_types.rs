@@ -97,7 +97,7 @@ fn stream_commands() -> String {
 }
 
 #[test]
-fn redis_payloads_keep_digest_when_rewritten() {
+fn redis_dump_payloads_reencoded_by_shoal_restore_with_same_debug_digest() {
     let Some(server) = Server::start("types", &Writer::new(WriterConfig::default()).finish())
     else {
         return;
@@ -146,7 +146,7 @@ fn redis_payloads_keep_digest_when_rewritten() {
 }
 
 #[test]
-fn redis_file_keeps_digest_when_rewritten() {
+fn redis_rdb_rewritten_by_shoal_loads_with_same_debug_digest() {
     let Some(server) = Server::start("file", &Writer::new(WriterConfig::default()).finish()) else {
         return;
     };

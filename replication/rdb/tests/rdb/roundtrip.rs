@@ -50,12 +50,12 @@ enum Content {
 fn other() -> impl Strategy<Value = Value> {
     let bytes = |text: &Vec<u8>| Bytes::copy_from_slice(text);
     let members = || prop::collection::btree_set(text(), 1..8);
-    let score = any::<f64>().prop_filter("no score", |score| !score.is_nan());
+    let score = any::<f64>().prop_filter("NaN is not a valid score", |score| !score.is_nan());
     let node = prop_oneof![
         prop::collection::vec(text(), 1..8)
             .prop_map(|texts| ListNode::Listpack(listpack(texts).into_bytes().into())),
         text()
-            .prop_filter("no node", |text| !text.is_empty())
+            .prop_filter("a plain node must not be empty", |text| !text.is_empty())
             .prop_map(|text| ListNode::Plain(text.into())),
     ];
     prop_oneof![
@@ -132,11 +132,11 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn files_round_trip(
+    fn rdb_files_round_trip_with_any_chunk_size(
         keys in prop::collection::vec((attributes(), text(), content()), 0..12),
         compress: bool,
         version in 10..=11_u16,
-        piece in 1..5000_usize,
+        chunk_len in 1..5000_usize,
     ) {
         let mut writer = Writer::new(WriterConfig { version, compress, checksum: true });
         let (mut stream, mut expected) = (Vec::new(), vec![Item::SelectDb(0)]);
@@ -153,8 +153,8 @@ proptest! {
 
         let mut reader = Reader::new(Limits::default());
         let mut items = Vec::new();
-        for piece in stream.chunks(piece) {
-            reader.feed(piece);
+        for chunk in stream.chunks(chunk_len) {
+            reader.feed(chunk);
             while let Some(item) = reader.next().unwrap() {
                 match (item, items.last_mut()) {
                     (Item::More { value: part, .. }, Some(Item::Entry { value, .. })) => {
@@ -170,7 +170,7 @@ proptest! {
     }
 
     #[test]
-    fn payloads_round_trip(content in content(), compress: bool, version in 10..=11_u16) {
+    fn dump_payloads_round_trip(content in content(), compress: bool, version in 10..=11_u16) {
         let payload = match &content {
             Content::String(text) => dump::string(text, version, compress),
             Content::Hash(pairs) => dump::hash(borrowed(pairs), version, compress),
@@ -182,7 +182,7 @@ proptest! {
 
     #[test]
     fn arbitrary_payload_bodies_do_not_panic(kind in 0..24_u8, body in prop::collection::vec(any::<u8>(), 0..60)) {
-        let payload = dump::seal([&[kind][..], &body].concat(), 11);
+        let payload = dump::append_footer([&[kind][..], &body].concat(), 11);
         let _ = dump::read(&payload, &Limits::default());
     }
 
@@ -263,7 +263,7 @@ fn position(list: &Listpack, element_index: usize) -> usize {
 }
 
 #[test]
-fn listpack_len_is_correct_beyond_header_count_limit() {
+fn listpack_len_is_correct_with_more_than_65534_elements() {
     let mut list = listpack((0..65_534).map(|n| n.to_string()));
     assert_eq!(list.as_bytes()[4..6], [0xfe, 0xff]);
     list.push(b"x").unwrap();
@@ -281,7 +281,7 @@ fn listpack_len_is_correct_beyond_header_count_limit() {
 }
 
 #[test]
-fn edits_at_invalid_positions_change_nothing() {
+fn listpack_edits_at_invalid_offsets_change_nothing() {
     let mut list = listpack(["a"]);
     let before = list.clone();
     for position in [

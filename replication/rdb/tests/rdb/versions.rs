@@ -1,12 +1,13 @@
 //! Tests that the reader accepts the writer's output for every requested version.
 
 use shoal_rdb::{
-    Attributes, Family, Header, Item, Limits, TimedField, Value, Writer, WriterConfig, dump,
+    Attributes, Family, FieldWithTtl, Header, Item, Limits, Value, Writer, WriterConfig, dump,
 };
 
 use crate::common::{entries, listpack};
 
-/// Requested versions, each with the version that a hash with field TTLs is written in.
+/// Pairs of the RDB version passed to the writer, and the version that it must use instead when the
+/// file contains a hash with field TTLs.
 const VERSIONS: [(u16, u16); 8] = [
     (0, 12),
     (9, 12),
@@ -18,8 +19,8 @@ const VERSIONS: [(u16, u16); 8] = [
     (u16::MAX, 80),
 ];
 
-fn timed_hash() -> Value {
-    Value::TimedHash(vec![TimedField {
+fn hash_with_ttls() -> Value {
+    Value::TimedHash(vec![FieldWithTtl {
         field: "f".into(),
         value: "v".into(),
         expire_at: Some(1),
@@ -33,66 +34,66 @@ fn writer(version: u16) -> Writer {
     })
 }
 
-fn write_timed_hash(writer: &mut Writer) {
+fn write_hash_with_ttls(writer: &mut Writer) {
     let attributes = Attributes::default();
-    writer.entry(&attributes, b"h").value(&timed_hash());
+    writer.entry(&attributes, b"h").value(&hash_with_ttls());
 }
 
 #[track_caller]
-fn assert_holds_timed_hash(file: &[u8], version: u16) {
+fn assert_contains_hash_with_ttls(file: &[u8], version: u16) {
     assert_eq!(Header::read(file).unwrap().unwrap().version, version);
     let expected = Item::Entry {
         key: "h".into(),
-        value: timed_hash(),
+        value: hash_with_ttls(),
         attributes: Attributes::default(),
     };
     assert_eq!(entries(file), [expected]);
 }
 
 #[test]
-fn writer_with_field_ttls_raises_version() {
+fn writing_hash_with_field_ttls_raises_rdb_version_to_at_least_12() {
     for (requested, written) in VERSIONS {
         let mut writer = writer(requested);
-        write_timed_hash(&mut writer);
+        write_hash_with_ttls(&mut writer);
         assert_eq!(writer.check_version(), Ok(()));
-        assert_holds_timed_hash(&writer.finish(), written);
+        assert_contains_hash_with_ttls(&writer.finish(), written);
     }
 }
 
 #[test]
-fn appended_field_ttls_raise_version() {
+fn appending_side_buffer_with_hash_field_ttls_raises_rdb_version_to_12() {
     let mut writer = writer(10);
-    let mut aside = writer.aside();
-    write_timed_hash(&mut aside);
-    writer.append(aside);
-    assert_holds_timed_hash(&writer.finish(), 12);
+    let mut side = writer.side_buffer();
+    write_hash_with_ttls(&mut side);
+    writer.append(side);
+    assert_contains_hash_with_ttls(&writer.finish(), 12);
 }
 
 #[test]
-fn field_ttls_allowed_before_streaming_raise_version() {
+fn allow_field_ttls_before_header_is_sent_raises_rdb_version_to_12() {
     let mut writer = writer(10);
     writer.allow_field_ttls().unwrap();
     let start = writer.take();
-    write_timed_hash(&mut writer);
+    write_hash_with_ttls(&mut writer);
     assert_eq!(writer.check_version(), Ok(()));
-    assert_holds_timed_hash(&[start, writer.finish()].concat(), 12);
+    assert_contains_hash_with_ttls(&[start, writer.finish()].concat(), 12);
 }
 
 #[test]
-fn field_ttls_after_header_was_taken_are_reported_and_readable() {
+fn field_ttls_after_version_10_header_was_sent_fail_version_check_but_stay_readable() {
     let mut writer = writer(10);
     let start = writer.take();
     assert!(writer.allow_field_ttls().is_err());
     assert_eq!(writer.check_version(), Ok(()));
-    write_timed_hash(&mut writer);
+    write_hash_with_ttls(&mut writer);
     assert_eq!(writer.check_version().unwrap_err().version, 10);
-    assert_holds_timed_hash(&[start, writer.finish()].concat(), 10);
+    assert_contains_hash_with_ttls(&[start, writer.finish()].concat(), 10);
 }
 
 #[test]
 fn payload_of_any_known_version_is_readable() {
     for requested in [9, 10, 11, 12, 13, 80] {
-        for value in [timed_hash(), Value::String("text".into())] {
+        for value in [hash_with_ttls(), Value::String("text".into())] {
             let payload = dump::write(requested, true, |writer| writer.value(&value));
             assert_eq!(dump::read(&payload, &Limits::default()), Ok(value));
         }
@@ -100,15 +101,15 @@ fn payload_of_any_known_version_is_readable() {
 }
 
 #[test]
-fn payload_with_field_ttls_converts_between_families() {
-    let redis = dump::write(12, true, |writer| writer.value(&timed_hash()));
+fn dump_payload_with_field_ttls_converts_between_redis_and_valkey_formats() {
+    let redis = dump::write(12, true, |writer| writer.value(&hash_with_ttls()));
     let valkey = dump::for_version(&redis, 80).unwrap();
     assert_eq!(dump::family(&valkey), Some(Family::Valkey));
     assert_eq!(*dump::for_version(&valkey, 12).unwrap(), *redis);
 }
 
 #[test]
-fn list_with_many_leading_empty_nodes_is_one_entry() {
+fn list_starting_with_2000_empty_quicklist_nodes_is_not_skipped_as_empty() {
     let mut writer = writer(10);
     let attributes = Attributes::default();
     let mut list = writer.entry(&attributes, b"list").list(2001);

@@ -8,7 +8,7 @@ use shoal_rdb::{Item, Limits, RdbErrorKind, Reader, Value, dump};
 
 /// Adds a valid footer to `body` and decodes the resulting payload.
 pub(crate) fn read_body(body: &[u8]) -> Result<Value, RdbErrorKind> {
-    read(&dump::seal(body.to_vec(), 11))
+    read(&dump::append_footer(body.to_vec(), 11))
 }
 
 /// Decodes a payload whose footer is known to be valid.
@@ -16,11 +16,11 @@ pub(crate) fn read(payload: &[u8]) -> Result<Value, RdbErrorKind> {
     match dump::read(payload, &Limits::default()) {
         Ok(value) => Ok(value),
         Err(dump::DumpError::BadFormat(kind)) => Err(kind),
-        Err(dump::DumpError::VersionOrChecksum) => panic!("the footer is right"),
+        Err(dump::DumpError::VersionOrChecksum) => panic!("a valid footer was rejected"),
     }
 }
 
-/// Returns the body of a value of type `kind` that is stored as one string.
+/// Returns a DUMP payload without its footer: the type byte `kind`, then `bytes` as one RDB string.
 pub(crate) fn blob(kind: u8, bytes: &[u8]) -> Vec<u8> {
     let mut body = vec![kind, 0x80];
     body.extend_from_slice(&u32::try_from(bytes.len()).unwrap().to_be_bytes());
@@ -45,7 +45,8 @@ pub(crate) fn intset(width: u32, numbers: &[i64]) -> Vec<u8> {
     bytes
 }
 
-/// Returns the sorted entries of a file, with the parts of large values joined.
+/// Returns the keys of an RDB file as sorted `Item::Entry` items. The `Item::More` items of a large
+/// value are merged into its entry.
 pub(crate) fn entries(file: &[u8]) -> Vec<Item> {
     let mut reader = Reader::new(Limits::default());
     reader.feed(file);
@@ -66,7 +67,8 @@ pub(crate) fn entries(file: &[u8]) -> Vec<Item> {
     entries
 }
 
-/// Formats a value regardless of encoding, without the active times that some versions lack.
+/// Formats a value for comparison, regardless of its encoding. Omits the active times of stream
+/// consumers, which RDB versions before 11 do not store.
 pub(crate) fn content(value: &Value) -> String {
     let sorted = |mut texts: Vec<String>| {
         texts.sort();

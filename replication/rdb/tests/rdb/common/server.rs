@@ -23,7 +23,7 @@ impl Server {
         if !found {
             assert!(
                 env::var_os("SHOAL_REQUIRE_REAL").is_none(),
-                "redis-server is required and not there"
+                "SHOAL_REQUIRE_REAL is set, but redis-server is not installed"
             );
             eprintln!("skipped: no redis-server");
             return None;
@@ -95,7 +95,11 @@ impl Server {
 
     pub(crate) fn dump(&self, key: &str) -> Vec<u8> {
         let mut payload = self.cli(&["DUMP", key], b"");
-        assert_eq!(payload.pop(), Some(b'\n'), "redis-cli ends with a line end");
+        assert_eq!(
+            payload.pop(),
+            Some(b'\n'),
+            "redis-cli output must end with a newline"
+        );
         payload
     }
 }
