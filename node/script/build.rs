@@ -26,7 +26,8 @@ fn main() {
         lua.lib_dir().display()
     );
     for lib in lua.libs() {
-        // Link the whole archive, because its user, `mlua-sys`, comes later on the command line.
+        // Link the whole archive. The linker would otherwise discard the Lua symbols, because
+        // `mlua-sys`, which needs them, comes later on its command line.
         println!("cargo::rustc-link-lib=static:+whole-archive={lib}");
     }
 }

@@ -1,7 +1,7 @@
 //! Benchmarks a script that calls one command, both in the sandbox and, as a lower bound, in plain
 //! Lua with a Rust callback.
 
-#![allow(clippy::unwrap_used, reason = "nothing here may fail")]
+#![allow(clippy::unwrap_used, reason = "a benchmark may panic")]
 
 use std::hint::black_box;
 

@@ -1,12 +1,14 @@
-/* What Lua 5.1 asks for in every file as LUA_USER_H, the place for local definitions. There is one for lstring.c.
+/* Makes Lua 5.1 hash every character of a string. Every Lua source file includes this header as
+ * LUA_USER_H, but only lstring.c is affected.
  *
- * That file finds a string among all others by a hash of its characters, but of a long string it looks at 32 of them at
- * most: `step` is how far it goes from one to the next. Documents and log lines that differ elsewhere then all have the
- * same hash, and each new one is compared with all before it. The file takes every character through the macro `cast`,
- * which it leaves to us. So here each use of it says that the next step is the next character.
+ * lstring.c interns strings in a hash table. It hashes at most 32 characters of a long string,
+ * advancing by its local variable `step`. Documents or log lines that differ only in the skipped
+ * characters collide, so each new one is compared with all earlier ones. The hash loop reads each
+ * character through the macro `cast`, which this header may define. The definition below sets
+ * `step` to 1 as a side effect, so that no character is skipped.
  */
 #ifdef lstring_c
-/* For the uses of the macro where the file has no variable of this name. It is never read. */
+/* Assigned by `cast` in functions that have no local `step`. It is never read. */
 static size_t step;
 #define cast(type, value) (step = 1, (type)(value))
 #endif

@@ -8,18 +8,23 @@ use sha1::{Digest, Sha1};
 use shoal_resp::Version;
 
 use crate::memory::function;
-use crate::raise::{bad_argument, error_table, fail, fail_reply, reveal, with_code, wrong_type};
+use crate::raise::{
+    bad_argument, error_table, fail, fail_reply, unwrap_error, with_code, wrong_type,
+};
 use crate::random::Random;
 use crate::register;
 use crate::return_value::truncate_to_i64;
 use crate::stack::Item;
 use crate::vm::{Purpose, RunState, Shared};
 
-/// Maximum size in bytes of source that a script may compile. More overflows parser counters.
+/// Maximum size in bytes of the source that a script may pass to `load` or `loadstring`. A larger
+/// source could overflow counters in Lua's parser.
 const SOURCE_MAX: usize = 512 * 1024 * 1024;
 
-/// A request to the host other than `redis.call`. It is passed as the first argument of the host
-/// function, as a light userdata, which scripts cannot forge.
+/// A request from Lua to the server, other than `redis.call`.
+///
+/// All requests go through one Lua function, the host function (see `invoke.rs`). Its first
+/// argument selects the operation and is a light userdata, which scripts cannot forge.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[repr(usize)]
 pub(crate) enum Operation {
@@ -29,7 +34,7 @@ pub(crate) enum Operation {
     Log,
     /// Checks whether the ACL user may run a command.
     Allowed,
-    /// Lets the host pause or kill a long-running script.
+    /// Lets the server pause or kill a long-running script.
     Tick,
     /// Returns the value of `os.clock()`.
     Clock,
@@ -93,15 +98,22 @@ fn operations(lua: &Lua) -> Result<Table> {
 
 fn add_error_helpers(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
     native.set(
-        "reveal",
-        function(lua, |lua, object: Value| reveal(lua, &object))?,
+        "unwrap_error",
+        function(lua, |lua, object: Value| unwrap_error(lua, &object))?,
     )?;
-    native.set("place", function(lua, |lua, ()| Ok(script_location(lua)))?)?;
+    native.set(
+        "script_location",
+        function(lua, |lua, ()| Ok(script_location(lua)))?,
+    )?;
     let own = Rc::clone(shared);
-    native.set("alive", function(lua, move |_, ()| own.check_not_killed())?)
+    native.set(
+        "check_not_killed",
+        function(lua, move |_, ()| own.check_not_killed())?,
+    )
 }
 
-/// Returns the chunk name, line and short chunk name of the innermost frame in user code.
+/// Returns the location to report for a script error: the chunk name, line and short chunk name of
+/// the innermost stack frame that is neither a C function nor part of `prelude.lua`.
 fn script_location(lua: &Lua) -> (Option<String>, Option<usize>, Option<String>) {
     // Skip this function (level 0) and the error handler that called it (level 1).
     for level in 2.. {

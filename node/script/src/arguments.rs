@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fill_encodes_strings_and_numbers() {
+    fn redis_call_encodes_string_and_number_arguments_as_resp() {
         let values = [
             Item::Text(b"set"),
             Item::Number(3.0),
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn fill_rejects_other_value_types() {
+    fn redis_call_rejects_nil_boolean_and_userdata_arguments() {
         let mut request = Request::default();
         for value in [Item::Nil, Item::Boolean(true), Item::LightUserData(0)] {
             assert!(!request.fill([value].into_iter()));

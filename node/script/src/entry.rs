@@ -12,8 +12,9 @@ use crate::stack::{Item, Stack};
 /// A calling convention for entering Lua.
 #[derive(Debug)]
 pub(crate) enum Entry {
-    /// A wrapper in `prelude.lua`. It takes the host function, the callee, the keys and the
-    /// arguments, and returns a success flag and the result.
+    /// A call through a wrapper function in `prelude.lua`. The wrapper takes the host function
+    /// (which implements `redis.call`), the callee, the keys and the arguments, and returns a
+    /// success flag and the result.
     Prelude(RegistryKey),
     /// A direct call of a script, with its keys and arguments in the globals `KEYS` and `ARGV`.
     Script(ScriptEntry),
@@ -25,13 +26,13 @@ impl Entry {
         &self,
         stack: &mut Stack,
         host_fn: &Rc<RegistryKey>,
-        called: &RegistryKey,
+        callee: &RegistryKey,
         args: &mut ScriptArgs,
     ) -> Result<()> {
         match self {
-            Self::Script(entry) => return entry.prepare(stack, host_fn, called, args),
+            Self::Script(entry) => return entry.prepare(stack, host_fn, callee, args),
             Self::Prelude(entry) => {
-                for key in [entry, host_fn, called] {
+                for key in [entry, host_fn, callee] {
                     stack.push_registry(key);
                 }
                 args.move_to(stack, |_, _| ());
@@ -67,7 +68,8 @@ pub(crate) struct ScriptEntry {
     environment: RegistryKey,
     /// The error handler.
     report: RegistryKey,
-    /// A Lua function that installs the host function in the sandbox.
+    /// A Lua function that installs its argument, the host function, as `redis.call` in the
+    /// sandbox.
     attach: RegistryKey,
     attached: RefCell<Weak<RegistryKey>>,
 }
@@ -102,7 +104,8 @@ impl ScriptEntry {
             }
             self.attached.replace(Rc::downgrade(host_fn));
         }
-        // Reset the environment: an earlier run, perhaps by another user, may have replaced it.
+        // Reset the script's global environment. An earlier run of the same script, perhaps by
+        // another user, may have replaced it with `setfenv`.
         for key in [&self.report, script, &self.environment] {
             stack.push_registry(key);
         }

@@ -1,11 +1,12 @@
 //! Pausable script execution.
 //!
-//! A script runs in a stackful coroutine. To call the host, the coroutine yields a request, which
-//! the caller serves on its own stack before resuming the script with the response. The server can
-//! thus pause a slow script and do other work, invisibly to Lua and to the script.
+//! A script runs in a stackful coroutine. To call the *host* (the server, see [`ScriptHost`]), the
+//! coroutine yields a request, which the caller serves on its own stack before resuming the script
+//! with the response. The server can thus pause a slow script and do other work, invisibly to Lua
+//! and to the script.
 //!
-//! Creating a coroutine stack and a host function takes longer than running a short script, so both
-//! are reused for later scripts.
+//! Creating a coroutine stack and the Lua function that forwards requests to the host takes longer
+//! than running a short script, so both are reused for later scripts.
 
 use core::cell::RefCell;
 use core::fmt;
@@ -31,7 +32,8 @@ use crate::vm::Shared;
 /// deepest MessagePack nesting that is accepted needs about 10 MiB.
 const STACK: usize = 16 * 1024 * 1024;
 
-/// A closure that runs one script to completion. Its argument is the Lua host function.
+/// A closure that runs one script to completion. Its argument is the Lua function through which the
+/// script calls the server.
 pub(crate) type Job = Box<dyn FnOnce(&Rc<RegistryKey>) -> Finished>;
 
 /// A request that the script's coroutine yields to the host.
@@ -71,7 +73,7 @@ enum HostResponse {
 pub struct Finished {
     /// The RESP-encoded reply for the client.
     pub reply: Vec<u8>,
-    /// Additional information about the reply.
+    /// Whether the reply is an error that is already counted in the error statistics.
     pub outcome: Outcome,
 }
 
@@ -86,7 +88,7 @@ impl StartError {
     }
 }
 
-/// The error, if any, that prevented a worker from starting.
+/// The error, if any, that prevented a script coroutine from starting.
 type Failure = Option<mlua::Error>;
 type Body = Coroutine<HostResponse, HostRequest, Failure, DefaultStack>;
 
@@ -109,8 +111,9 @@ impl Worker {
     }
 
     fn resume(&mut self, answer: HostResponse) -> CoroutineResult<HostRequest, Failure> {
-        // Scripts of other Lua states may have run on this thread in the meantime. A paused script
-        // is always inside a function that uses the Lua stack directly.
+        // Set the allocator's mode for the resumed code, because scripts of other Lua states may
+        // have changed it on this thread. A paused script always continues in Rust code that uses
+        // the Lua stack directly, where allocations must not fail.
         let _running = match answer {
             HostResponse::Run(_) => Running::callback(),
             _ => Running::unguarded(),
@@ -128,7 +131,7 @@ impl Drop for Worker {
     }
 }
 
-/// A cache that holds at most one idle worker.
+/// Holds at most one idle coroutine (a [`Worker`]) for reuse by the next script.
 #[derive(Default)]
 pub(crate) struct Workers(RefCell<Option<Worker>>);
 
@@ -147,7 +150,7 @@ pub struct Execution {
     is_running: bool,
     /// The data shared with the callbacks of the script's Lua state.
     shared: Rc<Shared>,
-    /// The idle workers of that Lua state.
+    /// The cache to which `recycle` returns the coroutine after the script has finished.
     workers: Weak<Workers>,
 }
 
@@ -250,7 +253,8 @@ impl Execution {
         }
     }
 
-    /// Returns `false` if the top of the Lua stack belongs to another call.
+    /// Returns whether this script may be resumed. All calls into a Lua state share one stack, so
+    /// only the innermost unfinished call may continue, and a new script needs an idle state.
     fn can_run(&self) -> bool {
         self.shared.depth.get() == usize::from(self.is_running)
     }
@@ -270,7 +274,7 @@ impl Execution {
         ParkedExecution(ThreadBound::new(Rc::new(RefCell::new(Some(self)))))
     }
 
-    /// Returns the worker of a finished script to its Lua state, if that still exists.
+    /// Keeps the coroutine of a finished script for reuse, unless its Lua state has been dropped.
     pub(crate) fn recycle(mut self) {
         if !self.is_running
             && let Some(workers) = self.workers.upgrade()
@@ -294,10 +298,12 @@ impl Finished {
 }
 
 impl Drop for Execution {
-    /// Kills a paused script first, because its coroutine stack holds Lua values.
+    /// Kills a paused script and lets it run to its end, so that the Lua values on its coroutine
+    /// stack are released.
     fn drop(&mut self) {
         if self.is_running && !self.can_run() {
-            // Unwinding would corrupt the library load whose host callback drops this script.
+            // A library load is running above this paused script on the same Lua stack. Unwinding
+            // the script would corrupt that load, so leak the coroutine instead.
             return core::mem::forget(self.worker.take());
         }
         let Some(worker) = self.worker.as_mut().filter(|_| self.is_running) else {
@@ -342,7 +348,8 @@ fn serve(mut host: &mut dyn ScriptHost, host_request: HostRequest) -> HostRespon
     }
 }
 
-/// A proxy for the host, used inside the coroutine. Each call yields to `Execution::resume`.
+/// Stands in for the server inside the script's coroutine. Each method yields its request to
+/// `Execution::resume`, which calls the real [`ScriptHost`].
 struct HostProxy<'a> {
     yielder: &'a Yielder<HostResponse, HostRequest>,
 }
@@ -365,7 +372,9 @@ impl HostLink for HostProxy<'_> {
             result,
         } = answer
         else {
-            return Err(Refused::new("The server is gone"));
+            return Err(Refused::new(
+                "The script is no longer connected to the server",
+            ));
         };
         (*request, *reply) = (asked, written);
         result
@@ -403,12 +412,15 @@ impl HostLink for HostProxy<'_> {
     }
 }
 
-/// A host that refuses commands, discards log lines and answers every tick with the given value.
+/// A [`ScriptHost`] for running Lua code without a server. It refuses commands, discards log lines
+/// and returns the given value from every `tick`.
 pub(crate) struct NoHost(pub(crate) Tick);
 
 impl ScriptHost for NoHost {
     fn call(&mut self, _: &HostCall<'_>, _: &mut Vec<u8>) -> Result<(), Refused> {
-        Err(Refused::new("The server is gone"))
+        Err(Refused::new(
+            "The script is no longer connected to the server",
+        ))
     }
 
     fn log(&mut self, _: LogLevel, _: &[u8]) {}

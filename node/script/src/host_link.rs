@@ -1,4 +1,5 @@
-//! An abstraction over calling the host directly or from a coroutine.
+//! An abstraction over the two ways in which Lua code calls the server's [`ScriptHost`]: directly,
+//! or by yielding from a coroutine.
 //!
 //! The command and reply buffers are moved to the host and back, which avoids copies between stacks
 //! and an allocation for each command.

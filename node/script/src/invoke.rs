@@ -10,7 +10,7 @@ use crate::host::{LogLevel, Tick};
 use crate::host_link::{CallOptions, HostLink};
 use crate::raise::with_code;
 use crate::reply::{NoMemory, ReplyDecoder, push_error};
-use crate::stack::{Item, Raise, Stack, lend_function};
+use crate::stack::{Item, Raise, Stack, scoped_function};
 use crate::vm::Shared;
 
 /// Maximum capacity of the reply buffer that is retained between commands, in bytes.
@@ -29,12 +29,13 @@ pub(crate) fn with_host<R>(
         request: Request::default(),
         reply: Vec::new(),
     };
-    lend_function(lua, &mut |stack| invocation.perform(stack), |host_fn| {
+    scoped_function(lua, &mut |stack| invocation.perform(stack), |host_fn| {
         Ok(run(&Rc::new(lua.create_registry_value(host_fn)?)))
     })?
 }
 
-/// The state of the host function: the host, and buffers that are reused between commands.
+/// The state of the Lua function through which a script calls the server: the link to the server,
+/// and buffers that are reused between commands.
 struct Invocation<'a> {
     host: &'a mut dyn HostLink,
     shared: &'a Shared,
@@ -43,7 +44,8 @@ struct Invocation<'a> {
 }
 
 impl Invocation<'_> {
-    /// Performs the [`Operation`] in the first argument or, if there is none, `redis.call`.
+    /// Handles a call from Lua. If the first argument is an [`Operation`], performs that operation.
+    /// Otherwise the call is `redis.call`, and all arguments form the command.
     fn perform(&mut self, stack: &mut Stack) -> Result<(), Raise> {
         let operation = stack.items().next().and_then(Operation::of);
         match operation {

@@ -27,7 +27,7 @@ mod thread_bound;
 mod vm;
 
 pub use api::sha1_hex;
-#[expect(deprecated, reason = "it still works")]
+#[expect(deprecated, reason = "re-exported for compatibility")]
 pub use compat::ScriptLogLevel;
 pub use execution::{Execution, Finished, ParkedExecution, StartError};
 pub use host::{HostCall, LogLevel, Refused, ScriptHost, Tick};

@@ -14,7 +14,7 @@ use crate::run::{Run, finish};
 use crate::shebang::{ScriptFlags, of_library};
 use crate::vm::{Compiled, Completion, LazyVm, Purpose, Vm};
 
-/// The bytes that a function is reported to use besides its name and description.
+/// Estimated memory of a function in addition to its name and description, in bytes.
 const FUNCTION_OVERHEAD: usize = 40;
 
 /// The function libraries of a server and their Lua state, which is created on first use.
@@ -47,7 +47,7 @@ pub struct Function {
     pub description: Option<Vec<u8>>,
     /// The flags passed to `redis.register_function`.
     pub flags: ScriptFlags,
-    called: Compiled,
+    callee: Compiled,
 }
 
 /// An error loading a library. Holds the message, without an error code.
@@ -121,7 +121,7 @@ impl Libraries {
             let function = Function {
                 description: registered.description,
                 flags: registered.flags,
-                called: Compiled::new(registered.callback),
+                callee: Compiled::new(registered.callback),
             };
             (name, function)
         };
@@ -168,27 +168,28 @@ impl Libraries {
         Ok(registered.functions)
     }
 
-    /// Returns this thread's Lua state and `function` in it, reloading its library if necessary.
-    fn called(
+    /// Returns this thread's Lua state and the registry key of `function` in it. If the function
+    /// was compiled in another state, runs the code of `library` again to register it in this one.
+    fn resolve(
         &self,
         library: &Library,
         function: &Function,
     ) -> Result<(Rc<Vm>, Arc<RegistryKey>), Vec<u8>> {
         let vm = self.vm.get_or_create(Purpose::Functions)?;
-        if let Some(called) = function.called.get(&vm) {
-            return Ok((vm, called));
+        if let Some(callee) = function.callee.get(&vm) {
+            return Ok((vm, callee));
         }
         let code = of_library(&library.source)?.code;
         let registered = self.register(&mut NoHost(Tick::Continue), code);
         for (name, registered) in registered.map_err(|error| error.0)? {
             if let Some(function) = library.functions.get(&name) {
-                function.called.set(registered.callback);
+                function.callee.set(registered.callback);
             }
         }
-        let called = function.called.get(&vm);
+        let callee = function.callee.get(&vm);
         Ok((
             vm,
-            called.ok_or("Function was not registered when its library was reloaded")?,
+            callee.ok_or("Function was not registered when its library was reloaded")?,
         ))
     }
 
@@ -252,7 +253,7 @@ impl Libraries {
 
     /// Returns an empty set that shares this set's Lua state, for a later [`join`](Self::join).
     #[must_use]
-    pub fn beside(&mut self) -> Self {
+    pub fn empty_with_same_state(&mut self) -> Self {
         // A function only runs in the state that compiled it. Create the state now, or each set
         // would lazily create its own.
         let _ = self.vm.get_or_create(Purpose::Functions);
@@ -301,8 +302,8 @@ impl Libraries {
         let library = self.functions.get(&name.to_ascii_lowercase())?;
         let (name, function) = library.function(name)?;
         let (name, version) = (name.to_vec(), run.version);
-        Some(match self.called(library, function) {
-            Ok((vm, called)) => vm.start(called, run, move |vm, ended| {
+        Some(match self.resolve(library, function) {
+            Ok((vm, callee)) => vm.start(callee, run, move |vm, ended| {
                 finish(vm, &name, version, ended)
             }),
             Err(message) => Err(StartError::of(&message)),

@@ -24,7 +24,8 @@ use crate::stack::main_state;
 
 /// Bytes of system memory that must remain available after a Lua allocation.
 const RESERVE: usize = 4 * 1024 * 1024;
-/// Growth of a Lua state, in bytes, between checks that the reserve is still available.
+/// Each time a Lua state grows by this many bytes, the allocator checks that the system can still
+/// provide `RESERVE` bytes.
 const RESERVE_CHECK_STEP: usize = 1024 * 1024;
 
 /// The kind of code that is running, which determines whether an allocation may fail.
@@ -33,10 +34,12 @@ enum Runner {
     Lua,
     /// A Rust callback invoked through mlua.
     Callback,
-    /// Rust code that uses the [Lua stack](crate::stack) directly. Nothing would catch an error, so
-    /// its allocations never fail, regardless of the limit.
+    /// Rust code that uses the [Lua stack](crate::stack) directly, outside a protected call.
+    /// Nothing would catch a Lua error there, so its allocations never fail, regardless of the
+    /// limit.
     Unguarded,
-    /// Unguarded code that has allocated beyond the limit.
+    /// Like `Unguarded`, after an allocation has exceeded the memory limit. The allocation
+    /// succeeded, and the code must detect the condition with [`is_over_limit`].
     OverLimit,
 }
 
@@ -44,7 +47,8 @@ thread_local! {
     static RUNNER: Cell<Runner> = const { Cell::new(Runner::Callback) };
 }
 
-/// A guard that sets the thread's [`Runner`], and restores the previous one when dropped.
+/// A guard that records which kind of code ([`Runner`]) is running on this thread, which tells the
+/// allocator whether it may fail. Restores the previous kind when dropped.
 pub(crate) struct Running(Runner);
 
 impl Running {
@@ -61,8 +65,9 @@ impl Running {
     }
 }
 
-/// Returns whether the running unguarded code has exceeded the memory limit. The allocator cannot
-/// raise an error there, so that code must check this and fail explicitly.
+/// Returns whether Rust code that uses the Lua stack directly has exceeded the memory limit. The
+/// allocator cannot raise a Lua error in such code, so the code must check this and fail
+/// explicitly.
 pub(crate) fn is_over_limit() -> bool {
     RUNNER.get() == Runner::OverLimit
 }
@@ -73,10 +78,11 @@ impl Drop for Running {
     }
 }
 
-/// Creates a Lua function from a Rust callback, which runs as [`Runner::Callback`].
+/// Creates a Lua function from a Rust callback. While the callback runs, the allocator applies the
+/// rules for [`Runner::Callback`].
 pub(crate) fn function<A, R>(
     lua: &Lua,
-    called: impl Fn(&Lua, A) -> Result<R> + 'static,
+    callback: impl Fn(&Lua, A) -> Result<R> + 'static,
 ) -> Result<Function>
 where
     A: FromLuaMulti,
@@ -84,12 +90,12 @@ where
 {
     lua.create_function(move |lua, arguments| {
         let _running = Running::callback();
-        called(lua, arguments)
+        callback(lua, arguments)
     })
 }
 
-/// The allocator of a Lua state. Dropping it restores the allocator of mlua, because a worker may
-/// keep the state alive for longer.
+/// Installs this module's allocator in a Lua state. Dropping it restores mlua's allocator, because
+/// a script coroutine may keep the state alive after this value is gone.
 #[derive(Debug)]
 pub(crate) struct Memory {
     lua: Lua,
@@ -104,12 +110,13 @@ pub(crate) struct Memory {
 #[derive(Debug)]
 struct Accounting {
     used: Cell<usize>,
-    /// Zero means no limit. If a limit is set, mlua expects allocations to fail, and makes every
-    /// allocating call in protected mode.
+    /// The memory limit in bytes, or zero for none. Only when a limit is set does mlua make its
+    /// allocating calls in protected mode, so only then may an allocation in a Rust callback fail.
     limit: Cell<usize>,
     /// Whether memory ran out since the last call to [`Memory::take_exhausted`].
     exhausted: Cell<bool>,
-    /// Whether Rust code allocated from the reserve, so that Lua's allocations must now fail.
+    /// Whether a Rust callback was allowed to allocate although less than `RESERVE` bytes of system
+    /// memory were left. Further allocations by Lua code then fail, which stops the script.
     reserve_used: Cell<bool>,
 }
 
@@ -184,12 +191,14 @@ impl Accounting {
         }
     }
 
-    /// Returns whether Lua code is allocating after Rust code has used the reserve.
+    /// Returns whether an allocation must fail to stop the script: it comes from Lua code, and Rust
+    /// code has already had to use the `RESERVE` of system memory.
     fn must_fail(&self) -> bool {
         self.reserve_used.get() && RUNNER.get() == Runner::Lua
     }
 
-    /// Returns whether a block may grow from `old` to `new` bytes, with `others` bytes in use.
+    /// Returns whether a block may grow from `old` to `new` bytes, given that all other blocks of
+    /// the Lua state total `others` bytes.
     fn allow(&self, others: usize, old: usize, new: usize) -> bool {
         let limit = self.limit.get();
         if limit > 0 && new > limit.saturating_sub(others) {

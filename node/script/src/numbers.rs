@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn general_format_matches_printf() {
+    fn number_formatting_matches_printf_percent_g() {
         for (number, precision, text) in [
             (0.0, 14, "0"),
             (-0.0, 14, "-0"),

@@ -1,8 +1,8 @@
--- What scripts see of Lua, and the guards around it.
+-- The Lua sandbox: the globals that scripts see, and the wrappers that keep scripts inside it.
 --
--- Tables that all scripts share are shown through proxies: empty tables that look everything up in the table behind
--- them and refuse every change. Functions that could get around a metatable are replaced here; everything that the
--- replacements need is held in locals, out of reach.
+-- Tables that all scripts share are exposed through read-only proxies: empty tables whose metatable
+-- reads from the real table and rejects writes. Functions that could bypass a metatable are
+-- replaced by wrappers (guards). The originals are kept in locals, which scripts cannot reach.
 
 local native, lua = ...
 
@@ -14,14 +14,14 @@ local loadstring, collectgarbage, tonumber = lua.loadstring, lua.collectgarbage,
 local resume = lua.coroutine.resume
 local find, match, gmatch, gsub = lua.string.find, lua.string.match, lua.string.gmatch, lua.string.gsub
 local insert, remove, sort, concat = lua.table.insert, lua.table.remove, lua.table.sort, lua.table.concat
-local reveal, place, alive = native.reveal, native.place, native.alive
+local unwrap_error, script_location, check_not_killed = native.unwrap_error, native.script_location, native.check_not_killed
 
--- What scripts see, filled further down. Everything here has it as its environment, too: a script can ask for that of the functions
--- that called it, and must not find Lua's own globals there.
+-- The global environment of scripts, populated below. The functions in this file use it too:
+-- a script can call `getfenv` on its callers and must not find Lua's real globals there.
 local environment = {}
 setfenv(1, environment)
 
--- Functions that all scripts share.
+-- The set of functions that all scripts share. `setfenv` refuses to change their environment.
 local shared = {}
 
 local function share(value)
@@ -30,36 +30,36 @@ local function share(value)
     end
 end
 
--- Proxies, and what is behind each.
-local behind = {}
+-- Maps each read-only proxy to the table that it protects.
+local real_table = {}
 
 local function refuse()
     error('Attempt to modify a readonly table', 2)
 end
 
-local function lock(real)
+local function read_only(real)
     local proxy = {}
-    behind[proxy] = real
+    real_table[proxy] = real
     return setmetatable(proxy, { __index = real, __newindex = refuse, __metatable = false })
 end
 
--- As functions of C complain about their arguments.
-local function wrong(position, name, wanted, ...)
+-- Raises the same "bad argument" error as a C function does for an argument of the wrong type.
+local function wrong_type(position, name, wanted, ...)
     local got = select('#', ...) >= position and type((select(position, ...))) or 'no value'
     error('bad argument #' .. position .. " to '" .. name .. "' (" .. wanted .. ' expected, got ' .. got .. ')', 3)
 end
 
 ----------------------------------------------------------------------------------------------- errors
 
--- Errors of functions that are called by guards name the guard, which scripts are not to see.
+-- Matches the location prefix of an error raised in this file, which is hidden from scripts.
 local GUARD = '^%(guard%):%d+: '
 
-local function settle(ok, ...)
+local function pcall_result(ok, ...)
     if ok then
         return ok, ...
     end
-    alive()
-    local raised = reveal((...))
+    check_not_killed()
+    local raised = unwrap_error((...))
     if type(raised) == 'string' and find(raised, GUARD) then
         return false, (gsub(raised, GUARD, ''))
     end
@@ -75,28 +75,28 @@ end
 local globals = {}
 
 function globals.pcall(...)
-    return settle(pcall(...))
+    return pcall_result(pcall(...))
 end
 
-local function living(ok, ...)
+local function xpcall_result(ok, ...)
     if not ok then
-        alive()
+        check_not_killed()
     end
     return ok, ...
 end
 
 function globals.xpcall(called, handler)
-    return living(xpcall(called, function(raised)
-        -- A handler that never ends could not be interrupted: no hook runs in it.
-        alive()
-        return handler(reveal(raised))
+    return xpcall_result(xpcall(called, function(raised)
+        -- Skip the handler of a killed script: no hook runs in it, so it could not be interrupted.
+        check_not_killed()
+        return handler(unwrap_error(raised))
     end))
 end
 
--- The handler around a whole script: every error becomes a table that says where it came from.
+-- The error handler for a whole script. Converts every error to a table with its source and line.
 local function report(raised)
-    raised = reveal(raised)
-    local source, line, shown = place()
+    raised = unwrap_error(raised)
+    local source, line, shown = script_location()
     if type(raised) == 'string' and find(raised, GUARD) then
         raised = gsub(raised, GUARD, '')
         raised = source and shown .. ':' .. line .. ': ' .. raised or raised
@@ -120,44 +120,44 @@ for _, name in next, {
 end
 
 function globals.rawget(t, key)
-    return rawget(behind[t] or t, key)
+    return rawget(real_table[t] or t, key)
 end
 
 function globals.rawset(t, key, value)
-    if behind[t] then
+    if real_table[t] then
         error('Attempt to modify a readonly table', 0)
     elseif type(t) ~= 'table' then
-        wrong(1, 'rawset', 'table', t)
+        wrong_type(1, 'rawset', 'table', t)
     end
     return rawset(t, key, value)
 end
 
 function globals.setmetatable(...)
     local t, meta = ...
-    if behind[t] then
+    if real_table[t] then
         error('Attempt to modify a readonly table', 0)
     elseif type(t) ~= 'table' then
-        wrong(1, 'setmetatable', 'table', ...)
+        wrong_type(1, 'setmetatable', 'table', ...)
     elseif type(meta) ~= 'table' and (meta ~= nil or select('#', ...) < 2) then
         error("bad argument #2 to 'setmetatable' (nil or table expected)", 2)
     end
     return setmetatable(t, meta)
 end
 
--- What getmetatable shows of a proxy.
+-- Maps a proxy to the value that `getmetatable` returns for it, in place of its real metatable.
 local shown = {}
 
 function globals.getmetatable(...)
     local value = ...
     if select('#', ...) == 0 then
         error("bad argument #1 to 'getmetatable' (value expected)", 2)
-    elseif behind[value] then
+    elseif real_table[value] then
         return shown[value]
     end
     return getmetatable(value)
 end
 
--- A copy stands in for a table that must not be handed out.
+-- Returns a shallow copy, for use in place of a table that scripts must not be able to modify.
 local function copy(real)
     local all = {}
     for key, value in next, real do
@@ -169,17 +169,17 @@ end
 function globals.next(...)
     local t, key = ...
     if type(t) ~= 'table' then
-        wrong(1, 'next', 'table', ...)
+        wrong_type(1, 'next', 'table', ...)
     end
-    return next(behind[t] or t, key)
+    return next(real_table[t] or t, key)
 end
 
 function globals.pairs(...)
     local t = ...
     if type(t) ~= 'table' then
-        wrong(1, 'pairs', 'table', ...)
-    elseif behind[t] then
-        t = copy(behind[t])
+        wrong_type(1, 'pairs', 'table', ...)
+    elseif real_table[t] then
+        t = copy(real_table[t])
     end
     return next, t, nil
 end
@@ -187,18 +187,18 @@ end
 function globals.unpack(...)
     local t, first, last = ...
     if type(t) ~= 'table' then
-        wrong(1, 'unpack', 'table', ...)
+        wrong_type(1, 'unpack', 'table', ...)
     end
     local from, to = tonumber(first or 1), tonumber(last or #t)
-    -- The difference of the two must not overflow inside.
+    -- Limit the range here, because the element count could overflow inside Lua's own `unpack`.
     if from and to and not (to - from < 8000) then
         error('too many results to unpack', 2)
     end
-    -- As it was called: every argument takes of the room for results.
+    -- Pass the original arguments only, because each extra one reduces the stack space for results.
     return unpack(...)
 end
 
--- The environments of a whole thread and of functions that others use too are not for scripts to change.
+-- Scripts may not change the environment of the thread (level 0) or of a shared function.
 function globals.setfenv(level, wanted)
     if type(level) == 'number' or type(level) == 'string' then
         level = tonumber(level)
@@ -227,8 +227,8 @@ end
 
 ------------------------------------------------------------------------------------------- loading of code
 
--- What messages call a chunk of this name.
-local function called(name)
+-- Formats a chunk name as Lua does in error messages.
+local function chunk_name(name)
     name = tostring(name)
     if find(name, '^[=@]') then
         return (gsub(name, '^.', ''))
@@ -240,13 +240,13 @@ local function called(name)
     return '[string "' .. line .. '"]'
 end
 
--- Only text is loaded, never compiled code, and nothing is collected meanwhile: the parser does not hold on to all it
--- works with.
+-- Compiles source text, and rejects bytecode. Stops the GC meanwhile, because it could free objects
+-- that the parser still uses.
 local function load(text, name)
     if #text > native.source_max then
         return nil, 'chunk has too many bytes'
     elseif find(text, '^\27') then
-        return nil, called(name) .. ":1: unexpected symbol near 'char(27)'"
+        return nil, chunk_name(name) .. ":1: unexpected symbol near 'char(27)'"
     end
     collectgarbage('stop')
     local loaded, message = loadstring(text, name)
@@ -297,8 +297,8 @@ function coroutine.resume(...)
         if ok then
             return ok, ...
         end
-        alive()
-        return ok, reveal((...))
+        check_not_killed()
+        return ok, unwrap_error((...))
     end
     return pass(resume(...))
 end
@@ -307,19 +307,19 @@ globals.coroutine = coroutine
 
 local table = copy(lua.table)
 
-local function writable(name, ...)
+local function check_writable(name, ...)
     local t = ...
     if type(t) ~= 'table' then
         local got = select('#', ...) == 0 and 'no value' or type(t)
         error("bad argument #1 to '" .. name .. "' (table expected, got " .. got .. ')', 3)
-    elseif behind[t] then
+    elseif real_table[t] then
         error('Attempt to modify a readonly table', 0)
     end
 end
 
 function table.insert(...)
     local count = select('#', ...)
-    writable('insert', ...)
+    check_writable('insert', ...)
     if count < 2 or count > 3 then
         error("wrong number of arguments to 'insert'", 2)
     end
@@ -327,12 +327,12 @@ function table.insert(...)
 end
 
 function table.remove(...)
-    writable('remove', ...)
+    check_writable('remove', ...)
     return remove(...)
 end
 
 function table.sort(...)
-    writable('sort', ...)
+    check_writable('sort', ...)
     return sort(...)
 end
 
@@ -344,8 +344,8 @@ globals.table = table
 
 local string = copy(lua.string)
 
--- Patterns are matched by recursion over the pattern: long ones with anything special in them would use up the stack.
-local function simple(pattern)
+-- Rejects long patterns with special characters, which could overflow Lua's recursive matcher.
+local function check_pattern(pattern)
     if type(pattern) == 'string' and #pattern > 2000 and find(pattern, '[%^%$%*%+%?%.%(%[%%%-]') then
         error('pattern too complex', 3)
     end
@@ -354,26 +354,26 @@ end
 function string.find(...)
     local _, pattern, _, plain = ...
     if not plain then
-        simple(pattern)
+        check_pattern(pattern)
     end
     return find(...)
 end
 
 function string.match(...)
     local _, pattern = ...
-    simple(pattern)
+    check_pattern(pattern)
     return match(...)
 end
 
 function string.gmatch(...)
     local _, pattern = ...
-    simple(pattern)
+    check_pattern(pattern)
     return gmatch(...)
 end
 
 function string.gsub(...)
     local _, pattern = ...
-    simple(pattern)
+    check_pattern(pattern)
     return gsub(...)
 end
 
@@ -392,7 +392,7 @@ end
 
 ------------------------------------------------------------------------------------------------- redis.*
 
--- The function that reaches the server, as long as a script runs, and the words in front of what is no command.
+-- The function that calls the server while a script runs, and the tags that select its operation.
 local invoke
 local PCALL, LOG, ALLOWED = native.operations.pcall, native.operations.log, native.operations.allowed
 local CLOCK = native.operations.clock
@@ -434,7 +434,7 @@ if not native.for_functions then
     end
 end
 
-globals.redis = lock(redis)
+globals.redis = read_only(redis)
 globals.server = globals.redis
 
 -- Lua's own `os` library is never loaded. The host supplies the time.
@@ -456,21 +456,21 @@ local function missing(_, name)
 end
 
 for _, name in next, { 'coroutine', 'table', 'string', 'math', 'os', 'cjson', 'cmsgpack', 'bit', 'struct' } do
-    globals[name] = lock(globals[name])
+    globals[name] = read_only(globals[name])
 end
 
 setmetatable(globals, { __index = missing })
-local sight = { __index = globals, __newindex = refuse, __metatable = false }
-setmetatable(environment, sight)
-behind[environment] = globals
+local environment_meta = { __index = globals, __newindex = refuse, __metatable = false }
+setmetatable(environment, environment_meta)
+real_table[environment] = globals
 globals._G = environment
-shown[environment] = lock({ __index = missing })
+shown[environment] = read_only({ __index = missing })
 
 local strings = getmetatable('')
 strings.__index = string
-strings.__metatable = lock({ __index = globals.string })
+strings.__metatable = read_only({ __index = globals.string })
 
--- While a library is loaded it sees nothing but a small `redis`; its functions see everything when they are called.
+-- A library's top-level code sees only a reduced `redis` table. Its functions see all globals.
 local loading
 
 if native.for_functions then
@@ -481,7 +481,7 @@ if native.for_functions then
         api[name] = redis[name]
     end
     setmetatable(api, { __index = missing })
-    api = lock(api)
+    api = read_only(api)
     loading = setmetatable({ redis = api, server = api }, { __index = missing })
 end
 
@@ -490,7 +490,7 @@ for _, guarded in next, { globals, string, table, coroutine, os, redis } do
         share(value)
     end
 end
-for _, guard in next, { refuse, missing, settle, living, report, load, called, copy, wrong, lock, writable, simple, share } do
+for _, guard in next, { refuse, missing, pcall_result, xpcall_result, report, load, chunk_name, copy, wrong_type, read_only, check_writable, check_pattern, share } do
     share(guard)
 end
 
@@ -507,14 +507,14 @@ share(begin)
 local entries = {
     environment = environment,
     next = next,
-    -- Scripts are called directly (entry.rs): a function here would cost as much as a short script. They need these.
+    -- entry.rs uses the next three to call scripts directly, which is faster than a Lua wrapper.
     globals = globals,
     report = report,
     attach = function(host)
         invoke = host
         redis.call = host
     end,
-    -- A function of a library.
+    -- Calls a function that a library registered (FCALL).
     fcall = function(host, called, keys, argv)
         invoke = host
         redis.call = host
@@ -523,14 +523,14 @@ local entries = {
         invoke, entry, first, second = nil, nil, nil, nil
         return ok, value
     end,
-    -- The text of a library, which registers its functions.
+    -- Runs a library's top-level code, which registers its functions.
     load = function(host, library)
         invoke = host
-        sight.__index = loading
+        environment_meta.__index = loading
         local ok, value = pcall(library)
-        sight.__index = globals
+        environment_meta.__index = globals
         invoke = nil
-        return ok, reveal(value)
+        return ok, unwrap_error(value)
     end,
 }
 

@@ -42,11 +42,11 @@ pub(crate) fn fail_without_location(text: &str) -> Error {
 
 /// Returns Lua's standard `bad argument` error for the running function.
 pub(crate) fn bad_argument(lua: &Lua, position: usize, text: &str) -> Error {
-    let called = lua.inspect_stack(0, |frame| frame.names().name.map(|name| name.into_owned()));
-    let called = called.flatten().unwrap_or_else(|| "?".to_owned());
+    let function = lua.inspect_stack(0, |frame| frame.names().name.map(|name| name.into_owned()));
+    let function = function.flatten().unwrap_or_else(|| "?".to_owned());
     fail(
         lua,
-        &format!("bad argument #{position} to '{called}' ({text})"),
+        &format!("bad argument #{position} to '{function}' ({text})"),
     )
 }
 
@@ -100,7 +100,7 @@ pub(crate) fn error_table(lua: &Lua, text: &[u8]) -> mlua::Result<Table> {
 }
 
 /// Converts an mlua error object to the value that scripts see. Other values are unchanged.
-pub(crate) fn reveal(lua: &Lua, object: &Value) -> mlua::Result<Value> {
+pub(crate) fn unwrap_error(lua: &Lua, object: &Value) -> mlua::Result<Value> {
     let Value::Error(error) = object else {
         return Ok(object.clone());
     };
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn with_code_keeps_or_adds_error_code() {
+    fn error_message_keeps_its_error_code_or_gets_err_prefix() {
         for (given, shown) in [
             ("-WRONGTYPE Operation\r\n", "WRONGTYPE Operation"),
             ("plain words", "ERR plain words"),

@@ -30,7 +30,7 @@ mod tests {
     use super::Random;
 
     #[test]
-    fn seeded_fractions_are_in_unit_range() {
+    fn seeded_generator_returns_numbers_between_zero_and_one() {
         let mut random = Random::from_seed(10);
         let drawn: Vec<f64> = (0..3)
             .map(|_| (random.fraction() * 1000.0).floor())

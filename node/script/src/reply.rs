@@ -62,7 +62,7 @@ impl<'a> ReplyDecoder<'a> {
 
     fn string(&mut self, len: usize) -> Result<(), NoMemory> {
         let payload = self.payload(len);
-        need(payload.len())?;
+        check_memory(payload.len())?;
         self.stack.push_text(payload);
         Ok(())
     }
@@ -79,7 +79,7 @@ impl<'a> ReplyDecoder<'a> {
 
     fn array(&mut self, len: usize, depth: usize) -> Result<(), NoMemory> {
         let len = len.min(self.rest.len());
-        need(len * ELEMENT_SIZE)?;
+        check_memory(len * ELEMENT_SIZE)?;
         self.stack.push_table(len, 0);
         for position in 1..=len {
             self.nested(depth + 1)?;
@@ -88,7 +88,8 @@ impl<'a> ReplyDecoder<'a> {
         Ok(())
     }
 
-    /// Pushes `{name = {...}}`. The inner table has `len` keys, and `value` pushes each value.
+    /// Converts a RESP3 map or set of `len` entries to the Lua table `{<name> = {...}}`. Each key
+    /// is decoded from the reply, and the callback `value` pushes the value for it.
     fn pairs(
         &mut self,
         name: &str,
@@ -167,7 +168,7 @@ pub(crate) fn push_error(stack: &mut Stack, text: &[u8], counted: bool) {
 }
 
 /// Checks that `bytes` can be allocated. Sizes below 1 MiB are assumed to fit.
-fn need(bytes: usize) -> Result<(), NoMemory> {
+fn check_memory(bytes: usize) -> Result<(), NoMemory> {
     const LARGE: usize = 1024 * 1024;
     (bytes < LARGE || has_room(bytes))
         .then_some(())

@@ -18,7 +18,7 @@ pub(crate) struct ReplyEncoder<'a> {
     client: Version,
     /// The RESP version set by `redis.setresp`, which determines how booleans are encoded.
     script: Version,
-    /// Lua's `next`.
+    /// Lua's `next` function, used to iterate over the tables of maps and sets.
     next: &'a Function,
     body: Vec<u8>,
     headers: Vec<Header>,
@@ -61,8 +61,9 @@ impl<'a> ReplyEncoder<'a> {
         }
     }
 
-    /// Appends the reply to `out`, stopping once it is longer than `limit` bytes. Returns whether
-    /// the reply is an error that was already counted.
+    /// Appends the RESP encoding of `value` to `out`, stopping once it is longer than `limit`
+    /// bytes. Returns whether the reply is an error that is already counted in the error
+    /// statistics.
     pub(crate) fn write(mut self, value: Value, limit: usize, out: &mut Vec<u8>) -> Result<bool> {
         let counted = self.put(value)?;
         while self.body.len() + self.headers.len() * HEADER_LEN_MIN <= limit
@@ -74,7 +75,8 @@ impl<'a> ReplyEncoder<'a> {
         Ok(counted)
     }
 
-    /// Returns the next value of the innermost open table, closing tables that are exhausted.
+    /// Returns the next value to encode from the innermost partially encoded table. Pops tables
+    /// that have no values left, and returns `None` when no table remains.
     fn advance(&mut self) -> Result<Option<Value>> {
         while let Some(open) = self.open.last_mut() {
             let Some(header) = self.headers.get_mut(open.header) else {
@@ -105,7 +107,8 @@ impl<'a> ReplyEncoder<'a> {
         Ok(None)
     }
 
-    /// Encodes a scalar or opens a table. Returns `true` for an already counted error.
+    /// Encodes a scalar, or pushes a table onto `open` so that its elements are encoded next.
+    /// Returns whether the value is an error that is already counted in the error statistics.
     fn put(&mut self, value: Value) -> Result<bool> {
         let reply_version = self.client;
         let mut reply = ReplyWriter::new(&mut self.body, reply_version);

@@ -24,7 +24,8 @@ impl ScriptArgs {
         }
     }
 
-    /// Drains `self` into two tables on the stack, calling `store` with the name of each.
+    /// Pushes `KEYS` and then `ARGV` onto the Lua stack as tables, and empties this buffer. Calls
+    /// `store` with the table's name after pushing each one.
     pub(crate) fn move_to(&mut self, stack: &mut Stack, mut store: impl FnMut(&mut Stack, &str)) {
         let mut rest = self.bytes.as_slice();
         let (keys, argv) = self.lens.split_at(self.keys);

@@ -25,8 +25,9 @@ const EVICTABLE_MAX: usize = 500;
 pub struct Scripts {
     vm: LazyVm,
     cache: BTreeMap<[u8; 40], Script>,
-    /// The evictable scripts, keyed by [`Script::queued_at`]. Starting a script does not reorder
-    /// the queue; `evict` does that when it reaches the script.
+    /// The SHA1s of the evictable scripts, keyed by [`Script::queued_at`], oldest first. Starting a
+    /// script does not update this queue. Instead, `evict` moves a script back when it finds that
+    /// the script has been used since it was queued.
     eviction_queue: BTreeMap<u64, [u8; 40]>,
     /// A logical clock that advances whenever a script is added or started.
     uses: Cell<u64>,

@@ -52,18 +52,18 @@ pub(crate) fn of_script(body: &[u8]) -> Result<(ScriptFlags, &[u8]), Vec<u8>> {
     let Some((line, code)) = split(body, "Invalid script shebang")? else {
         return Ok((ScriptFlags::UNDECLARED, body));
     };
-    let words = words(line).filter(|words| !words.is_empty());
-    let words = words.ok_or_else(|| b"Invalid engine in script shebang".to_vec())?;
+    let tokens = tokens(line).filter(|tokens| !tokens.is_empty());
+    let tokens = tokens.ok_or_else(|| b"Invalid engine in script shebang".to_vec())?;
     let mut flags = ScriptFlags::empty();
-    for (index, word) in words.iter().enumerate() {
+    for (index, token) in tokens.iter().enumerate() {
         if index == 0 {
-            if word != b"#!lua" {
-                return Err([b"Unexpected engine in script shebang: ", &word[..]].concat());
+            if token != b"#!lua" {
+                return Err([b"Unexpected engine in script shebang: ", &token[..]].concat());
             }
             continue;
         }
-        let Some(list) = word.strip_prefix(b"flags=") else {
-            return Err([b"Unknown lua shebang option: ", &word[..]].concat());
+        let Some(list) = token.strip_prefix(b"flags=") else {
+            return Err([b"Unknown lua shebang option: ", &token[..]].concat());
         };
         for name in list
             .split(|&byte| byte == b',')
@@ -88,11 +88,11 @@ pub(crate) fn of_library(source: &[u8]) -> Result<LibraryHead<'_>, Vec<u8>> {
     let Some((line, code)) = split(source, INVALID)? else {
         return Err(b"Missing library metadata".to_vec());
     };
-    let words = words(line).filter(|words| !words.is_empty());
-    let words = words.ok_or_else(|| INVALID.as_bytes().to_vec())?;
+    let tokens = tokens(line).filter(|tokens| !tokens.is_empty());
+    let tokens = tokens.ok_or_else(|| INVALID.as_bytes().to_vec())?;
     let mut name = None;
-    for word in words.iter().skip(1) {
-        match word.split_at_checked(5) {
+    for token in tokens.iter().skip(1) {
+        match token.split_at_checked(5) {
             Some((key, value)) if key.eq_ignore_ascii_case(b"name=") => {
                 if name.is_some() {
                     return Err(
@@ -101,12 +101,12 @@ pub(crate) fn of_library(source: &[u8]) -> Result<LibraryHead<'_>, Vec<u8>> {
                 }
                 name = Some(value.to_vec());
             }
-            _ => return Err([b"Invalid metadata value given: ", &word[..]].concat()),
+            _ => return Err([b"Invalid metadata value given: ", &token[..]].concat()),
         }
     }
-    let engine = words
+    let engine = tokens
         .first()
-        .and_then(|word| word.get(2..))
+        .and_then(|token| token.get(2..))
         .unwrap_or_default()
         .to_vec();
     let name = name.ok_or_else(|| b"Library name was not given".to_vec())?;
@@ -127,6 +127,6 @@ fn split<'a>(body: &'a [u8], invalid: &str) -> Result<Option<(&'a [u8], &'a [u8]
 }
 
 /// Splits a line into arguments, quoted as in redis.conf. Returns `None` for unbalanced quotes.
-fn words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
+fn tokens(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     shoal_resp::split_words(line)
 }

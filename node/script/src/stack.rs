@@ -90,7 +90,7 @@ impl Stack {
         self.truncate(self.top() - 1);
     }
 
-    /// Returns the state after making room for one more value.
+    /// Grows the Lua stack by one slot if necessary, and returns the Lua state for a push.
     fn with_room(&mut self) -> *mut lua_State {
         // SAFETY: the state is valid, and growing its stack cannot raise an error here.
         let has_room = unsafe { ffi::lua_checkstack(self.state, 1) } != 0;
@@ -98,7 +98,8 @@ impl Stack {
         self.state
     }
 
-    /// Returns the state after checking that a table is below the top `values` values.
+    /// Asserts that there is a table directly below the top `values` values of the Lua stack, and
+    /// returns the Lua state.
     fn with_table_below(&mut self, values: u8) -> *mut lua_State {
         let index = self.top() - c_int::from(values);
         assert!(index > self.base);
@@ -139,15 +140,15 @@ impl Stack {
         unsafe { ffi::lua_rawgeti_(self.with_room(), ffi::LUA_REGISTRYINDEX, key.id()) }
     }
 
-    /// Moves the top value into the table below it, which was created with capacity for it. The
-    /// first position is 1.
+    /// Pops the top value and stores it at the 1-based index `position` of the table below it. The
+    /// table must have been created with capacity for that index.
     pub(crate) fn set_element(&mut self, position: usize) {
         let position = c_int::try_from(position).unwrap_or(c_int::MAX);
         // SAFETY: a table is below the value, and every integer is a valid key.
         unsafe { ffi::lua_rawseti_(self.with_table_below(1), -2, position) }
     }
 
-    /// Moves the top value into the table below it.
+    /// Pops the top value and stores it under the key `name` in the table below it.
     pub(crate) fn set_field(&mut self, name: &str) {
         self.push_text(name.as_bytes());
         let state = self.with_table_below(2);
@@ -252,7 +253,7 @@ pub(crate) struct Raise;
 type Callback<'a> = RefCell<&'a mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>>;
 
 /// Exposes `callback` as a Lua function until `run` returns. Later calls raise a Lua error.
-pub(crate) fn lend_function<R>(
+pub(crate) fn scoped_function<R>(
     lua: &Lua,
     callback: &mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>,
     run: impl FnOnce(&Function) -> R,
@@ -263,7 +264,7 @@ pub(crate) fn lend_function<R>(
     // allocating and therefore without failing.
     let mut block = ptr::null_mut();
     // SAFETY: mlua runs the closure in protected mode, and the block has the size of a pointer.
-    // `Loan` clears the block before `callback` goes out of scope.
+    // `RevokeGuard` clears the block before `callback` goes out of scope.
     let function: Function = unsafe {
         lua.exec_raw((), |state| {
             block = ffi::lua_newuserdata(state, size_of::<*mut ()>()).cast::<*mut ()>();
@@ -271,27 +272,29 @@ pub(crate) fn lend_function<R>(
             ffi::lua_pushcclosure(state, enter, 1);
         })?
     };
-    let _loan = Loan(block);
+    let _guard = RevokeGuard(block);
     Ok(run(&function))
 }
 
-/// A guard that revokes a lent function, even on panic. Must be dropped before the Lua closure.
-struct Loan(*mut *mut ());
+/// A guard that disconnects the Lua function created by [`scoped_function`] from its Rust callback,
+/// even on panic. Must be dropped before that Lua function.
+struct RevokeGuard(*mut *mut ());
 
-impl Drop for Loan {
+impl Drop for RevokeGuard {
     fn drop(&mut self) {
-        // SAFETY: the Lua closure, which outlives the loan, keeps its block alive.
+        // SAFETY: the Lua closure, which outlives this guard, keeps its block alive.
         unsafe { self.0.write(ptr::null_mut()) }
     }
 }
 
-/// The C entry point of a lent function. A panic aborts, because it must not unwind through Lua.
+/// The C entry point of a Lua function created by [`scoped_function`]. A panic in the callback
+/// aborts the process, because it must not unwind through Lua.
 ///
 /// # Safety
-/// The first upvalue must be the block created by [`lend_function`].
+/// The first upvalue must be the block created by [`scoped_function`].
 unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
     unsafe extern "C" fn run(state: *mut lua_State) -> bool {
-        // SAFETY: the upvalue is the block, which holds null or a function that is still lent.
+        // SAFETY: the upvalue is the block, which holds null or a pointer to a live callback.
         let callback = unsafe {
             let block = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1));
             block.cast::<*const Callback<'_>>().read().as_ref()

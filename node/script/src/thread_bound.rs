@@ -18,7 +18,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 /// value is dropped when its thread next uses any handle, or exits.
 #[derive(Debug)]
 pub(crate) struct ThreadBound<T> {
-    /// Unique in the process, so no other thread has a value for it.
+    /// The key of the value in its thread's store. Keys are unique in the process, so a lookup on
+    /// another thread finds nothing.
     key: u64,
     release: Sender<u64>,
     value: PhantomData<fn() -> T>,
@@ -48,7 +49,8 @@ impl<T: 'static> ThreadBound<T> {
 
 impl<T> Drop for ThreadBound<T> {
     fn drop(&mut self) {
-        // This fails if the thread has exited, which dropped the value.
+        // Sending fails only if the owning thread has exited, and then the value is already
+        // dropped.
         let _ = self.release.send(self.key);
         with_store(|_| ());
     }
@@ -71,7 +73,8 @@ fn with_store<R>(access: impl FnOnce(&Store) -> R) -> Option<R> {
     }
     let result = STORE.try_with(|store| {
         for key in store.released.try_iter() {
-            // The borrow must end before the destructor runs.
+            // Bind the value, so that `values` is no longer borrowed when its destructor runs. The
+            // destructor may use another handle.
             let _value = store.values.borrow_mut().remove(&key);
         }
         access(store)

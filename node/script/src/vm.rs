@@ -64,13 +64,14 @@ impl Default for RunState {
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) run: Cell<RunState>,
-    /// The host function, while a script is running.
+    /// The Lua function through which the script calls the server. Set only while a script runs.
     pub(crate) host: RefCell<Option<Rc<RegistryKey>>>,
     /// The error message of a killed script, raised again whenever the script catches it.
     killed: Cell<Option<&'static str>>,
     /// The functions registered so far, while a library is loading.
     pub(crate) registering: RefCell<Option<Registering>>,
-    /// See [`Execution::limit_reply`].
+    /// The size in bytes beyond which the script's return value is no longer encoded; see
+    /// [`Execution::limit_reply`].
     pub(crate) reply_limit: Cell<Option<usize>>,
     /// The number of calls into Lua that have not returned. They share one Lua stack, so only the
     /// innermost one may continue.
@@ -100,8 +101,8 @@ impl Shared {
     }
 }
 
-/// A Lua state that is created on first use, and again whenever another thread needs it. Clones
-/// share the state until then.
+/// A Lua state that is created on first use. A Lua state cannot change threads, so a new one is
+/// created whenever this value is used on another thread. Clones share the existing state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LazyVm {
     vm: RefCell<Option<Arc<ThreadBound<Vm>>>>,
@@ -190,7 +191,8 @@ pub(crate) struct Vm {
     shared: Rc<Shared>,
     environment: Table,
     next: Function,
-    /// The unguarded `collectgarbage` of Lua. mlua cannot run a step of a given size.
+    /// Lua's original `collectgarbage`, not the sandbox's wrapper. It is needed to run a GC step of
+    /// a given size, which mlua cannot do.
     collect_garbage: Function,
     /// The entry point for running scripts or functions.
     call: Entry,
@@ -274,7 +276,7 @@ impl Vm {
         name: &str,
         source: &[u8],
     ) -> core::result::Result<Function, Vec<u8>> {
-        // Stop the GC, because the parser does not anchor all the objects that it uses.
+        // Stop the GC while compiling, because it could free objects that Lua's parser still uses.
         self.lua.gc_stop();
         let before = self.memory.used();
         let compiled = self
@@ -285,8 +287,9 @@ impl Vm {
             .set_environment(self.environment.clone())
             .into_function();
         self.lua.gc_restart();
-        // Restarting discards the collector's debt. Without this step, large scripts would become
-        // garbage faster than it is collected. If the step fails, the next one catches up.
+        // Restarting the GC makes it forget the memory allocated while it was stopped, so run a
+        // step for that amount. Otherwise, large scripts would become garbage faster than it is
+        // collected. If the step fails, the next one catches up.
         let allocated_kib = self.memory.used().saturating_sub(before) / 1024;
         let _ = self.collect_garbage.call::<()>(("step", allocated_kib));
         compiled.map_err(|error| match error {
@@ -318,17 +321,17 @@ impl Vm {
         })?
     }
 
-    /// Creates an execution that runs `called` when resumed. `finish` builds the reply.
+    /// Creates an execution that runs `callee` when resumed. `finish` builds the reply.
     pub(crate) fn start(
         self: &Rc<Self>,
-        called: Arc<RegistryKey>,
+        callee: Arc<RegistryKey>,
         run: &Run<'_>,
         finish: impl FnOnce(&Self, Result<Completion>) -> Finished + 'static,
     ) -> core::result::Result<Execution, StartError> {
         let (vm, mut args) = (Rc::clone(self), self.args.take());
         args.fill(run);
         let job = Box::new(move |host_fn: &Rc<RegistryKey>| {
-            let call = || finish(&vm, vm.run(&vm.call, host_fn, &called, args));
+            let call = || finish(&vm, vm.run(&vm.call, host_fn, &callee, args));
             vm.shared.nested(call)
         });
         Execution::start(&self.workers, &self.lua, &self.shared, job)
@@ -343,7 +346,7 @@ impl Vm {
         &self,
         entry: &Entry,
         host_fn: &Rc<RegistryKey>,
-        called: &RegistryKey,
+        callee: &RegistryKey,
         mut args: ScriptArgs,
     ) -> Result<Completion> {
         self.shared.run.set(RunState::default());
@@ -352,7 +355,7 @@ impl Vm {
         // Do not attribute an earlier out-of-memory condition to this run.
         self.memory.take_exhausted();
         let completion = self.stack.with(|stack| {
-            entry.prepare(stack, host_fn, called, &mut args)?;
+            entry.prepare(stack, host_fn, callee, &mut args)?;
             self.args.replace(args);
             if is_over_limit() {
                 return Err(no_memory());
@@ -362,8 +365,8 @@ impl Vm {
         });
         self.shared.host.replace(None);
         if self.memory.take_exhausted() {
-            // Free the script's garbage now, because memory is scarce. The collector itself
-            // allocates, so it runs unguarded and may exceed the limit.
+            // The script ran out of memory, so free its garbage now. The collector itself
+            // allocates, so allow its allocations to exceed the limit.
             self.stack.with(|stack| entry.clear_args(stack));
             let _running = Running::unguarded();
             self.lua.gc_collect()?;
@@ -371,7 +374,8 @@ impl Vm {
         completion
     }
 
-    /// Converts the value on top of the stack. `succeeded` is the result of [`Entry::call`].
+    /// Converts the script's result or error, which is on top of the Lua stack, to a
+    /// [`Completion`]. `succeeded` is the result of [`Entry::call`].
     fn completion(&self, stack: &mut Stack, succeeded: Option<bool>) -> Result<Completion> {
         let plain = match stack
             .items()

@@ -19,11 +19,11 @@ fn start(scripts: &Scripts, text: &str) -> Option<Execution> {
         version: Version::Resp2,
     };
     let started = scripts.start(&sha1_hex(text.as_bytes()), &run)?;
-    Some(started.expect("there is memory"))
+    Some(started.expect("memory is available"))
 }
 
 #[test]
-fn eviction_skips_running_script() {
+fn script_cache_does_not_evict_running_script() {
     let mut scripts = Scripts::new("7.2.4");
     let slow = "for i = 1, 300000 do end return 7";
     add(&mut scripts, slow);
@@ -44,7 +44,7 @@ fn eviction_skips_running_script() {
 }
 
 #[test]
-fn eviction_bounds_lua_memory() {
+fn script_cache_eviction_keeps_lua_memory_bounded() {
     for body in [String::new(), "x = x + 1 ".repeat(200)] {
         let mut scripts = Scripts::new("7.2.4");
         let text = |n: usize| format!("local x = '{n:0width$}' {body}", width = 5 + body.len() * 4);

@@ -6,7 +6,7 @@ use common::{fails, run};
 
 /// In Redis, scripts could load bytecode and escape the sandbox.
 #[test]
-fn cve_2015_4335_bytecode() {
+fn loading_lua_bytecode_is_rejected_cve_2015_4335() {
     assert_eq!(
         run("return type(loadstring(string.dump(function() end)))"),
         "$3|nil|"
@@ -24,7 +24,7 @@ fn cve_2015_4335_bytecode() {
 
 /// In Redis, sizes in `struct` format strings overflowed.
 #[test]
-fn cve_2015_8080_struct_sizes() {
+fn struct_format_with_overflowing_size_returns_error_cve_2015_8080() {
     for format in ["i2147483648", "i99999999999999999999", "c4294967296"] {
         for call in ["struct.pack('F', 1)", "struct.unpack('F', 'abcdefgh')"] {
             let reply = run(&format!("return {}", call.replace('F', format)));
@@ -33,9 +33,10 @@ fn cve_2015_8080_struct_sizes() {
     }
 }
 
-/// MessagePack input that is deeply nested or declares a length beyond its end.
+/// In Redis, `cmsgpack` could overflow the stack. Input that is deeply nested, or that declares a
+/// length beyond its end, must fail with an error.
 #[test]
-fn cve_2018_11218_msgpack_depth() {
+fn cmsgpack_unpack_of_too_deep_or_truncated_input_returns_error_cve_2018_11218() {
     fails(
         "return #cmsgpack.unpack(string.rep('\\145', 100000))",
         "ERR",
@@ -50,9 +51,10 @@ fn cve_2018_11218_msgpack_depth() {
     );
 }
 
-/// Alignments and lengths in `struct` formats that reach beyond the input.
+/// Invalid sizes and alignments in `struct` formats must fail with an error, as must offsets and
+/// lengths that reach beyond the input.
 #[test]
-fn cve_2018_11219_struct_offsets() {
+fn struct_with_invalid_size_alignment_or_offset_returns_error_cve_2018_11219() {
     for format in ["i33", "!3i", "!0i"] {
         let reply = run(&format!("return struct.pack('{format}', 1)"));
         assert!(reply.starts_with('-'), "{format}: {reply}");
@@ -71,9 +73,10 @@ fn cve_2018_11219_struct_offsets() {
     );
 }
 
-/// Redis lost the fix for CVE-2015-8080. These sizes are at or just above the integer limits.
+/// This CVE was a regression of CVE-2015-8080, an overflow of sizes in `struct` formats. The sizes
+/// here are at or just above the 32-bit integer limits.
 #[test]
-fn cve_2020_14147_struct_sizes_again() {
+fn struct_unpack_with_integer_size_near_32_bit_limits_returns_error_cve_2020_14147() {
     for digits in ["2147483647", "2147483650", "4294967297", "4294967300"] {
         let reply = run(&format!(
             "return {{pcall(struct.unpack, 'i{digits}', 'abcdefgh')}}"
@@ -82,9 +85,9 @@ fn cve_2020_14147_struct_sizes_again() {
     }
 }
 
-/// Return values that are deeply nested or cyclic.
+/// Converting a deeply nested or cyclic table to a reply must not overflow the stack.
 #[test]
-fn cve_2021_32626_nested_replies() {
+fn returning_cyclic_or_deeply_nested_table_does_not_overflow_stack_cve_2021_32626() {
     let reply = run("local a = {} local b = {a} a[1] = b return a");
     assert!(reply.ends_with("*1|-ERR reached lua stack limit|"));
     let reply = run("local a = {1} for _ = 1, 5000 do a = {a} end return a");
@@ -93,7 +96,7 @@ fn cve_2021_32626_nested_replies() {
 
 /// Debian's build of Redis exposed `package`, which can load system libraries.
 #[test]
-fn cve_2022_0543_package() {
+fn lua_package_library_is_unreachable_from_scripts_cve_2022_0543() {
     for way in [
         "package.loadlib('liblua5.1.so.0', 'luaopen_io')",
         "_G['package']",
@@ -110,7 +113,7 @@ fn cve_2022_0543_package() {
 
 /// In Redis, one user could inject code that then ran in the scripts of another.
 #[test]
-fn cve_2022_24735_code_injection_between_scripts() {
+fn script_cannot_inject_code_into_later_scripts_cve_2022_24735() {
     let mut host = common::Host::default();
     let mut scripts = shoal_script::Scripts::new("7.2.4");
     let mut run = |text: &str| common::run_with(&mut scripts, &mut host, text);
@@ -132,9 +135,10 @@ fn cve_2022_24735_code_injection_between_scripts() {
     }
 }
 
-/// In Redis, a script could close its wrapper function early, which left nothing to call.
+/// Redis wrapped each script's source in a function. A stray `end` in the script could close that
+/// function early, which left nothing to call.
 #[test]
-fn cve_2022_24736_unbalanced_end_fails_to_compile() {
+fn script_with_unbalanced_end_fails_to_compile_cve_2022_24736() {
     for text in [
         "return 1 end",
         "return 1 end function g() return 2",
@@ -147,9 +151,10 @@ fn cve_2022_24736_unbalanced_end_fails_to_compile() {
     }
 }
 
-/// Large strings that grow when encoded as JSON or MessagePack.
+/// Encoding large strings as JSON or MessagePack must size the output correctly, even if escaping
+/// makes it several times longer.
 #[test]
-fn cve_2022_24834_large_json_and_msgpack_output() {
+fn cjson_and_cmsgpack_encode_large_strings_to_correct_length_cve_2022_24834() {
     assert_eq!(
         run("return #cjson.encode(string.rep('\\1', 1e6))"),
         ":6000002|"
@@ -172,13 +177,13 @@ fn cve_2022_24834_large_json_and_msgpack_output() {
 
 /// In Redis, `bit.tohex` overflowed the stack for a digit count of `INT_MIN`.
 #[test]
-fn cve_2024_31449_tohex() {
+fn bit_tohex_with_int_min_digit_count_returns_eight_digits_cve_2024_31449() {
     assert_eq!(run("return bit.tohex(65535, -2147483648)"), "$8|0000FFFF|");
 }
 
 /// In Redis, a script's finalizers ran while its Lua state was being closed.
 #[test]
-fn cve_2024_46981_finalizers() {
+fn script_cannot_register_gc_finalizers_cve_2024_46981() {
     fails("return newproxy(true)", "nonexistent global");
     let text = "\
         local ran = 0 \
@@ -188,7 +193,7 @@ fn cve_2024_46981_finalizers() {
         return ran";
     fails(text, "readonly table");
     assert_eq!(run(&text.replace("kept = nil", "")), ":0|");
-    // Suspended coroutines still exist when the state is closed.
+    // Leave suspended coroutines behind. Closing the Lua state must not crash on them.
     assert_eq!(
         run(
             "local all = {} for i = 1, 100 do all[i] = coroutine.wrap(function() coroutine.yield(all) end) all[i]() end \
@@ -200,7 +205,7 @@ fn cve_2024_46981_finalizers() {
 
 /// In Redis, the element count in `unpack` overflowed.
 #[test]
-fn cve_2025_46817_unpack() {
+fn unpack_with_huge_range_returns_error_cve_2025_46817() {
     for range in [
         "0, 2147483647",
         "-2147483648, 2147483647",
@@ -218,7 +223,7 @@ fn cve_2025_46817_unpack() {
 
 /// In Redis, all users shared writable metatables for strings, numbers and other basic types.
 #[test]
-fn cve_2025_46818_metatables_of_basic_types() {
+fn script_cannot_modify_metatables_of_basic_types_cve_2025_46818() {
     for value in ["nil", "1", "true", "function() end"] {
         assert_eq!(run(&format!("return getmetatable({value})")), "$-1|");
     }
@@ -230,7 +235,7 @@ fn cve_2025_46818_metatables_of_basic_types() {
 
 /// In Redis, the count of `=` signs in a long bracket overflowed.
 #[test]
-fn cve_2025_46819_long_brackets() {
+fn loadstring_with_huge_unterminated_long_bracket_fails_cve_2025_46819() {
     for text in [
         "return '[' .. string.rep('=', 1e6)",
         "return '[' .. string.rep('=', 1e6) .. '['",
@@ -250,14 +255,14 @@ fn cve_2025_46819_long_brackets() {
 
 /// In Redis, the GC freed the name of a chunk while the chunk was being parsed.
 #[test]
-fn cve_2025_49844_chunk_names() {
+fn repeated_loadstring_with_temporary_chunk_names_does_not_crash_cve_2025_49844() {
     let text = "for i = 1, 50 do loadstring(string.rep('local a = {} ', 200), '=' .. string.rep('x', 40) .. i) end return 1";
     assert_eq!(run(text), ":1|");
 }
 
 /// In Redis, line breaks in an error message could inject an extra reply.
 #[test]
-fn cve_2025_67733_line_breaks_in_errors() {
+fn line_breaks_in_script_error_cannot_inject_extra_reply_cve_2025_67733() {
     for text in [
         "return redis.error_reply('A b\\r\\n+OK\\r\\n')",
         "return {err = 'A b\\r\\n:1'}",

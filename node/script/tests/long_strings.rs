@@ -4,8 +4,9 @@ mod common;
 
 use common::run;
 
-/// Stock Lua hashes only 32 characters of a long string; `lua/strings.h` changes that. Colliding
-/// keys take consecutive free slots of a table, so `pairs` would return them in sequence.
+/// Stock Lua hashes only 32 characters of a long string, and `lua/strings.h` makes it hash all of
+/// them. If these 64 similar keys had the same hash, they would take consecutive slots of the
+/// table, and `pairs` would return them in sequence.
 #[test]
 fn long_string_hash_covers_every_character() {
     let neighbours = run("local t, last, neighbours = {}, 0, 0
@@ -18,6 +19,6 @@ fn long_string_hash_covers_every_character() {
     let neighbours: usize = neighbours.trim_matches([':', '|']).parse().unwrap();
     assert!(
         neighbours < 12,
-        "{neighbours} of 64 stand beside each other"
+        "{neighbours} of 64 keys were returned in sequence, so their hashes collide"
     );
 }

@@ -7,7 +7,7 @@ use shoal_resp::Version;
 use shoal_script::{Libraries, Run, Scripts, sha1_hex};
 
 #[test]
-fn shared_tables_are_read_only() {
+fn modifying_globals_or_library_tables_returns_readonly_error() {
     for text in [
         "a = 10",
         "_G.a = 10",
@@ -36,7 +36,7 @@ fn shared_tables_are_read_only() {
 }
 
 #[test]
-fn setfenv_cannot_change_shared_functions() {
+fn setfenv_cannot_change_environment_of_built_in_functions() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let refused = "'setfenv' cannot change environment of given object";
     for shared in [
@@ -98,7 +98,7 @@ fn script_environment_is_reset_between_runs() {
 }
 
 #[test]
-fn unknown_globals_are_errors() {
+fn reading_undefined_or_removed_global_returns_error() {
     fails(
         "return a",
         "user_script:1: Script attempted to access nonexistent global variable 'a'",
@@ -146,7 +146,7 @@ fn infinite_loop_can_be_killed_despite_pcall() {
 }
 
 #[test]
-fn errors_include_script_and_line() {
+fn script_error_reply_includes_sha1_and_line_number() {
     let sha =
         |text: &str| String::from_utf8(shoal_script::sha1_hex(text.as_bytes()).to_vec()).unwrap();
     for (text, words, line) in [
@@ -221,7 +221,8 @@ fn repeated_runs_keep_lua_memory_small() {
     assert!(memory < 200 * 1024, "{memory}");
 }
 
-/// A client that embeds values in the source instead of passing arguments creates many scripts.
+/// The number of loaded scripts must not be limited. A client that embeds values in the source
+/// instead of passing arguments creates many scripts.
 #[test]
 fn cache_holds_20000_loaded_scripts() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
@@ -233,9 +234,10 @@ fn cache_holds_20000_loaded_scripts() {
     assert_eq!(scripts.len(), 20_000);
 }
 
-/// The number of functions is not limited either, even if their libraries are replaced.
+/// The number of functions must not be limited, even if each library is loaded twice, the second
+/// time with REPLACE.
 #[test]
-fn libraries_hold_20000_functions() {
+fn function_libraries_can_register_20000_functions_in_total() {
     let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
     for part in 0..20 {
         let functions = format!(
@@ -252,14 +254,17 @@ fn libraries_hold_20000_functions() {
         argv: &[],
         version: Version::Resp2,
     };
-    let started = libraries.start(b"f7_123", &run).expect("it is there");
-    let started = started.expect("there is memory");
+    let started = libraries
+        .start(b"f7_123", &run)
+        .expect("the function exists");
+    let started = started.expect("memory is available");
     assert_eq!(reply_of(started, &mut host), ":123|");
 }
 
-/// A full resync can replace the Lua state while an execution still exists.
+/// A full resync can flush the scripts, and with them the Lua state, while an `Execution` from the
+/// old state still exists.
 #[test]
-fn recycling_execution_after_flush_does_not_affect_new_state() {
+fn coroutine_recycled_after_script_flush_does_not_break_next_script() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let text = "return redis.call('GET', 'a key')";
     let sha = sha1_hex(text.as_bytes());
@@ -279,7 +284,7 @@ fn recycling_execution_after_flush_does_not_affect_new_state() {
 }
 
 #[test]
-fn replies_and_arguments_count_toward_memory_limit() {
+fn command_replies_and_argv_count_toward_lua_memory_limit() {
     let mut scripts = Scripts::new("7.2.4");
     scripts.limit_memory(1 << 20);
     let mut run = |text, argv: &[&[u8]]| {
@@ -308,7 +313,7 @@ fn redis_call_accepts_thousands_of_arguments() {
 }
 
 #[test]
-fn saved_redis_call_fails_after_its_invocation_ends() {
+fn redis_call_saved_in_upvalue_fails_after_its_coroutine_is_dropped() {
     let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
     let library = "#!lua name=l\nlocal kept\n\
                    redis.register_function('f', function() kept = kept or redis.call return kept('ping') end)";
@@ -320,7 +325,8 @@ fn saved_redis_call_fails_after_its_invocation_ends() {
         argv: &[],
         version: Version::Resp2,
     };
-    // The first execution is not recycled, so the second gets a new host function.
+    // Do not recycle the first execution. The second then gets a new `redis.call`, and the one that
+    // the library saved is no longer valid.
     let [first, second] =
         [(); 2].map(|()| reply_of(libraries.start(b"f", &run).unwrap().unwrap(), &mut host));
     assert_eq!(first, "+OK|");
@@ -341,7 +347,7 @@ fn os_library_has_only_read_only_clock() {
 }
 
 #[test]
-fn error_table_without_message_is_unknown_error() {
+fn raising_table_without_err_string_replies_unknown_error() {
     for text in ["error({})", "error({1, 2})", "error({err = {}})"] {
         fails(text, "-ERR unknown error script: ");
     }

@@ -9,7 +9,7 @@ use crate::return_value::truncate_to_i64;
 
 /// Maximum size of an integer in a format string, in bytes.
 const INTEGER_MAX: usize = 32;
-/// The alignment of `!` without a number.
+/// The alignment in bytes that the format option `!` selects when no number follows it.
 const ALIGN_DEFAULT: usize = 8;
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
@@ -134,7 +134,8 @@ impl<'a> Format<'a> {
 
 fn pack(lua: &Lua, args: &MultiValue) -> Result<Vec<u8>> {
     let text = string(lua, args, 0)?;
-    // Report the first missing argument as nil rather than as "no value".
+    // Append a nil, so that the error for the first missing argument says "got nil" instead of "got
+    // no value".
     let mut args = args.clone();
     args.push_back(Value::Nil);
     let args = &args;

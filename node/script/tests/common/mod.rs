@@ -13,7 +13,8 @@ pub(crate) struct Host {
     pub(crate) lines: Vec<(LogLevel, String)>,
     /// The arguments of each command, and its `to_replicas` and `to_log` flags.
     pub(crate) calls: Vec<(Vec<String>, bool, bool)>,
-    /// The number of ticks that pause the script before one kills it. `None` never interrupts.
+    /// The number of times that `tick` pauses the script before it kills the script. With `None`,
+    /// the script is never interrupted.
     pub(crate) ticks: Option<u32>,
     /// The number of times that a script was paused.
     pub(crate) pauses: u32,
@@ -91,7 +92,7 @@ pub(crate) fn run_in(
         version,
     };
     let started = scripts.start(&sha, &run).expect("the script was loaded");
-    reply_of(started.expect("there is memory"), host)
+    reply_of(started.expect("memory is available"), host)
 }
 
 /// Resumes an execution until it finishes, and returns its reply.

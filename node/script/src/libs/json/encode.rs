@@ -79,7 +79,8 @@ impl Writer<'_> {
             }
             return Ok(None);
         }
-        // No real array is longer, but a sparse one can have a larger index.
+        // Cap the length at `i32::MAX`. A Lua table cannot hold that many elements, but a sparse
+        // one can have a larger index.
         Ok(Some(max.min(i64::from(i32::MAX))))
     }
 

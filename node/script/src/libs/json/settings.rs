@@ -185,7 +185,7 @@ fn switch(lua: &Lua, args: &MultiValue, current: bool) -> Result<bool> {
     match args.front() {
         None | Some(Value::Nil) => Ok(current),
         Some(Value::Boolean(value)) => Ok(*value),
-        Some(_) => Ok(word(lua, args, &["off", "on"])? == 1),
+        Some(_) => Ok(option_index(lua, args, &["off", "on"])? == 1),
     }
 }
 
@@ -194,7 +194,7 @@ fn invalid(lua: &Lua, args: &MultiValue, current: Invalid) -> Result<Invalid> {
         None | Some(Value::Nil) => Ok(current),
         Some(Value::Boolean(true)) => Ok(Invalid::Write),
         Some(Value::Boolean(false)) => Ok(Invalid::Refuse),
-        Some(_) => Ok(match word(lua, args, &["off", "on", "null"])? {
+        Some(_) => Ok(match option_index(lua, args, &["off", "on", "null"])? {
             0 => Invalid::Refuse,
             1 => Invalid::Write,
             _ => Invalid::Null,
@@ -203,7 +203,7 @@ fn invalid(lua: &Lua, args: &MultiValue, current: Invalid) -> Result<Invalid> {
 }
 
 /// Returns the index of the first argument in `options`, like `luaL_checkoption`.
-fn word(lua: &Lua, args: &MultiValue, options: &[&str]) -> Result<usize> {
+fn option_index(lua: &Lua, args: &MultiValue, options: &[&str]) -> Result<usize> {
     let given = string(lua, args, 0)?;
     let known = options.iter().position(|word| word.as_bytes() == given);
     known.ok_or_else(|| {

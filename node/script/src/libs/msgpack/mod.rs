@@ -51,8 +51,9 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// Decodes at most `limit` values starting at `offset`. Returns the next offset (-1 at the end)
-/// followed by the values. If `limit` and `offset` are both 0, returns just all the values.
+/// Decodes at most `limit` MessagePack values starting at byte `offset`. Returns the next offset
+/// (-1 at the end) followed by the values. If `limit` and `offset` are both 0, decodes all values
+/// and returns them without an offset.
 fn unpack(lua: &Lua, args: &MultiValue, limit: i64, offset: i64) -> Result<MultiValue> {
     let text = string(lua, args, 0)?;
     let all = limit == 0 && offset == 0;
