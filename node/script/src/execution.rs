@@ -123,7 +123,8 @@ impl Worker {
 }
 
 impl Drop for Worker {
-    /// Resumes the idle coroutine without a job, so that it exits and releases its Lua values.
+    /// Resumes the idle coroutine without a script to run, so that it exits and releases its Lua
+    /// values.
     fn drop(&mut self) {
         if self.0.started() && !self.0.done() {
             self.resume(HostResponse::Nothing);

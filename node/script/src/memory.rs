@@ -153,7 +153,7 @@ impl Memory {
         self.accounting.used.get()
     }
 
-    /// Limits the memory of the state, in bytes. Zero means no limit.
+    /// Limits the memory of the Lua state, in bytes. Zero means no limit.
     pub(crate) fn limit(&self, bytes: usize) {
         self.uninstall();
         // This fails only if the allocator of mlua is not installed.

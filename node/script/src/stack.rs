@@ -45,7 +45,7 @@ pub(crate) struct Stack {
 
 impl Stack {
     fn top(&self) -> c_int {
-        // SAFETY: the state is valid.
+        // SAFETY: the Lua state is valid.
         unsafe { ffi::lua_gettop(self.state) }
     }
 
@@ -92,7 +92,7 @@ impl Stack {
 
     /// Grows the Lua stack by one slot if necessary, and returns the Lua state for a push.
     fn with_room(&mut self) -> *mut lua_State {
-        // SAFETY: the state is valid, and growing its stack cannot raise an error here.
+        // SAFETY: the Lua state is valid, and growing its stack cannot raise an error here.
         let has_room = unsafe { ffi::lua_checkstack(self.state, 1) } != 0;
         assert!(has_room, "Lua's stack is full");
         self.state

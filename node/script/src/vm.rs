@@ -118,12 +118,12 @@ impl LazyVm {
         }
     }
 
-    /// Returns the state if it exists on this thread.
+    /// Returns the Lua state if it exists on this thread.
     pub(crate) fn get(&self) -> Option<Rc<Vm>> {
         self.vm.borrow().as_ref()?.get()
     }
 
-    /// Returns the state, creating it if necessary. `Err` holds the error message.
+    /// Returns this thread's Lua state, creating it if necessary. `Err` holds the error message.
     pub(crate) fn get_or_create(&self, purpose: Purpose) -> core::result::Result<Rc<Vm>, Vec<u8>> {
         if let Some(vm) = self.get() {
             return Ok(vm);
@@ -135,7 +135,8 @@ impl LazyVm {
         Ok(vm)
     }
 
-    /// Limits the memory of the current and of future states, in bytes. Zero means no limit.
+    /// Limits the memory of the current Lua state and of future ones, in bytes. Zero means no
+    /// limit.
     pub(crate) fn limit_memory(&mut self, bytes: usize) {
         self.memory_max = bytes;
         if let Some(vm) = self.get() {
@@ -143,7 +144,7 @@ impl LazyVm {
         }
     }
 
-    /// Returns the bytes that the state uses, or zero if it does not exist on this thread.
+    /// Returns the bytes that the Lua state uses, or zero if it does not exist on this thread.
     pub(crate) fn memory(&self) -> usize {
         self.get().map_or(0, |vm| vm.memory.used())
     }
@@ -153,7 +154,7 @@ impl LazyVm {
     }
 }
 
-/// A Lua function in the registry of the state that compiled it most recently.
+/// A Lua function, stored in the registry of the Lua state that compiled it most recently.
 #[derive(Debug)]
 pub(crate) struct Compiled(Mutex<Arc<RegistryKey>>);
 
@@ -166,7 +167,7 @@ impl Compiled {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the function, or `None` if it belongs to a state other than `vm`.
+    /// Returns the function, or `None` if it was compiled in a Lua state other than `vm`.
     pub(crate) fn get(&self, vm: &Vm) -> Option<Arc<RegistryKey>> {
         let key = Arc::clone(&self.lock());
         vm.lua.owns_registry_value(&key).then_some(key)
@@ -298,8 +299,8 @@ impl Vm {
         })
     }
 
-    /// Stores a function in the registry for as long as the returned key lives. A state supports
-    /// only a few thousand mlua handles at a time, but any number of registry entries.
+    /// Stores a function in the Lua registry for as long as the returned key lives. A Lua state
+    /// supports only a few thousand mlua handles at a time, but any number of registry entries.
     ///
     /// # Errors
     /// Fails if memory runs out.
