@@ -12,8 +12,8 @@ use shoal_slots::{Instant, Now};
 use crate::cluster_request::{self, ClusterCall, ClusterRequest, Parsed};
 use crate::{
     AllocatorAnswer, ClientId, ClientInput, ControlPlane, DataPlane, DiskAnswer, DiskDone,
-    DiskError, DiskOperation, DriverOption, Lookup, MemoryDisk, MemoryStats, PeerInfo, ProcessInfo,
-    Rejected, ReplicationStatus, SlotMigration, Stopwatch, Ticket,
+    DiskError, DiskOperation, DriverOption, LazyFreeQueue, Lookup, MemoryDisk, MemoryStats,
+    PeerInfo, ProcessInfo, Rejected, ReplicationStatus, SlotMigration, Stopwatch, Ticket,
 };
 
 #[doc(hidden)]
@@ -27,6 +27,10 @@ pub type ProcessFacts = ProcessInfo;
 #[doc(hidden)]
 #[deprecated = "renamed to `DriverOption`"]
 pub type ShellOption = DriverOption;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `LazyFreeQueue`"]
+pub type Graveyard = LazyFreeQueue;
 
 impl DataPlane {
     #[doc(hidden)]

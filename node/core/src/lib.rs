@@ -13,7 +13,7 @@ mod slot_migration;
 pub use cluster_request::{ClusterCall, ClusterRequest};
 #[doc(hidden)]
 #[expect(deprecated, reason = "kept for compatibility")]
-pub use compat::{AdminRequest, MemoryFacts, ProcessFacts, ShellOption};
+pub use compat::{AdminRequest, Graveyard, MemoryFacts, ProcessFacts, ShellOption};
 pub use control_plane::{
     ControlEvent, ControlEventHandler, ControlPlane, Generation, Lookup, Save, StartError,
 };
@@ -29,5 +29,5 @@ pub use disk::{
 pub use link::{DataLinkId, LinkInput};
 pub use messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData};
 /// The values that [`DataEvent::Free`] passes to the driver for lazy freeing.
-pub use shoal_keyspace::Graveyard;
+pub use shoal_keyspace::LazyFreeQueue;
 pub use slot_migration::SlotMigration;

@@ -4,7 +4,7 @@ use core::ops::Range;
 use core::time::Duration;
 
 use bytes::Bytes;
-use shoal_keyspace::Graveyard;
+use shoal_keyspace::LazyFreeQueue;
 use shoal_resp::{ReplyWriter, Version};
 pub use shoal_script::LogLevel;
 
@@ -235,7 +235,7 @@ pub enum DataEvent {
         pause: Duration,
     },
     /// Drop these values, preferably on another thread, because freeing them may be slow.
-    Free(Graveyard),
+    Free(LazyFreeQueue),
     /// Pass a request to the allocator, and call `handle_allocator_result`.
     Allocator {
         /// The request ID to pass to `handle_allocator_result`.
@@ -298,7 +298,7 @@ pub trait DataEventHandler {
     /// Restarts the program after `pause`. See [`DataEvent::StartAgain`].
     fn start_again(&mut self, pause: Duration);
     /// Frees deleted values, preferably on another thread. See [`DataEvent::Free`].
-    fn free(&mut self, values: Graveyard);
+    fn free(&mut self, values: LazyFreeQueue);
     /// Passes a request to the memory allocator. See [`DataEvent::Allocator`].
     fn allocator(&mut self, ticket: Ticket, request: AllocatorRequest);
     /// Performs a file operation. See [`DataEvent::Disk`].
