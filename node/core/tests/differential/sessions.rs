@@ -83,7 +83,7 @@ impl Ours {
 
 fn random_request(rng: &mut Pcg64Mcg, family: Family, cluster: bool) -> Vec<Vec<u8>> {
     let session_commands = Family {
-        word: |rng, word| match word {
+        token: |rng, token| match token {
             "d" => Some((rng.next_u32() % 4).to_string().into()),
             "d?" => Some(arguments::pick(rng, &["4", "-1", "x", "99999999999", ""]).into()),
             _ => None,
