@@ -3,25 +3,26 @@
 
 mod check;
 mod clients;
-mod days;
+mod compat;
 mod disk;
+mod fault_runs;
 mod log;
 mod node;
 mod packed;
+mod regressions;
 mod scenario;
-mod tales;
 mod trace;
 mod wires;
 mod world;
 
 pub use check::Violation;
-pub use days::{DiskDay, Fsync, OperatorDay, Outcome};
 pub use disk::{DiskFault, Loss};
+pub use fault_runs::{DiskDay, Fsync, OperatorDay, Outcome};
 pub use log::{EventLog, Traffic};
+pub use regressions::{Prevention, Tale};
 pub use scenario::{
     Act, FileError, Happening, Jump, Moment, Nodes, Report, Scenario, Shrunk, Step, Trouble,
 };
 pub use shoal_simnet::{Faults, HostId};
-pub use tales::{Prevention, Tale};
 pub use trace::{Trace, TraceEvent};
 pub use world::{Connection, Options, Sabotage, Stuck, World};

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use shoal_simnet::HostId;
 
 use crate::clients::{ClientOptions, Group};
-use crate::days::number_at;
+use crate::fault_runs::number_at;
 use crate::world::{Stuck, World};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);

@@ -1,20 +1,19 @@
 //! Scenarios: a cluster configuration and a sequence of steps. A scenario can be parsed from a
 //! file, generated from a seed, and minimized when it fails.
 
-mod act;
-mod compat;
+mod action;
+mod built_in;
 mod confirmed_writes;
 mod draw;
+mod event;
 mod feed;
 mod file;
-mod moment;
 mod nodes;
 mod random;
 mod report;
 mod shrink;
 mod syntax;
 mod time;
-mod trouble;
 mod watch;
 
 use core::time::Duration;
@@ -22,16 +21,16 @@ use core::time::Duration;
 use shoal_observer::Message;
 use shoal_simnet::HostId;
 
-pub use act::{Act, Jump};
+pub use action::{Act, Jump};
+pub use built_in::Trouble;
 pub(crate) use draw::Draw;
+pub use event::{Happening, Moment};
 pub use file::FileError;
-pub use moment::{Happening, Moment};
 pub use nodes::Nodes;
 pub use report::Report;
 pub use shrink::Shrunk;
-pub use trouble::Trouble;
 
-use crate::days::{Outcome, check_replicas_converge};
+use crate::fault_runs::{Outcome, check_replicas_converge};
 use crate::world::{Options, Sabotage, Stuck, World};
 use feed::Feed;
 use watch::Watch;

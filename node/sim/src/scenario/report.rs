@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::days::Outcome;
+use crate::fault_runs::Outcome;
 use crate::log::Traffic;
 use crate::world::World;
 

@@ -2,13 +2,13 @@
 
 mod cluster;
 mod connection;
+mod error;
 mod machine;
 mod options;
 mod prefetch;
 mod query;
 mod schedule;
 mod session;
-mod stuck;
 
 use core::fmt;
 use core::time::Duration;
@@ -21,9 +21,9 @@ use shoal_simnet::{Arrival, HostId, Network};
 use shoal_slots::{Instant, Now};
 
 pub use connection::Connection;
+pub use error::Stuck;
 pub use options::{Options, Sabotage};
 pub(crate) use session::Session;
-pub use stuck::Stuck;
 
 use crate::check::Checker;
 use crate::clients::{ClientContext, ClientOptions, Clients, FIRST_CLIENT, slot_of};

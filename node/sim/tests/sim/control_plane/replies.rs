@@ -116,7 +116,10 @@ fn normalize_info(reply: &str) -> Vec<String> {
         counted && !sum
     };
     let lines = without_length(reply).split("\r\n");
-    lines.filter(|line| !optional(line)).map(normalize_line).collect()
+    lines
+        .filter(|line| !optional(line))
+        .map(normalize_line)
+        .collect()
 }
 
 fn assert_reply_matches(world: &mut World, n: HostId, entry: &Value, resp3: bool) {
@@ -130,7 +133,11 @@ fn assert_reply_matches(world: &mut World, n: HostId, entry: &Value, resp3: bool
         let form = |text: &str| text.chars().next();
         assert_eq!(form(&reply), form(expected), "the same type");
         let (reply, expected) = (without_length(&reply), without_length(expected));
-        assert_eq!(normalize(reply), normalize(expected), "{command} of node {n}");
+        assert_eq!(
+            normalize(reply),
+            normalize(expected),
+            "{command} of node {n}"
+        );
     } else {
         let mut expected = normalize(expected);
         if command.contains("REPLICAS") || command.contains("SLAVES") {

@@ -3,10 +3,10 @@
 
 mod failover;
 mod members;
+mod promotion;
 #[cfg(test)]
 mod replaced;
 mod slots;
-mod succession;
 
 use core::time::Duration;
 
@@ -74,13 +74,13 @@ impl Tale {
         members::TWO_CLUSTERS,
         members::OTHER_ADDRESSES,
         members::TWO_IN_A_SHARD,
-        succession::PLANNED_SHUTDOWN,
-        succession::DOUBLED_REQUEST,
-        succession::DATA_OF_ANOTHER_SHARD,
-        succession::DATA_OF_ANOTHER_SHARD_ON_DISK,
-        succession::OLD_DATA,
-        succession::STALE_HEARTBEAT,
-        succession::STALE_HEARTBEAT_AMONG_REPLICAS,
+        promotion::PLANNED_SHUTDOWN,
+        promotion::DOUBLED_REQUEST,
+        promotion::DATA_OF_ANOTHER_SHARD,
+        promotion::DATA_OF_ANOTHER_SHARD_ON_DISK,
+        promotion::OLD_DATA,
+        promotion::STALE_HEARTBEAT,
+        promotion::STALE_HEARTBEAT_AMONG_REPLICAS,
         slots::LOST_ANSWER,
         slots::GIVEN_WITHOUT_IMPORT,
         slots::EMPTIED_PRIMARY,

@@ -14,7 +14,7 @@ use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
 use super::{Operator, primaries};
-use crate::days::RECOVERY;
+use crate::fault_runs::RECOVERY;
 use crate::world::{Stuck, World};
 
 const MAX_KEYS_PER_MIGRATE: u32 = 4;

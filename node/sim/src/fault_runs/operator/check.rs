@@ -7,7 +7,7 @@ use super::injector::FaultInjector;
 use super::slots::owns;
 use super::{WRITERS, primaries};
 use crate::clients::{Kind, slot_of};
-use crate::days::number_in;
+use crate::fault_runs::number_in;
 use crate::world::{Stuck, World};
 
 /// The number of keys that are created once in each client's slot and never modified.
