@@ -13,7 +13,7 @@
 use core::time::Duration;
 use std::error::Error;
 
-use shoal_sim::{Faults, HostId, Loss, Options, Stuck, World};
+use shoal_sim::{Faults, HostId, Loss, Options, SimError, World};
 use shoal_slots::{SLOT_COUNT, SlotSet};
 
 /// Pairs of cluster size and number of seeds.
@@ -47,7 +47,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn table() -> Result<(), Stuck> {
+fn table() -> Result<(), SimError> {
     println!("| nodes | seeds | nothing lost | 2 % lost | 5 % lost |");
     println!("| --- | --- | --- | --- | --- |");
     for (nodes, seeds) in SIZES {
@@ -74,7 +74,7 @@ fn summary(times: impl Iterator<Item = Duration>) -> String {
 }
 
 /// Crashes the first `killed` primaries of a cluster with one replica per primary.
-fn measure(seed: u64, nodes: u32, killed: u32, loss: u8) -> Result<Times, Stuck> {
+fn measure(seed: u64, nodes: u32, killed: u32, loss: u8) -> Result<Times, SimError> {
     let options = Options {
         nodes,
         faults: Faults {
@@ -85,8 +85,8 @@ fn measure(seed: u64, nodes: u32, killed: u32, loss: u8) -> Result<Times, Stuck>
         ..Options::default()
     };
     let shards = u16::try_from(nodes / 2).unwrap_or(u16::MAX);
-    let mut world = World::founded(seed, options, shards)?;
-    world.run_until(TIMEOUT, World::is_well)?;
+    let mut world = World::preconfigured(seed, options, shards)?;
+    world.run_until(TIMEOUT, World::is_fully_healthy)?;
     // Vary the time of the crash relative to the ping interval.
     world.run_for(Duration::from_millis(5000 + seed * 137 % 1000))?;
     let begin = world.elapsed();

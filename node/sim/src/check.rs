@@ -109,7 +109,7 @@ pub(crate) struct Checker {
     /// Disables the check that no two primaries claim a slot in the same epoch. Commands such as
     /// `CLUSTER BUMPEPOCH` raise an epoch without an election, so both sides of a partition may
     /// legitimately use the same epoch until they reconnect.
-    pub(crate) operated: bool,
+    pub(crate) allows_epoch_conflicts: bool,
 }
 
 impl Checker {
@@ -153,7 +153,9 @@ impl Checker {
             Some(before) if *before == claim => return Ok(false),
             before => before.replace(claim.clone()),
         };
-        if !self.operated && before.as_ref().is_none_or(|before| claim.differs(before)) {
+        if !self.allows_epoch_conflicts
+            && before.as_ref().is_none_or(|before| claim.differs(before))
+        {
             check_owners(host, gossip, others)?;
         }
         // `CLUSTER RESET HARD` changes the node ID and resets the epochs.

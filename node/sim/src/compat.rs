@@ -1,9 +1,132 @@
-//! Deprecated items, kept for programs written against earlier versions.
+//! Deprecated items, kept so that existing programs compile.
 
-use super::Happening;
+use shoal_observer::Message;
 
-impl Happening {
+use crate::{
+    DiskFaultRun, Fsync, InjectedBug, OperatorRun, Options, Regression, Report, Scenario,
+    ScenarioEvent, SimError, TimedEvent, World,
+};
+
+#[doc(hidden)]
+#[deprecated = "renamed to `Action`"]
+pub use crate::Action as Act;
+#[doc(hidden)]
+#[deprecated = "renamed to `BuiltInScenario`"]
+pub use crate::BuiltInScenario as Trouble;
+#[doc(hidden)]
+#[deprecated = "renamed to `InjectedBug`"]
+pub use crate::InjectedBug as Sabotage;
+#[doc(hidden)]
+#[deprecated = "renamed to `ScenarioEvent`"]
+pub use crate::ScenarioEvent as Happening;
+#[doc(hidden)]
+#[deprecated = "renamed to `SimError`"]
+pub use crate::SimError as Stuck;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `DiskFaultRun`"]
+pub type DiskDay = DiskFaultRun;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `OperatorRun`"]
+pub type OperatorDay = OperatorRun;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `Regression`"]
+pub type Tale = Regression;
+
+#[doc(hidden)]
+#[deprecated = "renamed to `TimedEvent`"]
+pub type Moment = TimedEvent;
+
+impl World {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `is_fully_healthy`"]
+    #[must_use]
+    pub fn is_well(&self) -> bool {
+        self.is_fully_healthy()
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "renamed to `replicas_caught_up`"]
+    #[must_use]
+    pub fn replicas_have_everything(&self) -> bool {
+        self.replicas_caught_up()
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "renamed to `preconfigured`"]
+    pub fn founded(seed: u64, options: Options, shards: u16) -> Result<Self, SimError> {
+        Self::preconfigured(seed, options, shards)
+    }
+}
+
+impl Scenario {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `with_bug`"]
+    #[must_use]
+    pub const fn sabotaged(self, bug: InjectedBug) -> Self {
+        self.with_bug(bug)
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "renamed to `run_with_observer`"]
+    pub fn run_and_show(
+        &self,
+        on_event: &mut dyn FnMut(&TimedEvent),
+        show: &mut dyn FnMut(Message),
+    ) -> Report {
+        self.run_with_observer(on_event, show)
+    }
+}
+
+impl DiskFaultRun {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `with_bug`"]
+    #[must_use]
+    pub const fn sabotaged(self, bug: InjectedBug) -> Self {
+        self.with_bug(bug)
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "renamed to `set_fsync`"]
+    pub fn promise(&mut self, fsync: Fsync) {
+        self.set_fsync(fsync);
+    }
+}
+
+impl OperatorRun {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `with_bug`"]
+    #[must_use]
+    pub const fn sabotaged(self, bug: InjectedBug) -> Self {
+        self.with_bug(bug)
+    }
+}
+
+impl Regression {
+    #[doc(hidden)]
+    #[deprecated = "renamed to `run`"]
+    pub fn play(&self, seed: u64) -> Result<(), SimError> {
+        self.run(seed)
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "renamed to `run_without_safeguard`"]
+    pub fn play_unprevented(&self, seed: u64) -> Result<(), SimError> {
+        self.run_without_safeguard(seed)
+    }
+
+    #[doc(hidden)]
+    #[deprecated = "rules cannot be switched off any more"]
+    pub fn play_without(&self, _: shoal_slots::Rule, seed: u64) -> Result<(), SimError> {
+        self.run(seed)
+    }
+}
+
+impl ScenarioEvent {
     /// Returns the description without the affected nodes, or `""` if it is not a fixed text.
+    #[doc(hidden)]
     #[deprecated(note = "use `Display` of this type or of `shoal_observer::Event`")]
     #[must_use]
     pub const fn phrase(&self) -> &'static str {

@@ -16,13 +16,16 @@ mod wires;
 mod world;
 
 pub use check::Violation;
+#[allow(deprecated, reason = "re-exports the old names")]
+pub use compat::*;
 pub use disk::{DiskFault, Loss};
-pub use fault_runs::{DiskDay, Fsync, OperatorDay, Outcome};
+pub use fault_runs::{DiskFaultRun, Fsync, OperatorRun, Outcome};
 pub use log::{EventLog, Traffic};
-pub use regressions::{Prevention, Tale};
+pub use regressions::{Prevention, Regression};
 pub use scenario::{
-    Act, FileError, Happening, Jump, Moment, Nodes, Report, Scenario, Shrunk, Step, Trouble,
+    Action, BuiltInScenario, FileError, Jump, Nodes, Report, Scenario, ScenarioEvent, Shrunk, Step,
+    TimedEvent,
 };
 pub use shoal_simnet::{Faults, HostId};
 pub use trace::{Trace, TraceEvent};
-pub use world::{Connection, Options, Sabotage, Stuck, World};
+pub use world::{Connection, InjectedBug, Options, SimError, World};

@@ -7,7 +7,7 @@ use std::fmt;
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
-use crate::scenario::{Happening, Moment};
+use crate::scenario::{ScenarioEvent, TimedEvent};
 
 /// The number of recent entries that are kept as text.
 const KEPT: usize = 400;
@@ -19,7 +19,7 @@ pub struct EventLog {
     fingerprint: u64,
     tail: VecDeque<Entry>,
     /// The events since the last [`Self::take_recorded`]. `None` unless recording is enabled.
-    recorded: Option<Vec<Moment>>,
+    recorded: Option<Vec<TimedEvent>>,
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -49,14 +49,14 @@ impl EventLog {
         if self.tail.len() == KEPT {
             self.tail.pop_front();
         }
-        self.emit(now, || Happening::Noted(host, entry.text.clone()));
+        self.emit(now, || ScenarioEvent::Noted(host, entry.text.clone()));
         self.tail.push_back(entry);
     }
 
     /// Records an event for observers, without changing the event count or the fingerprint.
-    pub(crate) fn emit(&mut self, now: Instant, what: impl FnOnce() -> Happening) {
+    pub(crate) fn emit(&mut self, now: Instant, what: impl FnOnce() -> ScenarioEvent) {
         if let Some(recorded) = &mut self.recorded {
-            recorded.push(Moment {
+            recorded.push(TimedEvent {
                 at: now - Instant::ORIGIN,
                 what: what(),
             });
@@ -67,7 +67,7 @@ impl EventLog {
         self.recorded.get_or_insert_default();
     }
 
-    pub(crate) fn take_recorded(&mut self) -> Vec<Moment> {
+    pub(crate) fn take_recorded(&mut self) -> Vec<TimedEvent> {
         let recorded = self.recorded.as_mut();
         recorded.map(core::mem::take).unwrap_or_default()
     }

@@ -12,7 +12,7 @@ use shoal_slots::Instant;
 mod fault;
 mod strip_multi;
 
-use crate::world::Sabotage;
+use crate::world::InjectedBug;
 pub use fault::DiskFault;
 
 /// The data that a crash loses.
@@ -47,7 +47,7 @@ pub(crate) struct Disk {
     /// The data plane's pending disk operations, with one FIFO queue per [`Lane`].
     requests: BTreeMap<Lane, VecDeque<PendingRequest>>,
     fault: Option<DiskFault>,
-    sabotage: Sabotage,
+    bug: InjectedBug,
     /// No queued operation completes while this is set.
     pub(crate) is_suspended: bool,
 }
@@ -155,9 +155,9 @@ impl Disk {
         }
     }
 
-    pub(crate) const fn sabotage(&mut self, sabotage: Sabotage) {
-        self.sabotage = sabotage;
-        if matches!(sabotage, Sabotage::LieAboutSyncs) {
+    pub(crate) const fn inject_bug(&mut self, bug: InjectedBug) {
+        self.bug = bug;
+        if matches!(bug, InjectedBug::LieAboutSyncs) {
             self.files.lie_about_syncs();
         }
     }
@@ -177,8 +177,8 @@ impl Disk {
     }
 
     fn carry_out(&mut self, request: DiskRequest, took: Duration) -> DiskAnswer {
-        let operation = match self.sabotage {
-            Sabotage::LogWithoutTransactions => {
+        let operation = match self.bug {
+            InjectedBug::LogWithoutTransactions => {
                 strip_multi::without_transactions(request.operation)
             }
             _ => request.operation,

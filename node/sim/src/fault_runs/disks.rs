@@ -13,7 +13,7 @@ use shoal_slots::Instant;
 use super::{Outcome, disk_fault, number_in, pick, repair_and_converge};
 use crate::clients::{ClientOptions, Group};
 use crate::disk::Loss;
-use crate::world::{Options, Sabotage, Stuck, World};
+use crate::world::{InjectedBug, Options, SimError, World};
 
 /// The longest period of acknowledged writes that a power failure may lose with
 /// `appendfsync everysec`. A node blocks writes once its oldest unsynced write is 2 s old. It may
@@ -29,7 +29,7 @@ const WAKE_DELAY: Duration = Duration::from_millis(3);
 /// The longest time that a node needs, after its disk is repaired, to retry a failed AOF write.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
-/// The `appendfsync` policy of a [`DiskDay`].
+/// The `appendfsync` policy of a [`DiskFaultRun`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Fsync {
     /// The AOF is synced before the reply is sent.
@@ -51,7 +51,7 @@ impl Fsync {
     }
 }
 
-/// A randomized fault-injection run that checks durability. See [`DiskDay::from_seed`].
+/// A randomized fault-injection run that checks durability. See [`DiskFaultRun::from_seed`].
 ///
 /// The run crashes the primary (keeping, losing or tearing unsynced writes) and its replicas, cuts
 /// links, and makes disks slow, full or broken. Meanwhile it runs `BGSAVE`, `BGREWRITEAOF` and
@@ -66,7 +66,7 @@ impl Fsync {
 /// - No `MULTI`, `MSET` or `LPUSH` is applied in part.
 /// - At the end, every replica has the same data as its primary.
 #[derive(Clone, Debug)]
-pub struct DiskDay {
+pub struct DiskFaultRun {
     /// The random seed.
     pub seed: u64,
     /// The configuration of the simulated cluster.
@@ -81,7 +81,7 @@ const SYNC_MICROS: [u64; 8] = [200, 800, 1000, 2000, 3000, 5000, 7000, 8000];
 
 const PRIMARY: HostId = HostId(0);
 
-impl DiskDay {
+impl DiskFaultRun {
     /// Generates a run with one primary and one or two replicas.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
@@ -104,14 +104,14 @@ impl DiskDay {
 
     /// Returns the run with a deliberate bug, which the checks should detect.
     #[must_use]
-    pub const fn sabotaged(mut self, sabotage: Sabotage) -> Self {
-        self.options.sabotage = sabotage;
+    pub const fn with_bug(mut self, bug: InjectedBug) -> Self {
+        self.options.sabotage = bug;
         self
     }
 
     /// Sets the `appendfsync` policy that the nodes use and that the run checks. This overwrites
     /// [`Options::conf`].
-    pub fn promise(&mut self, fsync: Fsync) {
+    pub fn set_fsync(&mut self, fsync: Fsync) {
         self.fsync = fsync;
         self.options.conf = fsync.conf().into();
     }
@@ -124,9 +124,9 @@ impl DiskDay {
         Outcome::of(&world, result)
     }
 
-    fn simulate(&self, world: &mut World) -> Result<(), Stuck> {
+    fn simulate(&self, world: &mut World) -> Result<(), SimError> {
         world.form_cluster(1)?;
-        world.sabotage_disks();
+        world.inject_disk_bug();
         world.set_wake_delay(WAKE_DELAY);
         fill(world)?;
         world.add_clients(ClientOptions {
@@ -154,7 +154,7 @@ impl DiskDay {
 }
 
 /// Adds keys for snapshots to contain. Uses `SET` because `DEBUG POPULATE` is not replicated.
-fn fill(world: &mut World) -> Result<(), Stuck> {
+fn fill(world: &mut World) -> Result<(), SimError> {
     for n in 0..100 {
         world.ask(
             PRIMARY,
@@ -190,13 +190,13 @@ impl Run {
 
     /// Advances virtual time by a random amount, usually a short one so that consecutive faults
     /// overlap.
-    fn pause(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn pause(&mut self, world: &mut World) -> Result<(), SimError> {
         let most = [20, 200, 2500][self.below(3) as usize];
         let millis = u64::from(self.below(most));
         world.run_for(Duration::from_millis(millis))
     }
 
-    fn incident(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn incident(&mut self, world: &mut World) -> Result<(), SimError> {
         match self.below(15) {
             0..3 => self.crash_primary(world)?,
             3 | 4 => self.crash_replica(world)?,
@@ -219,7 +219,7 @@ impl Run {
         [Loss::Nothing, Loss::Unsynced, Loss::Torn][self.below(3) as usize]
     }
 
-    fn crash_primary(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn crash_primary(&mut self, world: &mut World) -> Result<(), SimError> {
         let loss = self.loss();
         let until = self.durable_until(world, loss);
         world.crash(PRIMARY, loss);
@@ -265,7 +265,7 @@ impl Run {
     }
 
     /// Slows all disks for a while, and sometimes crashes the primary meanwhile.
-    fn slow_disks(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn slow_disks(&mut self, world: &mut World) -> Result<(), SimError> {
         world.set_disk_delay(Duration::from_millis(u64::from(500 + self.below(4500))));
         let millis = u64::from(self.below(8000));
         world.run_for(Duration::from_millis(millis))?;
@@ -278,7 +278,7 @@ impl Run {
     }
 
     /// Makes a random disk full or broken for a while.
-    fn faulty_disk(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn faulty_disk(&mut self, world: &mut World) -> Result<(), SimError> {
         let victim = pick(&world.hosts(), &mut self.rng).unwrap_or(PRIMARY);
         world.set_disk_fault(victim, Some(disk_fault(&mut self.rng)));
         let words: &[&str] = match self.below(4) {
@@ -300,7 +300,7 @@ impl Run {
         Ok(())
     }
 
-    fn crash_replica(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn crash_replica(&mut self, world: &mut World) -> Result<(), SimError> {
         let (replica, loss) = (self.replica(world), self.loss());
         world.crash(replica, loss);
         self.pause(world)?;
@@ -329,7 +329,7 @@ impl Run {
     }
 
     /// Toggles the primary's AOF, and updates redis.conf once the change is complete.
-    fn toggle_aof(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn toggle_aof(&mut self, world: &mut World) -> Result<(), SimError> {
         if self.has_aof {
             self.has_aof = false;
             world.send_commands(PRIMARY, &[&["CONFIG", "SET", "appendonly", "no"]]);
@@ -346,7 +346,7 @@ impl Run {
                 return Ok(());
             }
         }
-        Err(Stuck::Wrong("the log does not come back".into()))
+        Err(SimError::Wrong("the log does not come back".into()))
     }
 }
 
@@ -354,7 +354,7 @@ const fn before(time: Instant, by: Duration) -> Instant {
     Instant::from_micros(time.as_micros().saturating_sub(by.as_micros() as u64))
 }
 
-fn is_aof_ready(world: &mut World) -> Result<bool, Stuck> {
+fn is_aof_ready(world: &mut World) -> Result<bool, SimError> {
     let reply = world.ask(PRIMARY, &["INFO", "persistence"])?;
     let text = String::from_utf8_lossy(reply.as_bytes().unwrap_or_default());
     let fields = [
@@ -368,7 +368,7 @@ fn is_aof_ready(world: &mut World) -> Result<bool, Stuck> {
 
 /// Checks that the primary has all writes acknowledged by `until`, and returns the value found for
 /// each key group. If `until` is `None`, writes may be lost but not partially applied.
-fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>, Stuck> {
+fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>, SimError> {
     let groups = world.clients.history.groups();
     let mut found = Vec::new();
     for group in groups {
@@ -380,7 +380,7 @@ fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>,
         let allowed = world.clients.history.allowed(group, until);
         if !allowed.contains(number) {
             let text = format!("{PRIMARY} has {number} for {group:?}, not {allowed:?}");
-            return Err(Stuck::Wrong(text));
+            return Err(SimError::Wrong(text));
         }
         found.push((group, number));
     }

@@ -9,13 +9,13 @@ use rand_core::Rng;
 use shoal_resp::Frame;
 use shoal_simnet::{Faults, HostId};
 
-pub use disks::{DiskDay, Fsync};
-pub use operator::OperatorDay;
+pub use disks::{DiskFaultRun, Fsync};
+pub use operator::OperatorRun;
 
 use crate::clients::Group;
 use crate::disk::DiskFault;
 use crate::log::EventLog;
-use crate::world::{Stuck, World};
+use crate::world::{SimError, World};
 
 /// The time that the cluster has to recover after the last repair.
 const RECOVERY: Duration = Duration::from_secs(180);
@@ -24,7 +24,7 @@ const RECOVERY: Duration = Duration::from_secs(180);
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// `Ok` if all checks passed and the cluster recovered.
-    pub result: Result<(), Stuck>,
+    pub result: Result<(), SimError>,
     /// The event log.
     pub log: EventLog,
     /// The duration of the run, in virtual time.
@@ -55,7 +55,7 @@ impl Default for Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn of(world: &World, result: Result<(), Stuck>) -> Self {
+    pub(crate) fn of(world: &World, result: Result<(), SimError>) -> Self {
         Self {
             result,
             log: world.log().clone(),
@@ -69,7 +69,7 @@ impl Outcome {
 }
 
 /// Repairs all faults, and checks that the cluster recovers and the replicas converge.
-fn repair_and_converge(world: &mut World) -> Result<(), Stuck> {
+fn repair_and_converge(world: &mut World) -> Result<(), SimError> {
     *world.network_mut().faults_mut() = Faults::default();
     world.network_mut().heal();
     for host in world.hosts() {
@@ -78,23 +78,23 @@ fn repair_and_converge(world: &mut World) -> Result<(), Stuck> {
         world.send_commands(host, &[&["SHUTDOWN", "ABORT"]]);
         world.restart(host)?;
     }
-    world.run_until(RECOVERY, World::is_well)?;
+    world.run_until(RECOVERY, World::is_fully_healthy)?;
     check_replicas_converge(world)
 }
 
 /// Pauses the clients, and checks that every replica converges to its primary's data.
-pub(crate) fn check_replicas_converge(world: &mut World) -> Result<(), Stuck> {
+pub(crate) fn check_replicas_converge(world: &mut World) -> Result<(), SimError> {
     world.clients.set_paused(true);
     // Let commands in flight complete.
     world.run_for(Duration::from_secs(2))?;
     world.run_until(RECOVERY, |world| {
-        world.is_well() && world.replicas_have_everything()
+        world.is_fully_healthy() && world.replicas_caught_up()
     })?;
     let pairs: Vec<(HostId, HostId)> = world.replicas().collect();
     for (replica, primary) in pairs {
         if world.digest_of(replica) != world.digest_of(primary) {
             let text = format!("{replica} is not equal to its primary {primary}");
-            return Err(Stuck::Wrong(text));
+            return Err(SimError::Wrong(text));
         }
     }
     Ok(())
@@ -106,7 +106,7 @@ pub(crate) fn number_at(
     world: &mut World,
     host: HostId,
     group: Group,
-) -> Result<Option<u64>, Stuck> {
+) -> Result<Option<u64>, SimError> {
     let (writer, kind) = group;
     let read = kind.read(writer);
     let read: Vec<&str> = read.iter().map(String::as_str).collect();
@@ -119,10 +119,10 @@ pub(crate) fn number_at(
 
 /// Parses the reply to a read of a key group, and returns the sequence number of the last write.
 /// Fails if the reply shows a partially applied write.
-fn number_in(host: HostId, group: Group, reply: &Frame) -> Result<u64, Stuck> {
+fn number_in(host: HostId, group: Group, reply: &Frame) -> Result<u64, SimError> {
     let (_, kind) = group;
     kind.number_in(reply)
-        .map_err(|half| Stuck::Wrong(format!("{host} has half a write of {group:?}: {half}")))
+        .map_err(|half| SimError::Wrong(format!("{host} has half a write of {group:?}: {half}")))
 }
 
 fn disk_fault(rng: &mut impl Rng) -> DiskFault {

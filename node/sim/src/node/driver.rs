@@ -17,10 +17,10 @@ use shoal_simnet::{ConnId, HostId, Transport};
 use super::{LocalClients, NodeContext, Process};
 use crate::disk::Disk;
 use crate::packed::pack;
-use crate::scenario::Happening;
+use crate::scenario::ScenarioEvent;
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wire;
-use crate::world::Sabotage;
+use crate::world::InjectedBug;
 
 /// The message type of a vote request, as encoded in the packet header.
 const AUTH_REQUEST: &[u8] = &[0, 5];
@@ -56,7 +56,7 @@ impl Driver<'_, '_> {
 
     fn write_nodes_conf(&mut self, generation: Generation, text: NodesConfText, fsync: bool) {
         let now = self.world.now;
-        if self.world.sabotage == Sabotage::ForgetToWaitForTheDisk {
+        if self.world.bug == InjectedBug::ForgetToWaitForTheDisk {
             self.process.control.saved(now, generation);
         }
         self.trace.record(|| TraceEvent::SaveStarted { fsync });
@@ -75,7 +75,7 @@ impl Driver<'_, '_> {
                 let to = self.world.network.peer(conn, self.host);
                 self.world.sent_votes.push((to, packet.clone()));
                 if let Some(to) = to {
-                    let voted = || Happening::Voted([self.host, to]);
+                    let voted = || ScenarioEvent::Voted([self.host, to]);
                     self.world.log.emit(now, voted);
                 }
             }
@@ -83,7 +83,9 @@ impl Driver<'_, '_> {
             // election only for the first of those packets.
             Some(AUTH_REQUEST) if self.process.asked_votes != Some(now) => {
                 self.process.asked_votes = Some(now);
-                self.world.log.emit(now, || Happening::Stands(self.host));
+                self.world
+                    .log
+                    .emit(now, || ScenarioEvent::Stands(self.host));
             }
             _ => {}
         }
@@ -176,8 +178,8 @@ impl DataEventHandler for Driver<'_, '_> {
     fn write_primary_link(&mut self, bytes: Bytes) {
         if let Some(conn) = self.process.wires.primary() {
             self.world.log.digest(&bytes);
-            let bytes = match self.world.sabotage {
-                Sabotage::ConfirmTooMuch => inflate_ack(bytes),
+            let bytes = match self.world.bug {
+                InjectedBug::ConfirmTooMuch => inflate_ack(bytes),
                 _ => bytes,
             };
             let now = self.world.now.instant;

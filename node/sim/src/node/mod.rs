@@ -16,7 +16,7 @@ use crate::disk::{Disk, Done};
 use crate::log::{EventLog, Traffic};
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
-use crate::world::Sabotage;
+use crate::world::InjectedBug;
 use driver::Driver;
 use local::LocalClients;
 
@@ -31,7 +31,7 @@ pub(crate) struct NodeContext<'a> {
     pub(crate) views: &'a mut u64,
     pub(crate) now: Now,
     pub(crate) disk_delay: Duration,
-    pub(crate) sabotage: Sabotage,
+    pub(crate) bug: InjectedBug,
     /// Whether cluster bus packets are compressed in flight. See [`crate::packed`].
     pub(crate) packs: bool,
     /// The votes sent during the current event, each with its candidate.

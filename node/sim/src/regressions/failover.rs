@@ -3,20 +3,22 @@
 
 use core::time::Duration;
 
-use super::{Prevention, Tale, answer, host, is_primary, replicate, seconds, wrong};
+use super::{
+    Prevention, Regression, check_failed, host, is_primary, replicate, reply_text, seconds,
+};
 use crate::disk::Loss;
 use crate::world::{Options, World};
 
 /// A restarted replica that has not synced yet is empty, and must not replace its primary.
-pub(super) const EMPTY_REPLICA: Tale = Tale {
+pub(super) const EMPTY_REPLICA: Regression = Regression {
     issue: "valkey 4425",
     fault: "an empty replica wins, and the shard is wiped",
     prevention: Prevention::Mutant("data-before-election"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (key, primary, replica) = ("{0}", host(2), host(5));
-        answer(world, primary, &["SET", key, "kept"])?;
+        reply_text(world, primary, &["SET", key, "kept"])?;
         world.crash(replica, Loss::Nothing);
         world.network_mut().isolate(replica, [primary]);
         world.restart(replica)?;
@@ -25,51 +27,51 @@ pub(super) const EMPTY_REPLICA: Tale = Tale {
         world.network_mut().isolate(primary, hosts);
         world.run_for(seconds(15))?;
         world.network_mut().heal();
-        world.run_until(seconds(60), World::is_well)?;
+        world.run_until(seconds(60), World::is_fully_healthy)?;
         let owner = world.owner_of(key.as_bytes()).unwrap_or(primary);
-        match answer(world, owner, &["GET", key])?.as_str() {
+        match reply_text(world, owner, &["GET", key])?.as_str() {
             "kept" => Ok(()),
-            other => Err(wrong(format!("{owner} answers {other:?}"))),
+            other => Err(check_failed(format!("{owner} answers {other:?}"))),
         }
     },
 };
 
 /// A primary without persistence restarts empty before its failure is detected. Its replica still
 /// has the data, and must not lose it in a full resync.
-pub(super) const EMPTY_PRIMARY: Tale = Tale {
+pub(super) const EMPTY_PRIMARY: Regression = Regression {
     issue: "valkey 579",
     fault: "a primary restarts empty, and its replicas copy that",
     prevention: Prevention::Default("cluster-lost-data-patience 0\n"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (key, primary) = ("{0}", host(2));
-        answer(world, primary, &["SET", key, "kept"])?;
+        reply_text(world, primary, &["SET", key, "kept"])?;
         world.run_for(seconds(2))?;
         world.crash(primary, Loss::Nothing);
         world.restart(primary)?;
         world.run_for(seconds(1))?;
-        world.run_until(seconds(60), World::is_well)?;
+        world.run_until(seconds(60), World::is_fully_healthy)?;
         let owner = world.owner_of(key.as_bytes()).unwrap_or(primary);
-        match answer(world, owner, &["GET", key])?.as_str() {
+        match reply_text(world, owner, &["GET", key])?.as_str() {
             "kept" => Ok(()),
-            other => Err(wrong(format!("{owner} answers {other:?}"))),
+            other => Err(check_failed(format!("{owner} answers {other:?}"))),
         }
     },
 };
 
 /// A primary bumps its epoch and crashes before its replica learns of that, so every voter has a
 /// newer configuration than the candidate. The replica must still be elected.
-pub(super) const OUTDATED_CANDIDATE: Tale = Tale {
+pub(super) const OUTDATED_CANDIDATE: Regression = Regression {
     issue: "valkey 2169",
     fault: "every vote is refused, for ever",
     prevention: Prevention::Mutant("outdated-candidates-are-told"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (primary, replica) = (host(0), host(3));
         world.network_mut().isolate(replica, [primary]);
-        answer(world, primary, &["CLUSTER", "BUMPEPOCH"])?;
+        reply_text(world, primary, &["CLUSTER", "BUMPEPOCH"])?;
         world.run_for(seconds(1))?;
         world.crash(primary, Loss::Nothing);
         world.run_until(seconds(30), |world| is_primary(world, 3))
@@ -78,7 +80,7 @@ pub(super) const OUTDATED_CANDIDATE: Tale = Tale {
 
 /// A primary with two replicas at the same offset crashes, and only two voters remain. One replica
 /// must be elected promptly, without a split vote.
-pub(super) const EQUAL_REPLICAS: Tale = Tale {
+pub(super) const EQUAL_REPLICAS: Regression = Regression {
     issue: "valkey 762",
     fault: "replicas with the same data take each other's votes",
     prevention: Prevention::Mutant("equals-take-turns"),
@@ -86,7 +88,7 @@ pub(super) const EQUAL_REPLICAS: Tale = Tale {
         nodes: 9,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         world.run_for(seconds(2))?;
         world.crash(host(0), Loss::Nothing);
@@ -98,7 +100,7 @@ pub(super) const EQUAL_REPLICAS: Tale = Tale {
 
 /// Nine of twenty primaries crash at once. Each voter has only one vote per epoch, yet all nine
 /// replicas must be elected promptly.
-pub(super) const SPLIT_VOTES: Tale = Tale {
+pub(super) const SPLIT_VOTES: Regression = Regression {
     issue: "redis 9797",
     fault: "shards that fail together take each other's votes",
     prevention: Prevention::Mutant("shards-take-turns"),
@@ -106,9 +108,9 @@ pub(super) const SPLIT_VOTES: Tale = Tale {
         nodes: 40,
         ..Options::default()
     },
-    play: |world| {
-        *world = World::founded(world.seed(), world.options().clone(), 20)?;
-        world.run_until(seconds(30), World::is_well)?;
+    body: |world| {
+        *world = World::preconfigured(world.seed(), world.options().clone(), 20)?;
+        world.run_until(seconds(30), World::is_fully_healthy)?;
         (0..9).for_each(|number| world.crash(host(number), Loss::Nothing));
         world.run_until(seconds(8), |world| {
             (20..29).all(|number| is_primary(world, number))
@@ -117,7 +119,7 @@ pub(super) const SPLIT_VOTES: Tale = Tale {
 };
 
 /// A short node timeout must result in a short failover.
-pub(super) const SLOW_BY_CONSTANTS: Tale = Tale {
+pub(super) const SHORT_NODE_TIMEOUT: Regression = Regression {
     issue: "redis 5955",
     fault: "no failover takes less than a second, whatever the node timeout is",
     prevention: Prevention::Default("cluster-election-early-start no\n"),
@@ -125,7 +127,7 @@ pub(super) const SLOW_BY_CONSTANTS: Tale = Tale {
         node_timeout: Duration::from_millis(300),
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         world.crash(host(0), Loss::Nothing);
         world.run_until(Duration::from_millis(900), |world| is_primary(world, 3))
@@ -134,7 +136,7 @@ pub(super) const SLOW_BY_CONSTANTS: Tale = Tale {
 
 /// Two primaries crash, and their replicas cannot reach each other, so both request votes in the
 /// same epoch. The loser must retry promptly.
-pub(super) const SHARED_EPOCH: Tale = Tale {
+pub(super) const SHARED_EPOCH: Regression = Regression {
     issue: "valkey 1640",
     fault: "two candidates stand in one epoch, and the one that loses waits for four node timeouts",
     prevention: Prevention::Mutant("votes-are-asked-for-again"),
@@ -142,7 +144,7 @@ pub(super) const SHARED_EPOCH: Tale = Tale {
         nodes: 10,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(5)?;
         world.run_for(seconds(2))?;
         world.network_mut().isolate(host(5), [host(6)]);
@@ -157,7 +159,7 @@ pub(super) const SHARED_EPOCH: Tale = Tale {
 /// A replica is isolated while the FAIL message about its primary is broadcast, and must still take
 /// over. Nine of twenty primaries crash, so marking a node FAIL needs reports from all surviving
 /// primaries.
-pub(super) const MISSED_FAIL: Tale = Tale {
+pub(super) const MISSED_FAIL: Regression = Regression {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",
     prevention: Prevention::Mutant("verdicts-are-repeated"),
@@ -165,9 +167,9 @@ pub(super) const MISSED_FAIL: Tale = Tale {
         nodes: 40,
         ..Options::default()
     },
-    play: |world| {
-        *world = World::founded(world.seed(), world.options().clone(), 20)?;
-        world.run_until(seconds(30), World::is_well)?;
+    body: |world| {
+        *world = World::preconfigured(world.seed(), world.options().clone(), 20)?;
+        world.run_until(seconds(30), World::is_fully_healthy)?;
         (0..9).for_each(|number| world.crash(host(number), Loss::Nothing));
         world.run_for(Duration::from_millis(1500))?;
         let hosts = world.hosts();
@@ -182,7 +184,7 @@ pub(super) const MISSED_FAIL: Tale = Tale {
 
 /// Two former primaries return after successive failovers in their shard. Both must become replicas
 /// of the current primary.
-pub(super) const SECOND_PRIMARY: Tale = Tale {
+pub(super) const SECOND_PRIMARY: Regression = Regression {
     issue: "valkey 2261",
     fault: "a shard has two primaries, and one of them nothing",
     prevention: Prevention::Mutant("loser-follows"),
@@ -191,7 +193,7 @@ pub(super) const SECOND_PRIMARY: Tale = Tale {
         conf: "cluster-allow-replica-migration no\n".into(),
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let [first, second, third] = [host(0), host(3), host(6)];
         replicate(world, third, host(1))?;

@@ -4,49 +4,53 @@ use core::time::Duration;
 
 use shoal_slots::NodeId;
 
-use super::{Prevention, Tale, answer, host, seconds, wrong};
+use super::{Prevention, Regression, check_failed, host, reply_text, seconds};
 use crate::disk::Loss;
-use crate::world::{Options, Stuck, World};
+use crate::world::{Options, SimError, World};
 
 /// `CLUSTER FORGET` is sent to only one node. All nodes must forget the removed node, and gossip
 /// must not add it again after the one-minute blacklist expires.
-pub(super) const FORGOTTEN_AND_BACK: Tale = Tale {
+pub(super) const FORGET_ON_ONE_NODE: Regression = Regression {
     issue: "redis 10861",
     fault: "a node that one node forgets is brought back by the others",
     prevention: Prevention::Mutant("forgetting-is-told"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
-        let gone = world.id_of(host(5)).ok_or_else(|| wrong("it has a name"))?;
+        let gone = world
+            .id_of(host(5))
+            .ok_or_else(|| check_failed("the node is not running"))?;
         world.crash(host(5), Loss::Nothing);
-        answer(world, host(0), &["CLUSTER", "FORGET", &gone.to_string()])?;
+        reply_text(world, host(0), &["CLUSTER", "FORGET", &gone.to_string()])?;
         world.run_for(seconds(120))?;
         forgotten_by_all(world, &gone)
     },
 };
 
-fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), Stuck> {
+fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), SimError> {
     let knows = |number: &u32| {
         let gossip = world.gossip(host(*number));
         gossip.is_some_and(|gossip| gossip.node(gone).is_some())
     };
     match (0..5).find(knows) {
         None => Ok(()),
-        Some(number) => Err(wrong(format!("{} still knows it", host(number)))),
+        Some(number) => Err(check_failed(format!("{} still knows it", host(number)))),
     }
 }
 
 /// `CLUSTER FORGET` removes a node that is still running and still knows all other nodes. The
 /// removed node must not rejoin by itself.
-pub(super) const FORGOTTEN_WHILE_RUNNING: Tale = Tale {
+pub(super) const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
     issue: "valkey 2788",
     fault: "a node that was forgotten introduces itself again",
     prevention: Prevention::Mutant("operators-introduce"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
-        let gone = world.id_of(host(5)).ok_or_else(|| wrong("it has a name"))?;
-        answer(world, host(0), &["CLUSTER", "FORGET", &gone.to_string()])?;
+        let gone = world
+            .id_of(host(5))
+            .ok_or_else(|| check_failed("the node is not running"))?;
+        reply_text(world, host(0), &["CLUSTER", "FORGET", &gone.to_string()])?;
         world.run_for(seconds(600))?;
         forgotten_by_all(world, &gone)
     },
@@ -54,7 +58,7 @@ pub(super) const FORGOTTEN_WHILE_RUNNING: Tale = Tale {
 
 /// A new node joins after a primary has crashed, and learns of that primary only from its replica.
 /// The new node must put both in the same shard.
-pub(super) const SHARD_OF_FAILED_PRIMARY: Tale = Tale {
+pub(super) const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
     issue: "valkey 2090",
     fault: "a new node puts a replica and its dead primary into two shards, and never mends that",
     prevention: Prevention::Mutant("replicas-name-the-shard"),
@@ -62,15 +66,17 @@ pub(super) const SHARD_OF_FAILED_PRIMARY: Tale = Tale {
         nodes: 3,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(1)?;
-        let old = world.id_of(host(2)).ok_or_else(|| wrong("it has a name"))?;
-        answer(world, host(2), &["CLUSTER", "RESET", "HARD"])?;
-        answer(world, host(1), &["CLUSTER", "FORGET", &old.to_string()])?;
+        let old = world
+            .id_of(host(2))
+            .ok_or_else(|| check_failed("the node is not running"))?;
+        reply_text(world, host(2), &["CLUSTER", "RESET", "HARD"])?;
+        reply_text(world, host(1), &["CLUSTER", "FORGET", &old.to_string()])?;
         world.run_for(seconds(2))?;
         world.crash(host(0), Loss::Nothing);
         let known = host(1).to_string();
-        answer(world, host(2), &["CLUSTER", "MEET", &known, "7000"])?;
+        reply_text(world, host(2), &["CLUSTER", "MEET", &known, "7000"])?;
         world.run_until(seconds(30), |world| {
             let shards = world.gossip(host(2)).map(|gossip| {
                 let others = gossip.nodes().filter(|node| node.id != gossip.my_id());
@@ -83,17 +89,17 @@ pub(super) const SHARD_OF_FAILED_PRIMARY: Tale = Tale {
 
 /// A replica is reset with `CLUSTER RESET SOFT`, which keeps its node ID, and rejoins as a primary.
 /// It must have a new shard ID.
-pub(super) const TWO_IN_A_SHARD: Tale = Tale {
+pub(super) const SHARD_OF_RESET_REPLICA: Regression = Regression {
     issue: "valkey 2989",
     fault: "a replica that was reset stays in its shard, which has two primaries then",
     prevention: Prevention::Mutant("reset-leaves-the-shard"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (primary, replica) = (host(0), host(3));
-        answer(world, replica, &["CLUSTER", "RESET", "SOFT"])?;
+        reply_text(world, replica, &["CLUSTER", "RESET", "SOFT"])?;
         let known = host(1).to_string();
-        answer(world, replica, &["CLUSTER", "MEET", &known, "7000"])?;
+        reply_text(world, replica, &["CLUSTER", "MEET", &known, "7000"])?;
         let replica = world.id_of(replica);
         world.run_until(seconds(30), |world| {
             let view = world.gossip(primary);
@@ -106,7 +112,7 @@ pub(super) const TWO_IN_A_SHARD: Tale = Tale {
 
 /// Ten of 21 primaries crash. Each surviving node must try to reconnect to each of them at most
 /// once per second on average.
-pub(super) const RECONNECT_STORM: Tale = Tale {
+pub(super) const RECONNECT_STORM: Regression = Regression {
     issue: "valkey 2122",
     fault: "those who are left are busy with dialling those who are gone",
     prevention: Prevention::Mutant("dials-become-rare"),
@@ -115,9 +121,9 @@ pub(super) const RECONNECT_STORM: Tale = Tale {
         node_timeout: seconds(15),
         ..Options::default()
     },
-    play: |world| {
-        *world = World::founded(world.seed(), world.options().clone(), 21)?;
-        world.run_until(seconds(60), World::is_well)?;
+    body: |world| {
+        *world = World::preconfigured(world.seed(), world.options().clone(), 21)?;
+        world.run_until(seconds(60), World::is_fully_healthy)?;
         (0..10).for_each(|number| world.crash(host(number), Loss::Nothing));
         world.run_for(seconds(60))?;
         let (before, time) = (world.traffic(), 60);
@@ -125,14 +131,16 @@ pub(super) const RECONNECT_STORM: Tale = Tale {
         let pairs = 11 * 10;
         match world.traffic().since(before).dials / pairs {
             each if each <= time => Ok(()),
-            each => Err(wrong(format!("each dials each {each} times in {time} s"))),
+            each => Err(check_failed(format!(
+                "each dials each {each} times in {time} s"
+            ))),
         }
     },
 };
 
 /// The receiver of a MEET crashes before it has saved the sender in nodes.conf. The two nodes must
 /// still end up knowing each other.
-pub(super) const HALF_MET: Tale = Tale {
+pub(super) const CRASH_DURING_MEET: Regression = Regression {
     issue: "valkey 1307",
     fault: "MEET says OK, and only one of the two knows the other",
     prevention: Prevention::Mutant("meet-is-repeated"),
@@ -140,9 +148,9 @@ pub(super) const HALF_MET: Tale = Tale {
         nodes: 2,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         let other = host(1).to_string();
-        answer(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
+        reply_text(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
         while !has_met(world, 0) {
             world.run_for(Duration::from_micros(50))?;
         }
@@ -161,7 +169,7 @@ fn has_met(world: &World, number: u32) -> bool {
 
 /// An operator sends `CLUSTER MEET` with the address of a cluster that has a different
 /// `cluster-name`. The two clusters must not merge.
-pub(super) const TWO_CLUSTERS: Tale = Tale {
+pub(super) const TWO_CLUSTERS: Regression = Regression {
     issue: "redis 2472",
     fault: "two clusters become one, and half of the data is lost",
     prevention: Prevention::Mutant("clusters-stay-apart"),
@@ -169,17 +177,17 @@ pub(super) const TWO_CLUSTERS: Tale = Tale {
         nodes: 2,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         // Each cluster owns all slots, so disable the check that a slot has one primary per epoch.
-        world.expect_operator();
+        world.allow_epoch_conflicts();
         for (number, name) in [(0, "one"), (1, "other")] {
             let all = ["CLUSTER", "ADDSLOTSRANGE", "0", "16383"];
-            answer(world, host(number), &all)?;
+            reply_text(world, host(number), &all)?;
             let name = ["CONFIG", "SET", "cluster-name", name];
-            answer(world, host(number), &name)?;
+            reply_text(world, host(number), &name)?;
         }
         let other = host(1).to_string();
-        answer(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
+        reply_text(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
         world.run_for(seconds(30))?;
         let alone = |number: u32| {
             let gossip = world.gossip(host(number));
@@ -188,19 +196,19 @@ pub(super) const TWO_CLUSTERS: Tale = Tale {
         if alone(0) && alone(1) {
             Ok(())
         } else {
-            Err(wrong("one has taken the other's slots"))
+            Err(check_failed("one has taken the other's slots"))
         }
     },
 };
 
 /// Two replicas restart, each with the other's address, as can happen to containers. The primaries
 /// must learn the new addresses.
-pub(super) const OTHER_ADDRESSES: Tale = Tale {
+pub(super) const SWAPPED_ADDRESSES: Regression = Regression {
     issue: "redis 4289",
     fault: "nodes that come back under other addresses are not found",
     prevention: Prevention::Mutant("addresses-are-learnt"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (one, other) = (host(3), host(4));
         world.crash(one, Loss::Nothing);
@@ -209,7 +217,7 @@ pub(super) const OTHER_ADDRESSES: Tale = Tale {
         world.restart(one)?;
         world.restart(other)?;
         world.run_for(seconds(5))?;
-        world.run_until(seconds(60), World::is_well)?;
+        world.run_until(seconds(60), World::is_fully_healthy)?;
         let (ip, id) = (one.to_string(), world.id_of(one));
         let knows = |number: &u32| {
             let node = id.and_then(|id| world.gossip(host(*number))?.node(&id));
@@ -218,7 +226,7 @@ pub(super) const OTHER_ADDRESSES: Tale = Tale {
         if (0..3).all(|number| knows(&number)) {
             Ok(())
         } else {
-            Err(wrong(format!("a node looks for {ip} elsewhere")))
+            Err(check_failed(format!("a node looks for {ip} elsewhere")))
         }
     },
 };

@@ -13,9 +13,9 @@ use core::time::Duration;
 use shoal_simnet::HostId;
 use shoal_slots::Role;
 
-use crate::world::{Options, Stuck, World};
+use crate::world::{Options, SimError, World};
 
-/// The safeguard that prevents the failure of a [`Tale`].
+/// The safeguard that prevents the failure of a [`Regression`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Prevention {
@@ -38,7 +38,7 @@ pub enum Prevention {
 
 /// A regression scenario for a failure reported against Redis or Valkey.
 #[derive(Clone, Copy, Debug)]
-pub struct Tale {
+pub struct Regression {
     /// The project and number of the public issue, such as `valkey 4425`.
     pub issue: &'static str,
     /// A description of the reported failure.
@@ -46,10 +46,10 @@ pub struct Tale {
     /// The safeguard that prevents the failure in Shoal.
     pub prevention: Prevention,
     options: fn() -> Options,
-    play: fn(&mut World) -> Result<(), Stuck>,
+    body: fn(&mut World) -> Result<(), SimError>,
 }
 
-impl Tale {
+impl Regression {
     /// All regression scenarios.
     pub const ALL: [Self; 32] = [
         failover::EMPTY_REPLICA,
@@ -60,65 +60,56 @@ impl Tale {
         failover::SHARED_EPOCH,
         failover::MISSED_FAIL,
         failover::SECOND_PRIMARY,
-        failover::SLOW_BY_CONSTANTS,
-        slots::FAILOVER_IN_THE_MIDDLE,
+        failover::SHORT_NODE_TIMEOUT,
+        slots::FAILOVER_DURING_MIGRATION,
         slots::UNOWNED_SLOT,
         slots::TWO_OWNERS,
-        slots::NEW_EPOCH_OF_THE_OLD_OWNER,
+        slots::EPOCH_BUMP_OF_OLD_OWNER,
         slots::ABORTED_MIGRATION,
-        members::FORGOTTEN_AND_BACK,
+        members::FORGET_ON_ONE_NODE,
         members::FORGOTTEN_WHILE_RUNNING,
         members::RECONNECT_STORM,
         members::SHARD_OF_FAILED_PRIMARY,
-        members::HALF_MET,
+        members::CRASH_DURING_MEET,
         members::TWO_CLUSTERS,
-        members::OTHER_ADDRESSES,
-        members::TWO_IN_A_SHARD,
+        members::SWAPPED_ADDRESSES,
+        members::SHARD_OF_RESET_REPLICA,
         promotion::PLANNED_SHUTDOWN,
-        promotion::DOUBLED_REQUEST,
+        promotion::REPEATED_FAILOVER_COMMAND,
         promotion::DATA_OF_ANOTHER_SHARD,
         promotion::DATA_OF_ANOTHER_SHARD_ON_DISK,
-        promotion::OLD_DATA,
+        promotion::STALE_REPLICA,
         promotion::STALE_HEARTBEAT,
         promotion::STALE_HEARTBEAT_AMONG_REPLICAS,
-        slots::LOST_ANSWER,
-        slots::GIVEN_WITHOUT_IMPORT,
+        slots::MIGRATE_TIMEOUT,
+        slots::SETSLOT_WITHOUT_IMPORTING,
         slots::EMPTIED_PRIMARY,
     ];
 
     /// Runs the scenario with its safeguard enabled.
     ///
     /// # Errors
-    /// Returns [`Stuck`] if the scenario fails.
-    pub fn play(&self, seed: u64) -> Result<(), Stuck> {
+    /// Returns [`SimError`] if the scenario fails.
+    pub fn run(&self, seed: u64) -> Result<(), SimError> {
         let mut options = (self.options)();
         if let Prevention::Option(lines) = self.prevention {
             options.conf.push_str(lines);
         }
-        (self.play)(&mut World::new(seed, options))
+        (self.body)(&mut World::new(seed, options))
     }
 
     /// Runs the scenario without the setting that prevents the failure. For a
-    /// [`Prevention::Mutant`] this is the same as [`Self::play`], because removing the safeguard
+    /// [`Prevention::Mutant`] this is the same as [`Self::run`], because removing the safeguard
     /// requires a patch.
     ///
     /// # Errors
-    /// Returns [`Stuck`] if the original failure occurs.
-    pub fn play_unprevented(&self, seed: u64) -> Result<(), Stuck> {
+    /// Returns [`SimError`] if the original failure occurs.
+    pub fn run_without_safeguard(&self, seed: u64) -> Result<(), SimError> {
         let mut options = (self.options)();
         if let Prevention::Default(lines) = self.prevention {
             options.conf = lines.into();
         }
-        (self.play)(&mut World::new(seed, options))
-    }
-
-    /// Calls [`Self::play`], ignoring the rule.
-    ///
-    /// # Errors
-    /// Returns [`Stuck`] if the scenario fails.
-    #[deprecated = "rules cannot be switched off any more"]
-    pub fn play_without(&self, _: shoal_slots::Rule, seed: u64) -> Result<(), Stuck> {
-        self.play(seed)
+        (self.body)(&mut World::new(seed, options))
     }
 }
 
@@ -130,33 +121,35 @@ fn host(number: u32) -> HostId {
     HostId(number)
 }
 
-fn wrong(text: impl Into<String>) -> Stuck {
-    Stuck::Wrong(text.into())
+fn check_failed(text: impl Into<String>) -> SimError {
+    SimError::Wrong(text.into())
 }
 
 /// Sends a command, and returns the text of its string or error reply.
-fn answer(world: &mut World, host: HostId, words: &[&str]) -> Result<String, Stuck> {
+fn reply_text(world: &mut World, host: HostId, words: &[&str]) -> Result<String, SimError> {
     let frame = world.ask(host, words)?;
     let text = frame.as_error().or(frame.as_bytes());
     Ok(String::from_utf8_lossy(text.unwrap_or_default()).into_owned())
 }
 
 /// Sends a command and waits for the reply, which must be `OK`.
-fn must(world: &mut World, host: HostId, words: &[&str]) -> Result<(), Stuck> {
-    match answer(world, host, words)?.as_str() {
+fn expect_ok(world: &mut World, host: HostId, words: &[&str]) -> Result<(), SimError> {
+    match reply_text(world, host, words)?.as_str() {
         "OK" => Ok(()),
-        refusal => Err(Stuck::Refused(format!("{words:?}: {refusal}"))),
+        refusal => Err(SimError::Refused(format!("{words:?}: {refusal}"))),
     }
 }
 
 /// Sends `CLUSTER REPLICATE` as soon as `replica` knows that `primary` is a primary.
-fn replicate(world: &mut World, replica: HostId, primary: HostId) -> Result<(), Stuck> {
-    let id = world.id_of(primary).ok_or_else(|| wrong("it has a name"))?;
+fn replicate(world: &mut World, replica: HostId, primary: HostId) -> Result<(), SimError> {
+    let id = world
+        .id_of(primary)
+        .ok_or_else(|| check_failed("the node is not running"))?;
     world.run_until(seconds(5), |world| {
         let node = world.gossip(replica).and_then(|gossip| gossip.node(&id));
         node.is_some_and(|node| node.role == Role::Primary)
     })?;
-    must(world, replica, &["CLUSTER", "REPLICATE", &id.to_string()])
+    expect_ok(world, replica, &["CLUSTER", "REPLICATE", &id.to_string()])
 }
 
 fn is_primary(world: &World, number: u32) -> bool {

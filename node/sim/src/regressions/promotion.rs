@@ -5,18 +5,21 @@ use std::collections::BTreeSet;
 
 use shoal_simnet::{Faults, HostId};
 
-use super::{Prevention, Tale, answer, host, is_primary, must, replicate, seconds, wrong};
+use super::{
+    Prevention, Regression, check_failed, expect_ok, host, is_primary, replicate, reply_text,
+    seconds,
+};
 use crate::disk::Loss;
-use crate::world::{Options, Stuck, World};
+use crate::world::{Options, SimError, World};
 
 /// A primary exits with `SHUTDOWN FAILOVER`. Its replica must take over without waiting for the
 /// node timeout.
-pub(super) const PLANNED_SHUTDOWN: Tale = Tale {
+pub(super) const PLANNED_SHUTDOWN: Regression = Regression {
     issue: "valkey 939",
     fault: "a primary that ends as planned is missed like one that crashed",
     prevention: Prevention::Mutant("heirs-do-not-wait"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         world.command(host(0), &["SHUTDOWN", "FAILOVER"]);
         world.run_until(Duration::from_millis(500), |world| is_primary(world, 3))
@@ -25,7 +28,7 @@ pub(super) const PLANNED_SHUTDOWN: Tale = Tale {
 
 /// `CLUSTER FAILOVER` is sent repeatedly, on a network with intercontinental latency. The
 /// repetitions must not restart the failover.
-pub(super) const DOUBLED_REQUEST: Tale = Tale {
+pub(super) const REPEATED_FAILOVER_COMMAND: Regression = Regression {
     issue: "valkey 3996",
     fault: "a failover that is asked for twice takes longer, or never happens",
     prevention: Prevention::Mutant("one-failover-at-a-time"),
@@ -37,22 +40,22 @@ pub(super) const DOUBLED_REQUEST: Tale = Tale {
         },
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         for _ in 0..40 {
-            answer(world, host(3), &["CLUSTER", "FAILOVER"])?;
+            reply_text(world, host(3), &["CLUSTER", "FAILOVER"])?;
             world.run_for(Duration::from_millis(50))?;
             if is_primary(world, 3) {
                 return Ok(());
             }
         }
-        Err(wrong("no replica has taken over"))
+        Err(check_failed("no replica has taken over"))
     },
 };
 
 /// A replica moves to another shard, whose primary crashes before the replica has synced. The
 /// replica still has the higher offset of its old shard, but must not win the election.
-pub(super) const DATA_OF_ANOTHER_SHARD: Tale = Tale {
+pub(super) const DATA_OF_ANOTHER_SHARD: Regression = Regression {
     issue: "valkey 885",
     fault: "a replica wins by its offset in the stream of another shard, and the data is lost",
     prevention: Prevention::Mutant("data-before-election"),
@@ -60,14 +63,14 @@ pub(super) const DATA_OF_ANOTHER_SHARD: Tale = Tale {
         nodes: 7,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         move_without_sync(world)?;
-        its_own_replica_succeeds(world)
+        check_synced_replica_is_promoted(world)
     },
 };
 
 /// Like [`DATA_OF_ANOTHER_SHARD`], but the replica first restarts from an RDB of its old shard.
-pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Tale = Tale {
+pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Regression = Regression {
     issue: "valkey 885",
     fault: "a replica that has moved is restarted, takes its old data for that of its shard, and the data is lost",
     prevention: Prevention::Mutant("data-before-election"),
@@ -76,13 +79,13 @@ pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Tale = Tale {
         conf: "cluster-replica-validity-factor 0\n".into(),
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         move_without_sync(world)?;
-        must(world, NEWCOMER, &["SAVE"])?;
+        expect_ok(world, NEWCOMER, &["SAVE"])?;
         world.crash(NEWCOMER, Loss::Nothing);
         world.restart(NEWCOMER)?;
         world.run_for(seconds(1))?;
-        its_own_replica_succeeds(world)
+        check_synced_replica_is_promoted(world)
     },
 };
 
@@ -90,35 +93,35 @@ const NEWCOMER: HostId = HostId(6);
 
 /// Moves a replica with a high offset from the first shard to the second, whose primary it cannot
 /// reach.
-fn move_without_sync(world: &mut World) -> Result<(), Stuck> {
+fn move_without_sync(world: &mut World) -> Result<(), SimError> {
     world.form_cluster(3)?;
     let primary = host(1);
-    answer(world, primary, &["SET", "{1}", "kept"])?;
+    reply_text(world, primary, &["SET", "{1}", "kept"])?;
     let long = "x".repeat(10_000);
-    answer(world, host(0), &["SET", "{3}", &long])?;
+    reply_text(world, host(0), &["SET", "{3}", &long])?;
     world.run_for(seconds(2))?;
     world.network_mut().isolate(NEWCOMER, [primary]);
     replicate(world, NEWCOMER, primary)?;
     world.run_for(Duration::from_millis(500))
 }
 
-fn its_own_replica_succeeds(world: &mut World) -> Result<(), Stuck> {
+fn check_synced_replica_is_promoted(world: &mut World) -> Result<(), SimError> {
     world.crash(host(1), Loss::Nothing);
     world.run_until(seconds(20), |world| is_primary(world, 4))?;
-    match answer(world, host(4), &["GET", "{1}"])?.as_str() {
+    match reply_text(world, host(4), &["GET", "{1}"])?.as_str() {
         "kept" => Ok(()),
-        other => Err(wrong(format!("the new primary answers {other:?}"))),
+        other => Err(check_failed(format!("the new primary answers {other:?}"))),
     }
 }
 
 /// A primary crashes long after losing the link to its replica. With
 /// `cluster-replica-validity-factor 0`, the replica must take over despite its stale data.
-pub(super) const OLD_DATA: Tale = Tale {
+pub(super) const STALE_REPLICA: Regression = Regression {
     issue: "redis 2875",
     fault: "no replica takes over, because the data of the replica is too old",
     prevention: Prevention::Option("cluster-replica-validity-factor 0\n"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         world.network_mut().isolate(host(3), [host(0)]);
         world.run_for(seconds(45))?;
@@ -129,7 +132,7 @@ pub(super) const OLD_DATA: Tale = Tale {
 
 /// Heartbeats that a replica sent before its promotion arrive after its peers have learned of the
 /// promotion. The peers must not treat it as a replica again.
-pub(super) const STALE_HEARTBEAT: Tale = Tale {
+pub(super) const STALE_HEARTBEAT: Regression = Regression {
     issue: "valkey 1015",
     fault: "a new primary is a replica again, for those who hear old news of it",
     prevention: Prevention::Mutant("old-news-are-old"),
@@ -137,7 +140,7 @@ pub(super) const STALE_HEARTBEAT: Tale = Tale {
         nodes: 12,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         world.run_for(seconds(2))?;
         let promoted = host(3);
@@ -147,7 +150,7 @@ pub(super) const STALE_HEARTBEAT: Tale = Tale {
             .filter(|host| *host != promoted)
             .collect();
         delay_packets(world, &[promoted], &others, seconds(1))?;
-        must(world, promoted, &["CLUSTER", "FAILOVER"])?;
+        expect_ok(world, promoted, &["CLUSTER", "FAILOVER"])?;
         let mut knowing = BTreeSet::new();
         stays(world, seconds(5), |world| {
             others.iter().all(|other| {
@@ -168,7 +171,7 @@ pub(super) const STALE_HEARTBEAT: Tale = Tale {
 
 /// A primary crashes, and old heartbeats between its replicas arrive after one of them is promoted.
 /// No replica may go back to following the crashed primary.
-pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Tale = Tale {
+pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
     issue: "valkey 3468",
     fault: "a replica leaves the new primary, and follows the dead one again",
     prevention: Prevention::Mutant("stragglers-return"),
@@ -176,7 +179,7 @@ pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Tale = Tale {
         nodes: 18,
         ..Options::default()
     },
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         world.run_for(seconds(2))?;
         let (dead, replicas) = (host(0), [3, 6, 9, 12, 15].map(host));
@@ -197,7 +200,7 @@ pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Tale = Tale {
             .iter()
             .find(|replica| followed(world, **replica) == former);
         lost.map_or(Ok(()), |replica| {
-            Err(wrong(format!("{replica} follows the dead")))
+            Err(check_failed(format!("{replica} follows the dead")))
         })
     },
 };
@@ -209,7 +212,7 @@ fn delay_packets(
     senders: &[HostId],
     receivers: &[HostId],
     by: Duration,
-) -> Result<(), Stuck> {
+) -> Result<(), SimError> {
     for sender in senders {
         for receiver in receivers {
             world.network_mut().slow_down(*sender, *receiver, by);
@@ -225,10 +228,10 @@ fn stays(
     world: &mut World,
     time: Duration,
     mut condition: impl FnMut(&World) -> bool,
-) -> Result<(), Stuck> {
+) -> Result<(), SimError> {
     match world.run_until(time, |world| !condition(world)) {
-        Err(Stuck::TimedOut) => Ok(()),
-        Ok(()) => Err(wrong("it was so, and is not any more")),
+        Err(SimError::TimedOut) => Ok(()),
+        Ok(()) => Err(check_failed("it was so, and is not any more")),
         other => other,
     }
 }

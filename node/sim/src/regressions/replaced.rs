@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_simnet::HostId;
 use shoal_slots::NodeId;
 
-use super::{answer, is_primary, must, seconds};
+use super::{expect_ok, is_primary, reply_text, seconds};
 use crate::disk::Loss;
 use crate::world::{Options, World};
 
@@ -29,7 +29,7 @@ fn restart(world: &mut World, host: HostId) {
     let words: Vec<&str> = "ACL SETUSER repl on >secret +psync +replconf +ping"
         .split(' ')
         .collect();
-    must(world, host, &words).unwrap();
+    expect_ok(world, host, &words).unwrap();
 }
 
 /// Runs `test` on a cluster of three shards with `KEY` replicated, for each configuration.
@@ -45,7 +45,7 @@ fn for_each_cluster(extra: &str, test: impl Fn(&mut World)) {
         }
         world.form_cluster(3).unwrap();
         world.run_for(seconds(2)).unwrap();
-        must(&mut world, PRIMARY, &["SET", KEY, "kept"]).unwrap();
+        expect_ok(&mut world, PRIMARY, &["SET", KEY, "kept"]).unwrap();
         world.run_for(seconds(1)).unwrap();
         test(&mut world);
     }
@@ -71,7 +71,7 @@ fn reply(world: &mut World, host: HostId, words: &[&str]) -> String {
 /// Asserts that no reply of `OBSERVER` sends a client to port 0 while `time` passes.
 fn assert_no_empty_address(world: &mut World, time: Duration) {
     for _ in 0..20 {
-        let redirection = answer(world, OBSERVER, &["GET", KEY]).unwrap();
+        let redirection = reply_text(world, OBSERVER, &["GET", KEY]).unwrap();
         assert!(!redirection.ends_with(":0"), "{redirection}");
         let slots = reply(world, OBSERVER, &["CLUSTER", "SLOTS"]);
         assert!(!slots.contains("$0\r\n\r\n:0\r\n"), "{slots}");
@@ -84,7 +84,7 @@ fn assert_replica_takes_over(world: &mut World) {
         is_primary(world, REPLICA.0) && world.gossip(REPLICA).unwrap().slot_counts().failed == 0
     });
     assert_eq!(promoted, Ok(()), "seed {}\n{}", world.seed(), world.log());
-    assert_eq!(answer(world, REPLICA, &["GET", KEY]).unwrap(), "kept");
+    assert_eq!(reply_text(world, REPLICA, &["GET", KEY]).unwrap(), "kept");
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn replica_keeps_data_before_bus_notices_replacement() {
     for_each_cluster("", |world| {
         // Drop PONG packets (type 1), so that the replica never sees the new node ID on the cluster
         // bus.
-        must(
+        expect_ok(
             world,
             REPLICA,
             &["DEBUG", "DROP-CLUSTER-PACKET-FILTER", "1"],
@@ -110,7 +110,7 @@ fn replica_keeps_data_before_bus_notices_replacement() {
         replace(world, PRIMARY);
         world.run_for(seconds(8)).unwrap();
         assert_eq!(key_count(world, REPLICA), 1);
-        must(
+        expect_ok(
             world,
             REPLICA,
             &["DEBUG", "DROP-CLUSTER-PACKET-FILTER", "-1"],
@@ -123,16 +123,16 @@ fn replica_keeps_data_before_bus_notices_replacement() {
 #[test]
 fn primary_reset_hard_stops_feeding_its_replica() {
     for_each_cluster("cluster-replica-no-failover yes\n", |world| {
-        must(world, PRIMARY, &["FLUSHALL"]).unwrap();
-        must(world, PRIMARY, &["CLUSTER", "RESET", "HARD"]).unwrap();
-        must(world, PRIMARY, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]).unwrap();
+        expect_ok(world, PRIMARY, &["FLUSHALL"]).unwrap();
+        expect_ok(world, PRIMARY, &["CLUSTER", "RESET", "HARD"]).unwrap();
+        expect_ok(world, PRIMARY, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]).unwrap();
         assert_no_empty_address(world, seconds(6));
         // The node is now the only member of another cluster.
-        must(world, PRIMARY, &["SET", KEY, "foreign"]).unwrap();
+        expect_ok(world, PRIMARY, &["SET", KEY, "foreign"]).unwrap();
         world.run_for(seconds(3)).unwrap();
         assert_eq!(key_count(world, REPLICA), 0);
         let option = ["CONFIG", "SET", "cluster-replica-no-failover", "no"];
-        must(world, REPLICA, &option).unwrap();
+        expect_ok(world, REPLICA, &option).unwrap();
         let promoted = world.run_until(seconds(5), |world| is_primary(world, REPLICA.0));
         assert_eq!(promoted, Ok(()), "{}", world.log());
     });
@@ -150,7 +150,11 @@ fn primaries_that_swap_addresses_keep_their_replicas() {
         }
         let other_replica = HostId(4);
         let leaked = world.run_until(seconds(10), |world| key_count(world, other_replica) > 0);
-        assert!(leaked.is_err() && world.is_well(), "{}", world.log());
+        assert!(
+            leaked.is_err() && world.is_fully_healthy(),
+            "{}",
+            world.log()
+        );
         assert_eq!(key_count(world, REPLICA), 1);
     });
 }

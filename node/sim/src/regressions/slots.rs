@@ -3,17 +3,19 @@
 use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
-use super::{Prevention, Tale, answer, host, is_primary, must, seconds, wrong};
+use super::{
+    Prevention, Regression, check_failed, expect_ok, host, is_primary, reply_text, seconds,
+};
 use crate::disk::Loss;
-use crate::world::{Options, Stuck, World};
+use crate::world::{Options, SimError, World};
 
 /// The source crashes during a key-by-key migration. Its promoted replica must redirect with `ASK`.
-pub(super) const FAILOVER_IN_THE_MIDDLE: Tale = Tale {
+pub(super) const FAILOVER_DURING_MIGRATION: Regression = Regression {
     issue: "redis 6339",
     fault: "a failover during a reshard forgets what was moved",
     prevention: Prevention::Mutant("replicas-know-open-slots"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (source, target) = begin_move(world)?;
         world.crash(source, Loss::Nothing);
@@ -22,39 +24,39 @@ pub(super) const FAILOVER_IN_THE_MIDDLE: Tale = Tale {
         })?;
         world.run_for(seconds(5))?;
         let owner = world.owner_of(KEY).unwrap_or(source);
-        let reply = answer(world, owner, &["GET", "{user}"])?;
+        let reply = reply_text(world, owner, &["GET", "{user}"])?;
         let expected = format!("ASK {} {target}:7000", Slot::of_key(KEY));
         if reply == expected {
             Ok(())
         } else {
-            Err(wrong(format!("{owner} answers {reply:?}")))
+            Err(check_failed(format!("{owner} answers {reply:?}")))
         }
     },
 };
 
 /// `SETSLOT NODE` reaches the source of a migration, but never the target. The target must still
 /// become the owner of the slot.
-pub(super) const UNOWNED_SLOT: Tale = Tale {
+pub(super) const UNOWNED_SLOT: Regression = Regression {
     issue: "redis 7116",
     fault: "a slot is left without an owner, and both ends send clients to each other",
     prevention: Prevention::Mutant("given-up-slots-are-taken"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (source, target) = begin_move(world)?;
         set_slot(world, source, "NODE", target)?;
         world.run_until(seconds(20), |world| world.owner_of(KEY) == Some(target))?;
         world.run_for(seconds(1))?;
-        match answer(world, target, &["GET", "{user}"])?.as_str() {
+        match reply_text(world, target, &["GET", "{user}"])?.as_str() {
             "here" => Ok(()),
-            other => Err(wrong(format!("{target} answers {other:?}"))),
+            other => Err(check_failed(format!("{target} answers {other:?}"))),
         }
     },
 };
 
 /// Two nodes with equal epochs are assigned overlapping slots before they meet. They must then
 /// agree on one owner for each slot.
-pub(super) const TWO_OWNERS: Tale = Tale {
+pub(super) const TWO_OWNERS: Regression = Regression {
     issue: "redis 3776",
     fault: "nodes disagree for ever about who has a slot",
     prevention: Prevention::Mutant("equal-epochs-are-settled"),
@@ -62,17 +64,17 @@ pub(super) const TWO_OWNERS: Tale = Tale {
         nodes: 2,
         ..Options::default()
     },
-    play: |world| {
-        world.expect_operator();
+    body: |world| {
+        world.allow_epoch_conflicts();
         for (number, first, last) in [(0, "0", "9000"), (1, "8000", "16383")] {
-            answer(
+            reply_text(
                 world,
                 host(number),
                 &["CLUSTER", "ADDSLOTSRANGE", first, last],
             )?;
         }
         let other = host(1).to_string();
-        answer(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
+        reply_text(world, host(0), &["CLUSTER", "MEET", &other, "7000"])?;
         world.run_for(seconds(5))?;
         world.run_until(seconds(30), World::is_healthy)
     },
@@ -80,12 +82,12 @@ pub(super) const TWO_OWNERS: Tale = Tale {
 
 /// The old owner of a slot bumps its epoch before a third node has learned of the new owner. The
 /// third node must still accept the new owner.
-pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
+pub(super) const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
     issue: "redis 12336",
     fault: "a node looks for a slot at its old owner for ever",
     prevention: Prevention::Mutant("what-is-left-out-is-free"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (source, target) = begin_move(world)?;
         let third = host(3 - source.0 - target.0);
@@ -93,7 +95,7 @@ pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
         world.network_mut().isolate(third, shard);
         set_slot(world, target, "NODE", target)?;
         set_slot(world, source, "NODE", target)?;
-        answer(world, source, &["CLUSTER", "BUMPEPOCH"])?;
+        reply_text(world, source, &["CLUSTER", "BUMPEPOCH"])?;
         world.run_for(seconds(1))?;
         world.network_mut().heal();
         world.run_until(seconds(20), |world| {
@@ -106,19 +108,19 @@ pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
 
 /// A migration is aborted while a replica of the source is down. After its full resync, the replica
 /// must no longer show the slot as migrating.
-pub(super) const ABORTED_MIGRATION: Tale = Tale {
+pub(super) const ABORTED_MIGRATION: Regression = Regression {
     issue: "valkey 998",
     fault: "a slot stays open on a replica, and no operator can close it",
     prevention: Prevention::Mutant("old-moves-are-forgotten"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (source, _) = begin_move(world)?;
         let replica = host(source.0 + 3);
         world.run_until(seconds(5), |world| is_open(world, replica))?;
         world.crash(replica, Loss::Nothing);
         let slot = Slot::of_key(KEY).to_string();
-        answer(world, source, &["CLUSTER", "SETSLOT", &slot, "STABLE"])?;
+        reply_text(world, source, &["CLUSTER", "SETSLOT", &slot, "STABLE"])?;
         world.restart(replica)?;
         world.run_until(seconds(20), |world| {
             world.is_in_sync(replica) && !is_open(world, replica)
@@ -128,46 +130,48 @@ pub(super) const ABORTED_MIGRATION: Tale = Tale {
 
 /// The target stores a key, but `MIGRATE` times out, so the source keeps the key too. A retry of
 /// `MIGRATE` must succeed.
-pub(super) const LOST_ANSWER: Tale = Tale {
+pub(super) const MIGRATE_TIMEOUT: Regression = Regression {
     issue: "redis 1616",
     fault: "a slot cannot be closed after MIGRATE has timed out, since both ends have the key",
     prevention: Prevention::Mutant("second-arrivals-are-fine"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let owner = world.owner_of(KEY).unwrap_or(host(0));
-        must(world, owner, &["SET", "{user}:1", "here"])?;
+        expect_ok(world, owner, &["SET", "{user}:1", "here"])?;
         let (source, target) = open_slot(world)?;
         // Establish the `MIGRATE` connection before the link is slowed.
         move_key(world, source, target, "{user}:1")?;
         world.network_mut().slow_down(target, source, seconds(2));
         let lost = move_key(world, source, target, "{user}")?;
         if lost == "OK" {
-            return Err(wrong("MIGRATE did not notice anything"));
+            return Err(check_failed("MIGRATE did not notice anything"));
         }
         world.network_mut().heal();
         world.run_for(seconds(3))?;
         match move_key(world, source, target, "{user}")?.as_str() {
             "OK" => Ok(()),
-            refusal => Err(wrong(refusal)),
+            refusal => Err(check_failed(refusal)),
         }
     },
 };
 
 /// An operator assigns a slot with `SETSLOT NODE` but without `IMPORTING`, so the new owner has no
 /// reason to bump its epoch. All nodes must still agree on the new owner.
-pub(super) const GIVEN_WITHOUT_IMPORT: Tale = Tale {
+pub(super) const SETSLOT_WITHOUT_IMPORTING: Regression = Regression {
     issue: "redis 2969",
     fault: "nodes have different maps after a reshard",
     prevention: Prevention::Mutant("import-takes-slots-from-no-owner"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (source, target) = (host(1), host(0));
-        let id = world.id_of(target).ok_or_else(|| wrong("it has a name"))?;
+        let id = world
+            .id_of(target)
+            .ok_or_else(|| check_failed("the node is not running"))?;
         for node in [source, target] {
             let words = ["CLUSTER", "SETSLOT", "9000", "NODE", &id.to_string()];
-            must(world, node, &words)?;
+            expect_ok(world, node, &words)?;
         }
         let slot = Slot::new(9000);
         world.run_until(seconds(20), |world| {
@@ -181,18 +185,20 @@ pub(super) const GIVEN_WITHOUT_IMPORT: Tale = Tale {
 
 /// A primary migrates all its slots away. With `cluster-allow-replica-migration no`, it must remain
 /// a primary.
-pub(super) const EMPTIED_PRIMARY: Tale = Tale {
+pub(super) const EMPTIED_PRIMARY: Regression = Regression {
     issue: "redis 3083",
     fault: "a primary becomes a replica because its last slot was moved",
     prevention: Prevention::Option("cluster-allow-replica-migration no\n"),
     options: Options::default,
-    play: |world| {
+    body: |world| {
         world.form_cluster(3)?;
         let (source, target) = (host(0), host(1));
-        let id = world.id_of(target).ok_or_else(|| wrong("it has a name"))?;
+        let id = world
+            .id_of(target)
+            .ok_or_else(|| check_failed("the node is not running"))?;
         let range = ["SLOTSRANGE", "0", "5460", "NODE", &id.to_string()];
         let words = [&["CLUSTER", "MIGRATESLOTS"], range.as_slice()].concat();
-        must(world, source, &words)?;
+        expect_ok(world, source, &words)?;
         world.run_until(seconds(20), |world| {
             let gossip = world.gossip(source);
             gossip.is_some_and(|gossip| gossip.slot_count_of(&gossip.my_id()) == 0)
@@ -201,7 +207,7 @@ pub(super) const EMPTIED_PRIMARY: Tale = Tale {
         if is_primary(world, source.0) {
             Ok(())
         } else {
-            Err(wrong(format!("{source} copies another node")))
+            Err(check_failed(format!("{source} copies another node")))
         }
     },
 };
@@ -215,33 +221,38 @@ const KEY: &[u8] = b"{user}";
 
 /// Starts a key-by-key migration of the slot of [`KEY`], and moves that key. Returns the source and
 /// the target.
-fn begin_move(world: &mut World) -> Result<(HostId, HostId), Stuck> {
+fn begin_move(world: &mut World) -> Result<(HostId, HostId), SimError> {
     let (source, target) = open_slot(world)?;
     move_key(world, source, target, "{user}")?;
     Ok((source, target))
 }
 
 /// Creates [`KEY`] and opens its slot for migration. Returns the source and the target.
-fn open_slot(world: &mut World) -> Result<(HostId, HostId), Stuck> {
+fn open_slot(world: &mut World) -> Result<(HostId, HostId), SimError> {
     let source = world
         .owner_of(KEY)
-        .ok_or_else(|| wrong("no node has the key"))?;
+        .ok_or_else(|| check_failed("no node has the key"))?;
     let target = host((source.0 + 1) % 3);
-    answer(world, source, &["SET", "{user}", "here"])?;
+    reply_text(world, source, &["SET", "{user}", "here"])?;
     set_slot(world, target, "IMPORTING", source)?;
     set_slot(world, source, "MIGRATING", target)?;
     Ok((source, target))
 }
 
-fn move_key(world: &mut World, source: HostId, target: HostId, key: &str) -> Result<String, Stuck> {
+fn move_key(
+    world: &mut World,
+    source: HostId,
+    target: HostId,
+    key: &str,
+) -> Result<String, SimError> {
     let ip = target.to_string();
     let words = ["MIGRATE", &ip, "7000", key, "0", "1000"];
-    answer(world, source, &words)
+    reply_text(world, source, &words)
 }
 
-fn set_slot(world: &mut World, at: HostId, word: &str, other: HostId) -> Result<(), Stuck> {
+fn set_slot(world: &mut World, at: HostId, word: &str, other: HostId) -> Result<(), SimError> {
     let slot = Slot::of_key(KEY).to_string();
     let id = world.id_of(other).map(|id| id.to_string());
     let words = ["CLUSTER", "SETSLOT", &slot, word, &id.unwrap_or_default()];
-    must(world, at, &words)
+    expect_ok(world, at, &words)
 }

@@ -7,12 +7,12 @@ use shoal_simnet::{Faults, HostId};
 
 use super::Nodes;
 use crate::disk::{DiskFault, Loss};
-use crate::world::{Stuck, World};
+use crate::world::{SimError, World};
 
 /// A fault, a repair or an operator command. Its `Display` form is a line of a scenario file.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
-pub enum Act {
+pub enum Action {
     /// Crashes the nodes.
     Kill(Nodes, Loss),
     /// Starts those of the nodes that are not running.
@@ -46,9 +46,9 @@ pub enum Jump {
     Back(Duration),
 }
 
-impl Act {
+impl Action {
     /// Executes the action, and returns the error replies of nodes that refused it.
-    pub(crate) fn carry_out(&self, world: &mut World) -> Result<Vec<(HostId, String)>, Stuck> {
+    pub(crate) fn carry_out(&self, world: &mut World) -> Result<Vec<(HostId, String)>, SimError> {
         match self {
             Self::Kill(nodes, loss) => {
                 let hosts = nodes.in_world(world).into_iter();
@@ -107,7 +107,7 @@ const EPOCH_BUMPING: [&str; 4] = ["SETSLOT", "MIGRATESLOTS", "BUMPEPOCH", "TAKEO
 fn send_command(world: &mut World, nodes: &Nodes, words: &[String]) -> Vec<(HostId, String)> {
     let is_forceful = |word: &String| EPOCH_BUMPING.iter().any(|it| it.eq_ignore_ascii_case(word));
     if words.iter().any(is_forceful) {
-        world.expect_operator();
+        world.allow_epoch_conflicts();
     }
     let words: Vec<String> = words
         .iter()

@@ -7,13 +7,13 @@ use core::time::Duration;
 use shoal_simnet::HostId;
 use shoal_slots::SLOT_COUNT;
 
-use super::{Act, Jump, Nodes, Scenario, Step};
+use super::{Action, Jump, Nodes, Scenario, Step};
 use crate::disk::Loss;
 
 /// A built-in scenario, applied with [`Scenario::with`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
-pub enum Trouble {
+pub enum BuiltInScenario {
     /// One primary is killed.
     KillOne,
     /// Half of the nodes are killed at once: the largest minority of the primaries, and replicas of
@@ -38,7 +38,7 @@ pub enum Trouble {
     BadDay,
 }
 
-impl Trouble {
+impl BuiltInScenario {
     /// All built-in scenarios, in display order.
     pub const ALL: [Self; 10] = [
         Self::KillOne,
@@ -74,25 +74,28 @@ impl Trouble {
 impl Scenario {
     /// Replaces the steps with those of a built-in scenario.
     #[must_use]
-    pub fn with(mut self, trouble: Trouble) -> Self {
+    pub fn with(mut self, built_in: BuiltInScenario) -> Self {
         let timeout = self.options.node_timeout;
         // A majority of the primaries must survive.
         let minority = Self::first(usize::from(self.shards.saturating_sub(1) / 2));
-        self.steps = match trouble {
-            Trouble::KillOne => kill(Self::first(1)),
-            Trouble::KillHalf => kill(self.half(minority)),
-            Trouble::Partition => vec![
-                Step::Act(Act::Isolate(minority)),
+        self.steps = match built_in {
+            BuiltInScenario::KillOne => kill(Self::first(1)),
+            BuiltInScenario::KillHalf => kill(self.half(minority)),
+            BuiltInScenario::Partition => vec![
+                Step::Act(Action::Isolate(minority)),
                 Step::Wait(timeout * 5),
-                Step::Act(Act::Heal),
+                Step::Act(Action::Heal),
             ],
-            Trouble::Flapping => self.flapping(),
-            Trouble::RollingRestart => self.rolling_restart(),
-            Trouble::SlowDisk => during(Act::Sync(timeout / 4), Act::Sync(self.options.disk_delay)),
-            Trouble::SlowLink => self.slow_link(),
-            Trouble::ClockJump => self.clock_jump(),
-            Trouble::Reshard => self.reshard(),
-            Trouble::BadDay => self.draw_steps(),
+            BuiltInScenario::Flapping => self.flapping(),
+            BuiltInScenario::RollingRestart => self.rolling_restart(),
+            BuiltInScenario::SlowDisk => during(
+                Action::Sync(timeout / 4),
+                Action::Sync(self.options.disk_delay),
+            ),
+            BuiltInScenario::SlowLink => self.slow_link(),
+            BuiltInScenario::ClockJump => self.clock_jump(),
+            BuiltInScenario::Reshard => self.reshard(),
+            BuiltInScenario::BadDay => self.draw_steps(),
         };
         self
     }
@@ -118,9 +121,9 @@ impl Scenario {
         let away = self.options.node_timeout * 3 / 10;
         let flap = |host: HostId| {
             [
-                Step::Act(Act::Isolate(host.into())),
+                Step::Act(Action::Isolate(host.into())),
                 Step::Wait(away),
-                Step::Act(Act::Heal),
+                Step::Act(Action::Heal),
                 Step::Wait(away),
             ]
         };
@@ -133,9 +136,9 @@ impl Scenario {
             .partition(|host| host.0 < u32::from(self.shards));
         let restart = |host: HostId| {
             [
-                Step::Act(Act::Kill(host.into(), Loss::Nothing)),
+                Step::Act(Action::Kill(host.into(), Loss::Nothing)),
                 Step::Wait(Duration::from_millis(500)),
-                Step::Act(Act::Start(host.into())),
+                Step::Act(Action::Start(host.into())),
                 Step::UntilWell,
             ]
         };
@@ -150,9 +153,9 @@ impl Scenario {
         let others: Nodes = self.hosts().skip(1).collect();
         let late = self.options.node_timeout / 4;
         vec![
-            Step::Act(Act::Slow(others, Self::first(1), late)),
+            Step::Act(Action::Slow(others, Self::first(1), late)),
             Step::Wait(self.options.node_timeout * 5),
-            Step::Act(Act::Heal),
+            Step::Act(Action::Heal),
         ]
     }
 
@@ -160,8 +163,8 @@ impl Scenario {
         let hour = Duration::from_secs(3600);
         let last = self.hosts().next_back();
         let mut steps = vec![
-            Step::Act(Act::Clock(Self::first(1), Jump::Forward(hour))),
-            Step::Act(Act::Clock(last.into_iter().collect(), Jump::Back(hour))),
+            Step::Act(Action::Clock(Self::first(1), Jump::Forward(hour))),
+            Step::Act(Action::Clock(last.into_iter().collect(), Jump::Back(hour))),
             Step::Wait(self.options.node_timeout * 5),
         ];
         steps.extend(kill(Self::first(1)));
@@ -180,7 +183,7 @@ impl Scenario {
                 end - 1
             );
             let command = command.split(' ').map(str::to_owned).collect();
-            steps.push(Step::Act(Act::Tell(Self::first(1), command)));
+            steps.push(Step::Act(Action::Tell(Self::first(1), command)));
             steps.push(Step::Wait(Duration::from_millis(500)));
             if number == 5 {
                 steps.extend(kill(HostId(1).into()));
@@ -188,7 +191,7 @@ impl Scenario {
                 // The target's replica took over after the crash. Fail back, so that the remaining
                 // migrations can use the same target.
                 let command = ["CLUSTER", "FAILOVER"].map(str::to_owned).to_vec();
-                steps.push(Step::Act(Act::Tell(HostId(1).into(), command)));
+                steps.push(Step::Act(Action::Tell(HostId(1).into(), command)));
                 steps.push(Step::Wait(Duration::from_secs(2)));
             }
         }
@@ -199,32 +202,34 @@ impl Scenario {
 /// Kills the nodes, waits for the failover and five more seconds, and restarts them.
 fn kill(nodes: Nodes) -> Vec<Step> {
     vec![
-        Step::Act(Act::Kill(nodes.clone(), Loss::Nothing)),
+        Step::Act(Action::Kill(nodes.clone(), Loss::Nothing)),
         Step::UntilServed,
         Step::Wait(Duration::from_secs(5)),
-        Step::Act(Act::Start(nodes)),
+        Step::Act(Action::Start(nodes)),
     ]
 }
 
 /// Returns the steps that execute `begin`, kill and restart the first primary, and execute `end`.
-fn during(begin: Act, end: Act) -> Vec<Step> {
+fn during(begin: Action, end: Action) -> Vec<Step> {
     let mut steps = vec![Step::Act(begin)];
     steps.extend(kill(Scenario::first(1)));
     steps.push(Step::Act(end));
     steps
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for BuiltInScenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl FromStr for Trouble {
+impl FromStr for BuiltInScenario {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = Self::ALL.into_iter().find(|trouble| trouble.name() == text);
+        let known = Self::ALL
+            .into_iter()
+            .find(|built_in| built_in.name() == text);
         known.ok_or_else(|| {
             let known = Self::ALL.map(Self::name).join(", ");
             format!("unknown; there are {known}")

@@ -11,7 +11,7 @@ use shoal_simnet::HostId;
 
 use crate::clients::{ClientOptions, Group};
 use crate::fault_runs::number_at;
-use crate::world::{Stuck, World};
+use crate::world::{SimError, World};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -34,7 +34,7 @@ pub(super) struct ConfirmedWrites {
 }
 
 impl ConfirmedWrites {
-    pub(super) fn poll(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn poll(&mut self, world: &mut World) -> Result<(), SimError> {
         if world.elapsed() < self.next_check {
             return Ok(());
         }
@@ -43,14 +43,14 @@ impl ConfirmedWrites {
     }
 
     /// Checks that every node still has the writes that it is known to hold.
-    pub(super) fn check(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn check(&mut self, world: &mut World) -> Result<(), SimError> {
         for host in world.hosts() {
             let held: Vec<(Group, u64)> = world.clients.history.held_by(host).collect();
             for (group, least) in &held {
                 let number = number_at(world, host, *group)?;
                 if let Some(number) = number.filter(|number| number < least) {
                     let text = format!("{host} has {number} for {group:?}, and had {least}");
-                    return Err(Stuck::Wrong(text));
+                    return Err(SimError::Wrong(text));
                 }
             }
             self.note_role(world, host, !held.is_empty());

@@ -7,24 +7,24 @@ use shoal_observer::{Event, Kind};
 use shoal_simnet::HostId;
 use shoal_slots::SLOT_COUNT;
 
-use super::Act;
+use super::Action;
 
 /// An event with its time.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Moment {
+pub struct TimedEvent {
     /// The time since the start of the simulation.
     pub at: Duration,
     /// The event.
-    pub what: Happening,
+    pub what: ScenarioEvent,
 }
 
 /// An event that a running scenario reports. It corresponds to an observer [`Event`], but has typed
 /// hosts and actions instead of strings.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
-pub enum Happening {
+pub enum ScenarioEvent {
     /// The scenario executed an action.
-    Done(Act),
+    Done(Action),
     /// A node replied to a command with this error.
     Refused(HostId, String),
     /// A line of a node's log, or a note about its machine.
@@ -49,13 +49,13 @@ pub enum Happening {
     Well,
 }
 
-impl fmt::Display for Moment {
+impl fmt::Display for TimedEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>10.3} s  {}", self.at.as_secs_f64(), self.what)
     }
 }
 
-impl fmt::Display for Happening {
+impl fmt::Display for ScenarioEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         /// The maximum number of nodes that a line names.
         const NAMED: usize = 5;
@@ -74,7 +74,7 @@ impl fmt::Display for Happening {
     }
 }
 
-impl Happening {
+impl ScenarioEvent {
     /// Converts a change reported by [`shoal_observer::Snapshot::changes_since`] to a scenario
     /// event. Returns `None` for kinds of change that scenarios do not report.
     pub(super) fn from_change(kind: Kind, hosts: Vec<HostId>, served: usize) -> Option<Self> {
@@ -130,7 +130,7 @@ impl Happening {
     #[must_use]
     pub fn text(&self) -> String {
         match self {
-            Self::Done(act) => act.to_string(),
+            Self::Done(action) => action.to_string(),
             Self::Refused(_, text) | Self::Noted(_, text) => text.clone(),
             Self::Served(slots) => slots.to_string(),
             _ => String::new(),

@@ -13,7 +13,7 @@ use shoal_observer::{Cluster, Event, Health, Kind, Message, Move, Node, Nodes, R
 use shoal_simnet::HostId;
 use shoal_slots::{Epoch, NodeId, SlotSet};
 
-use super::Moment;
+use super::TimedEvent;
 use crate::world::World;
 
 /// The interval at which the write rate is sampled.
@@ -83,8 +83,8 @@ impl<'a> Feed<'a> {
 
     /// Emits an event. `by` holds the nodes that suspect the affected nodes, and `outage` is the
     /// duration of the current outage.
-    pub(super) fn event(&mut self, moment: &Moment, by: &BTreeSet<HostId>, outage: Duration) {
-        let Moment { at, what } = moment;
+    pub(super) fn event(&mut self, timed: &TimedEvent, by: &BTreeSet<HostId>, outage: Duration) {
+        let TimedEvent { at, what } = timed;
         let mut event = Event::new(millis(*at), what.kind(), what.hosts(), what.text());
         event.by = by.iter().map(ToString::to_string).collect();
         if event.kind == Kind::Served {

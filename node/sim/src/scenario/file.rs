@@ -213,7 +213,7 @@ impl fmt::Display for Scenario {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Trouble;
+    use crate::BuiltInScenario;
 
     fn error(text: &str) -> String {
         let read = text.parse::<Scenario>();
@@ -224,7 +224,7 @@ mod tests {
     fn scenario_round_trips_through_text() {
         let mut scenarios: Vec<Scenario> = (0..20).map(Scenario::from_seed).collect();
         scenarios.extend((0..20).map(Scenario::failovers));
-        let named = Trouble::ALL.map(|trouble| Scenario::default().with(trouble));
+        let named = BuiltInScenario::ALL.map(|built_in| Scenario::default().with(built_in));
         scenarios.extend(named);
         for scenario in scenarios {
             let text = scenario.to_string();

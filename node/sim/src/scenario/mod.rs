@@ -21,17 +21,17 @@ use core::time::Duration;
 use shoal_observer::Message;
 use shoal_simnet::HostId;
 
-pub use action::{Act, Jump};
-pub use built_in::Trouble;
+pub use action::{Action, Jump};
+pub use built_in::BuiltInScenario;
 pub(crate) use draw::Draw;
-pub use event::{Happening, Moment};
+pub use event::{ScenarioEvent, TimedEvent};
 pub use file::FileError;
 pub use nodes::Nodes;
 pub use report::Report;
 pub use shrink::Shrunk;
 
 use crate::fault_runs::{Outcome, check_replicas_converge};
-use crate::world::{Options, Sabotage, Stuck, World};
+use crate::world::{InjectedBug, Options, SimError, World};
 use feed::Feed;
 use watch::Watch;
 
@@ -73,7 +73,7 @@ pub enum Step {
     /// Waits until all nodes are running and agree, and all replicas are connected.
     UntilWell,
     /// Executes an action.
-    Act(Act),
+    Act(Action),
 }
 
 impl Default for Scenario {
@@ -94,47 +94,47 @@ impl Default for Scenario {
 impl Scenario {
     /// Returns the scenario with a deliberate bug, which the checks should detect.
     #[must_use]
-    pub const fn sabotaged(mut self, sabotage: Sabotage) -> Self {
-        self.options.sabotage = sabotage;
+    pub const fn with_bug(mut self, bug: InjectedBug) -> Self {
+        self.options.sabotage = bug;
         self
     }
 
     /// Runs the scenario, and calls `on_event` for each notable event.
-    pub fn run(&self, on_event: &mut dyn FnMut(&Moment)) -> Report {
+    pub fn run(&self, on_event: &mut dyn FnMut(&TimedEvent)) -> Report {
         self.run_with_progress(on_event, None, &mut |_| ())
     }
 
     /// Like [`Self::run`], and also calls `show` with the [`Message`]s that `shoal-observer` would
     /// produce for this cluster, as seen by the clients. The messages include every event.
-    pub fn run_and_show(
+    pub fn run_with_observer(
         &self,
-        on_event: &mut dyn FnMut(&Moment),
+        on_event: &mut dyn FnMut(&TimedEvent),
         show: &mut dyn FnMut(Message),
     ) -> Report {
         self.run_with_progress(on_event, Some(show), &mut |_| ())
     }
 
-    /// Like [`Self::run_and_show`], but `show` is optional, and `progress` is called with the
+    /// Like [`Self::run_with_observer`], but `show` is optional, and `progress` is called with the
     /// elapsed virtual time every 50 virtual milliseconds.
     pub fn run_with_progress<'a>(
         &self,
-        on_event: &'a mut (dyn FnMut(&Moment) + 'a),
+        on_event: &'a mut (dyn FnMut(&TimedEvent) + 'a),
         show: Option<&'a mut (dyn FnMut(Message) + 'a)>,
         progress: &'a mut (dyn FnMut(Duration) + 'a),
     ) -> Report {
         let feed = show.map(Feed::new);
         let mut report = Report::default();
         if let Err(reason) = file::check_databases(&self.options) {
-            report.outcome.result = Err(Stuck::CannotStart(reason));
+            report.outcome.result = Err(SimError::CannotStart(reason));
             return report;
         }
         let world = if self.meet {
             Ok(World::new(self.seed, self.options.clone()))
         } else {
-            World::founded(self.seed, self.options.clone(), self.shards)
+            World::preconfigured(self.seed, self.options.clone(), self.shards)
         };
         match world {
-            Err(stuck) => report.outcome.result = Err(stuck),
+            Err(error) => report.outcome.result = Err(error),
             Ok(mut world) => {
                 let result = self.simulate(&mut world, on_event, feed, progress, &mut report);
                 let promoted = report.outcome.promoted;
@@ -150,11 +150,11 @@ impl Scenario {
     fn simulate<'a>(
         &self,
         world: &mut World,
-        on_event: &'a mut (dyn FnMut(&Moment) + 'a),
+        on_event: &'a mut (dyn FnMut(&TimedEvent) + 'a),
         feed: Option<Feed<'a>>,
         progress: &'a mut (dyn FnMut(Duration) + 'a),
         report: &mut Report,
-    ) -> Result<(), Stuck> {
+    ) -> Result<(), SimError> {
         if self.meet {
             world.form_cluster(self.shards)?;
         }
@@ -170,9 +170,9 @@ impl Scenario {
         world: &mut World,
         watch: &mut Watch<'_>,
         report: &mut Report,
-    ) -> Result<(), Stuck> {
-        watch.until(world, RECOVERY_TIMEOUT, World::is_well)?;
-        watch.emit(world, Happening::Well);
+    ) -> Result<(), SimError> {
+        watch.until(world, RECOVERY_TIMEOUT, World::is_fully_healthy)?;
+        watch.emit(world, ScenarioEvent::Well);
 
         let (begin, before) = (world.elapsed(), world.traffic());
         watch.follow(world, self.quiet)?;
@@ -188,8 +188,8 @@ impl Scenario {
             step.take(world, watch, begin)?;
         }
         self.repair(world, watch)?;
-        watch.until(world, RECOVERY_TIMEOUT, World::is_well)?;
-        watch.emit(world, Happening::Well);
+        watch.until(world, RECOVERY_TIMEOUT, World::is_fully_healthy)?;
+        watch.emit(world, ScenarioEvent::Well);
         report.busy = report::rate(world, begin, before);
         if self.clients > 0 {
             check_replicas_converge(world)?;
@@ -205,7 +205,7 @@ impl Scenario {
         Shrunk::of(self, runs)
     }
 
-    fn repair(&self, world: &mut World, watch: &mut Watch<'_>) -> Result<(), Stuck> {
+    fn repair(&self, world: &mut World, watch: &mut Watch<'_>) -> Result<(), SimError> {
         *world.network_mut().faults_mut() = self.options.faults;
         world.network_mut().heal();
         world.set_disk_delay(self.options.disk_delay);
@@ -218,10 +218,10 @@ impl Scenario {
         let hosts = world.hosts().into_iter();
         let down: Nodes = hosts.filter(|host| !world.is_running(*host)).collect();
         if !faulty.is_empty() {
-            watch.act(world, &Act::Disk(faulty, None))?;
+            watch.execute(world, &Action::Disk(faulty, None))?;
         }
         if !down.is_empty() {
-            watch.act(world, &Act::Start(down))?;
+            watch.execute(world, &Action::Start(down))?;
         }
         Ok(())
     }
@@ -233,7 +233,12 @@ impl Scenario {
 
 impl Step {
     /// Executes the step. `begin` is the start time of the first step.
-    fn take(&self, world: &mut World, watch: &mut Watch<'_>, begin: Duration) -> Result<(), Stuck> {
+    fn take(
+        &self,
+        world: &mut World,
+        watch: &mut Watch<'_>,
+        begin: Duration,
+    ) -> Result<(), SimError> {
         match self {
             Self::Wait(time) => watch.follow(world, *time),
             Self::At(time) => {
@@ -241,8 +246,8 @@ impl Step {
                 watch.follow(world, left)
             }
             Self::UntilServed => watch.until_served(world, RECOVERY_TIMEOUT),
-            Self::UntilWell => watch.until(world, RECOVERY_TIMEOUT, World::is_well),
-            Self::Act(act) => watch.act(world, act),
+            Self::UntilWell => watch.until(world, RECOVERY_TIMEOUT, World::is_fully_healthy),
+            Self::Act(action) => watch.execute(world, action),
         }
     }
 }

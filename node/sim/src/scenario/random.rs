@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_simnet::{Faults, HostId};
 
 use super::draw::Draw;
-use super::{Act, Nodes, Scenario, Step};
+use super::{Action, Nodes, Scenario, Step};
 use crate::disk::{DiskFault, Loss};
 use crate::world::Options;
 
@@ -41,8 +41,8 @@ impl Scenario {
         base.options.conf = CONFS[draw.below(3) as usize].into();
         base.clients = 4;
         for _ in 0..6 + draw.below(8) {
-            let act = draw.failover_incident(base.options.nodes);
-            base.steps.push(Step::Act(act));
+            let action = draw.failover_incident(base.options.nodes);
+            base.steps.push(Step::Act(action));
             let pause = Duration::from_millis(200) * draw.below(16);
             base.steps.push(Step::Wait(pause));
         }
@@ -67,7 +67,7 @@ impl Scenario {
     /// Generates random network conditions, followed by a series of incidents.
     pub(super) fn draw_steps(&self) -> Vec<Step> {
         let mut draw = Draw::new(self.seed ^ 0x1C1D_E275);
-        let mut steps = vec![Step::Act(Act::Network(Faults {
+        let mut steps = vec![Step::Act(Action::Network(Faults {
             reorder_percent: draw.percent(20),
             ..draw.network_faults(50, 20)
         }))];
@@ -99,49 +99,49 @@ const COMMANDS: [&str; 8] = [
 ];
 
 impl Draw {
-    fn incident(&mut self, nodes: u32) -> Act {
+    fn incident(&mut self, nodes: u32) -> Action {
         match self.below(8) {
             0..3 => {
                 let loss = [Loss::Nothing, Loss::Unsynced][self.below(2) as usize];
-                Act::Kill(self.one(nodes), loss)
+                Action::Kill(self.one(nodes), loss)
             }
-            3..5 => Act::Start(self.some(nodes)),
-            5 => Act::Isolate(self.one(nodes)),
-            6 => Act::Isolate(self.some(nodes)),
-            _ => Act::Heal,
+            3..5 => Action::Start(self.some(nodes)),
+            5 => Action::Isolate(self.one(nodes)),
+            6 => Action::Isolate(self.some(nodes)),
+            _ => Action::Heal,
         }
     }
 
     /// Returns a random fault or repair for [`Scenario::failovers`]. Unlike [`Self::incident`], it
     /// can also be a disk fault or a command. Assumes three shards.
-    fn failover_incident(&mut self, nodes: u32) -> Act {
+    fn failover_incident(&mut self, nodes: u32) -> Action {
         match self.below(14) {
             0..3 => {
                 let loss = [Loss::Nothing, Loss::Unsynced, Loss::Torn][self.below(3) as usize];
                 // Crash primaries, because they receive the writes.
                 let shard = 1 + u16::from(self.percent(3));
-                Act::Kill(Nodes::primary_of(shard), loss)
+                Action::Kill(Nodes::primary_of(shard), loss)
             }
-            3 | 4 => Act::Start(self.some(nodes)),
-            5 => Act::Isolate(self.one(nodes)),
-            6 => Act::Isolate(self.some(nodes)),
-            7 => Act::Cut(self.one(nodes), self.one(nodes)),
+            3 | 4 => Action::Start(self.some(nodes)),
+            5 => Action::Isolate(self.one(nodes)),
+            6 => Action::Isolate(self.some(nodes)),
+            7 => Action::Cut(self.one(nodes), self.one(nodes)),
             8 => {
                 let command = COMMANDS[self.below(8) as usize];
                 let words = command.split(' ').map(str::to_owned);
-                Act::Tell(self.one(nodes), words.collect())
+                Action::Tell(self.one(nodes), words.collect())
             }
-            9 => Act::Network(self.network_faults(80, 15)),
+            9 => Action::Network(self.network_faults(80, 15)),
             10 => {
                 // Use a random amount of free space, so that the disk can fill up in the middle of
                 // a command.
                 let room = self.below(4000) as usize;
                 let full = DiskFault::Full { room };
                 let fault = [DiskFault::Broken, full, full][self.below(3) as usize];
-                Act::Disk(self.one(nodes), Some(fault))
+                Action::Disk(self.one(nodes), Some(fault))
             }
-            11 => Act::Disk((0..nodes).map(HostId).collect(), None),
-            _ => Act::Heal,
+            11 => Action::Disk((0..nodes).map(HostId).collect(), None),
+            _ => Action::Heal,
         }
     }
 }

@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use shoal_simnet::HostId;
 
-use super::{Act, Scenario, Step};
-use crate::world::Stuck;
+use super::{Action, Scenario, Step};
+use crate::world::SimError;
 
 /// A minimized scenario, returned by [`Scenario::shrink`].
 #[derive(Clone, Debug)]
@@ -14,7 +14,7 @@ pub struct Shrunk {
     /// The smallest failing scenario found.
     pub scenario: Scenario,
     /// The error with which the minimized scenario fails.
-    pub stuck: Stuck,
+    pub stuck: SimError,
     /// The number of simulation runs that minimization took.
     pub runs: u32,
 }
@@ -101,9 +101,11 @@ impl Shrunk {
 }
 
 /// Returns whether two failures are of the same kind, ignoring their details.
-fn is_same(one: &Stuck, other: &Stuck) -> bool {
+fn is_same(one: &SimError, other: &SimError) -> bool {
     match (one, other) {
-        (Stuck::Violated(one), Stuck::Violated(other)) => discriminant(one) == discriminant(other),
+        (SimError::Violated(one), SimError::Violated(other)) => {
+            discriminant(one) == discriminant(other)
+        }
         _ => discriminant(one) == discriminant(other),
     }
 }
@@ -119,15 +121,17 @@ impl Step {
                 let half = Duration::from_millis(time.as_millis() as u64 / 2);
                 vec![Self::Wait(half)]
             }
-            Self::Act(act) => {
-                let fewer = match act {
-                    Act::Kill(nodes, _) | Act::Start(nodes) | Act::Isolate(nodes) => nodes.halves(),
+            Self::Act(action) => {
+                let fewer = match action {
+                    Action::Kill(nodes, _) | Action::Start(nodes) | Action::Isolate(nodes) => {
+                        nodes.halves()
+                    }
                     _ => None,
                 };
-                let same = |nodes| match act {
-                    Act::Kill(_, loss) => Act::Kill(nodes, *loss),
-                    Act::Start(_) => Act::Start(nodes),
-                    _ => Act::Isolate(nodes),
+                let same = |nodes| match action {
+                    Action::Kill(_, loss) => Action::Kill(nodes, *loss),
+                    Action::Start(_) => Action::Start(nodes),
+                    _ => Action::Isolate(nodes),
                 };
                 let fewer = fewer.into_iter().flatten();
                 fewer.map(|nodes| Self::Act(same(nodes))).collect()
@@ -137,18 +141,18 @@ impl Step {
     }
 
     fn names(&self, host: HostId) -> bool {
-        let Self::Act(act) = self else {
+        let Self::Act(action) = self else {
             return false;
         };
-        match act {
-            Act::Kill(nodes, _)
-            | Act::Start(nodes)
-            | Act::Isolate(nodes)
-            | Act::Disk(nodes, _)
-            | Act::Clock(nodes, _)
-            | Act::Tell(nodes, _) => nodes.names(host),
-            Act::Cut(from, to) | Act::Slow(from, to, _) => from.names(host) || to.names(host),
-            Act::Heal | Act::Network(_) | Act::Sync(_) => false,
+        match action {
+            Action::Kill(nodes, _)
+            | Action::Start(nodes)
+            | Action::Isolate(nodes)
+            | Action::Disk(nodes, _)
+            | Action::Clock(nodes, _)
+            | Action::Tell(nodes, _) => nodes.names(host),
+            Action::Cut(from, to) | Action::Slow(from, to, _) => from.names(host) || to.names(host),
+            Action::Heal | Action::Network(_) | Action::Sync(_) => false,
         }
     }
 }

@@ -5,7 +5,7 @@ use core::fmt;
 use shoal_simnet::Faults;
 
 use super::time::{self, Time};
-use super::{Act, Jump, Nodes, Step};
+use super::{Action, Jump, Nodes, Step};
 use crate::disk::{DiskFault, Loss};
 
 const USAGE: [(&str, &str); 14] = [
@@ -31,37 +31,37 @@ const USAGE: [(&str, &str); 14] = [
 /// Parses a step for a cluster of `count` nodes.
 pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
     let nodes = |text: &str| Nodes::parse(text, count);
-    let act = match *words {
+    let action = match *words {
         ["wait", time] => return Ok(Step::Wait(time::parse(time)?)),
         ["at", time] => return Ok(Step::At(time::parse(time)?)),
         ["until", "served"] => return Ok(Step::UntilServed),
         ["until", "well"] => return Ok(Step::UntilWell),
-        ["kill", selector] => Act::Kill(nodes(selector)?, Loss::Nothing),
-        ["kill", selector, "unsynced"] => Act::Kill(nodes(selector)?, Loss::Unsynced),
-        ["kill", selector, "torn"] => Act::Kill(nodes(selector)?, Loss::Torn),
-        ["start", selector] => Act::Start(nodes(selector)?),
-        ["isolate", selector] => Act::Isolate(nodes(selector)?),
-        ["cut", from, to] => Act::Cut(nodes(from)?, nodes(to)?),
-        ["slow", from, to, by] => Act::Slow(nodes(from)?, nodes(to)?, time::parse(by)?),
-        ["heal"] => Act::Heal,
-        ["network", ref settings @ ..] => Act::Network(network(settings)?),
-        ["sync", time] => Act::Sync(time::parse(time)?),
-        ["disk", selector, "repaired"] => Act::Disk(nodes(selector)?, None),
-        ["disk", selector, "broken"] => Act::Disk(nodes(selector)?, Some(DiskFault::Broken)),
+        ["kill", selector] => Action::Kill(nodes(selector)?, Loss::Nothing),
+        ["kill", selector, "unsynced"] => Action::Kill(nodes(selector)?, Loss::Unsynced),
+        ["kill", selector, "torn"] => Action::Kill(nodes(selector)?, Loss::Torn),
+        ["start", selector] => Action::Start(nodes(selector)?),
+        ["isolate", selector] => Action::Isolate(nodes(selector)?),
+        ["cut", from, to] => Action::Cut(nodes(from)?, nodes(to)?),
+        ["slow", from, to, by] => Action::Slow(nodes(from)?, nodes(to)?, time::parse(by)?),
+        ["heal"] => Action::Heal,
+        ["network", ref settings @ ..] => Action::Network(network(settings)?),
+        ["sync", time] => Action::Sync(time::parse(time)?),
+        ["disk", selector, "repaired"] => Action::Disk(nodes(selector)?, None),
+        ["disk", selector, "broken"] => Action::Disk(nodes(selector)?, Some(DiskFault::Broken)),
         ["disk", selector, "full", room] => {
             let room = room
                 .parse()
                 .map_err(|_| format!("{room:?} is no number of bytes"))?;
-            Act::Disk(nodes(selector)?, Some(DiskFault::Full { room }))
+            Action::Disk(nodes(selector)?, Some(DiskFault::Full { room }))
         }
-        ["clock", selector, jump] => Act::Clock(nodes(selector)?, self::jump(jump)?),
+        ["clock", selector, jump] => Action::Clock(nodes(selector)?, self::jump(jump)?),
         ["tell", selector, ref command @ ..] if !command.is_empty() => {
             let command = command.iter().map(|word| (*word).to_owned());
-            Act::Tell(nodes(selector)?, command.collect())
+            Action::Tell(nodes(selector)?, command.collect())
         }
         _ => return Err(usage(words.first().copied().unwrap_or_default())),
     };
-    Ok(Step::Act(act))
+    Ok(Step::Act(action))
 }
 
 fn usage(word: &str) -> String {
@@ -108,12 +108,12 @@ impl fmt::Display for Step {
             Self::At(time) => write!(f, "at {}", Time(*time)),
             Self::UntilServed => f.write_str("until served"),
             Self::UntilWell => f.write_str("until well"),
-            Self::Act(act) => act.fmt(f),
+            Self::Act(action) => action.fmt(f),
         }
     }
 }
 
-impl fmt::Display for Act {
+impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Kill(selector, Loss::Nothing) => write!(f, "kill {selector}"),

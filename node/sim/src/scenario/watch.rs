@@ -13,13 +13,13 @@ use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, SlotSet};
 
 use super::confirmed_writes::ConfirmedWrites;
 use super::feed::{Feed, Probe};
-use super::{Act, Happening, Moment};
-use crate::world::{Stuck, World};
+use super::{Action, ScenarioEvent, TimedEvent};
+use crate::world::{SimError, World};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Watch<'a> {
-    on_event: &'a mut dyn FnMut(&Moment),
+    on_event: &'a mut dyn FnMut(&TimedEvent),
     /// Produces `shoal-observer` messages for the dashboard. `None` unless the caller requested
     /// them.
     feed: Option<Feed<'a>>,
@@ -49,7 +49,7 @@ impl<'a> Watch<'a> {
     /// Starts to watch a world. The initial state produces no events.
     pub(super) fn new(
         world: &mut World,
-        on_event: &'a mut dyn FnMut(&Moment),
+        on_event: &'a mut dyn FnMut(&TimedEvent),
         feed: Option<Feed<'a>>,
         progress: &'a mut dyn FnMut(Duration),
     ) -> Self {
@@ -73,41 +73,41 @@ impl<'a> Watch<'a> {
         watch
     }
 
-    pub(super) fn emit(&mut self, world: &World, what: Happening) {
+    pub(super) fn emit(&mut self, world: &World, what: ScenarioEvent) {
         let at = world.elapsed();
-        self.pass_on(&Moment { at, what });
+        self.pass_on(&TimedEvent { at, what });
     }
 
-    fn pass_on(&mut self, moment: &Moment) {
-        (self.on_event)(moment);
+    fn pass_on(&mut self, event: &TimedEvent) {
+        (self.on_event)(event);
         if let Some(feed) = &mut self.feed {
-            let suspected = match &moment.what {
-                Happening::Suspected(hosts) => hosts.as_slice(),
+            let suspected = match &event.what {
+                ScenarioEvent::Suspected(hosts) => hosts.as_slice(),
                 _ => &[],
             };
             let by = suspected.iter().filter_map(|host| self.reporters.get(host));
             let by = by.flatten().copied().collect();
-            feed.event(moment, &by, self.current_outage);
+            feed.event(event, &by, self.current_outage);
         }
     }
 
     /// Executes an action, and reports it and any error replies.
-    pub(super) fn act(&mut self, world: &mut World, act: &Act) -> Result<(), Stuck> {
-        self.emit(world, Happening::Done(act.clone()));
-        for (host, why) in act.carry_out(world)? {
-            self.emit(world, Happening::Refused(host, why));
+    pub(super) fn execute(&mut self, world: &mut World, action: &Action) -> Result<(), SimError> {
+        self.emit(world, ScenarioEvent::Done(action.clone()));
+        for (host, why) in action.carry_out(world)? {
+            self.emit(world, ScenarioEvent::Refused(host, why));
         }
         Ok(())
     }
 
     /// Starts to check periodically that nodes keep the writes that `WAIT` confirmed on them.
-    pub(super) fn track_confirmed_writes(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn track_confirmed_writes(&mut self, world: &mut World) -> Result<(), SimError> {
         self.confirmed_writes.get_or_insert_default().check(world)
     }
 
     /// Checks that nodes still have the writes that `WAIT` confirmed on them. Returns the number of
     /// replicas that were promoted while holding such a write.
-    pub(super) fn check_confirmed_writes(&mut self, world: &mut World) -> Result<u64, Stuck> {
+    pub(super) fn check_confirmed_writes(&mut self, world: &mut World) -> Result<u64, SimError> {
         let confirmed_writes = self.confirmed_writes.get_or_insert_default();
         confirmed_writes.check(world)?;
         Ok(confirmed_writes.promoted)
@@ -122,9 +122,9 @@ impl<'a> Watch<'a> {
         self.outage = None;
     }
 
-    pub(super) fn follow(&mut self, world: &mut World, time: Duration) -> Result<(), Stuck> {
+    pub(super) fn follow(&mut self, world: &mut World, time: Duration) -> Result<(), SimError> {
         match self.until(world, time, |_| false) {
-            Err(Stuck::TimedOut) => Ok(()),
+            Err(SimError::TimedOut) => Ok(()),
             other => other,
         }
     }
@@ -134,11 +134,15 @@ impl<'a> Watch<'a> {
         world: &mut World,
         limit: Duration,
         done: impl Fn(&World) -> bool,
-    ) -> Result<(), Stuck> {
+    ) -> Result<(), SimError> {
         self.run(world, limit, |_, world| done(world))
     }
 
-    pub(super) fn until_served(&mut self, world: &mut World, limit: Duration) -> Result<(), Stuck> {
+    pub(super) fn until_served(
+        &mut self,
+        world: &mut World,
+        limit: Duration,
+    ) -> Result<(), SimError> {
         let all = usize::from(SLOT_COUNT);
         self.run(world, limit, |watch, _| watch.seen.served == all)
     }
@@ -148,7 +152,7 @@ impl<'a> Watch<'a> {
         world: &mut World,
         limit: Duration,
         done: impl Fn(&Self, &World) -> bool,
-    ) -> Result<(), Stuck> {
+    ) -> Result<(), SimError> {
         let deadline = world.elapsed() + limit;
         // The previous step may have changed the network.
         let client_side = best_connected(world);
@@ -164,7 +168,7 @@ impl<'a> Watch<'a> {
             let left = deadline.saturating_sub(world.elapsed());
             // Virtual time has a resolution of one microsecond.
             if left.as_micros() == 0 {
-                return Err(Stuck::TimedOut);
+                return Err(SimError::TimedOut);
             }
             let result = world.run_for(POLL_INTERVAL.min(left));
             if result.is_err() {
@@ -189,7 +193,7 @@ impl<'a> Watch<'a> {
             let snapshot = self.snapshot(world);
             let before = core::mem::replace(&mut self.seen, snapshot);
             for (kind, hosts) in self.seen.changes_since(&before) {
-                if let Some(what) = Happening::from_change(kind, hosts, self.seen.served) {
+                if let Some(what) = ScenarioEvent::from_change(kind, hosts, self.seen.served) {
                     self.emit(world, what);
                 }
             }
@@ -235,8 +239,8 @@ impl<'a> Watch<'a> {
 
     /// Reports the log lines and votes recorded since the last call.
     fn emit_recorded(&mut self, world: &mut World) {
-        for moment in world.log_mut().take_recorded() {
-            self.pass_on(&moment);
+        for event in world.log_mut().take_recorded() {
+            self.pass_on(&event);
         }
     }
 

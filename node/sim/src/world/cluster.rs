@@ -7,7 +7,7 @@ use shoal_gossip::wire::{Dialect, IpText, NodeFlags};
 use shoal_simnet::HostId;
 use shoal_slots::{Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
 
-use super::{Options, Stuck, World};
+use super::{Options, SimError, World};
 use crate::node::{BUS_PORT, CLIENT_PORT};
 
 /// The maximum time for a cluster to form. Generous, because virtual time is cheap.
@@ -20,8 +20,8 @@ impl World {
     /// The first `shards` nodes are the primaries. The others are replicas, assigned round-robin.
     ///
     /// # Errors
-    /// Returns [`Stuck::CannotStart`] if a node fails to start.
-    pub fn founded(seed: u64, options: Options, shards: u16) -> Result<Self, Stuck> {
+    /// Returns [`SimError::CannotStart`] if a node fails to start.
+    pub fn preconfigured(seed: u64, options: Options, shards: u16) -> Result<Self, SimError> {
         let mut world = Self::stopped(seed, options);
         world.shards = shards.max(1);
         let lines = lines(&mut world, u32::from(shards.max(1)));
@@ -48,12 +48,12 @@ impl World {
     }
 
     /// Forms a cluster of `shards` primaries with `CLUSTER MEET`, and assigns the other nodes as
-    /// replicas round-robin. Returns when all nodes know each other and [`Self::is_well`] holds.
+    /// replicas round-robin. Returns when all nodes know each other and [`Self::is_fully_healthy`] holds.
     ///
     /// # Errors
-    /// Returns [`Stuck`] if a command is refused, an invariant is violated or the cluster times
+    /// Returns [`SimError`] if a command is refused, an invariant is violated or the cluster times
     /// out.
-    pub fn form_cluster(&mut self, shards: u16) -> Result<(), Stuck> {
+    pub fn form_cluster(&mut self, shards: u16) -> Result<(), SimError> {
         self.shards = shards;
         let hosts = self.hosts();
         let (primaries, replicas) = hosts.split_at(usize::from(shards).min(hosts.len()));
@@ -63,10 +63,10 @@ impl World {
                 bound(number).to_string(),
                 (bound(number + 1) - 1).to_string(),
             );
-            must(self, *primary, &["CLUSTER", "ADDSLOTSRANGE", &first, &last])?;
+            expect_ok(self, *primary, &["CLUSTER", "ADDSLOTSRANGE", &first, &last])?;
         }
         for (number, host) in (1u32..).zip(&hosts) {
-            must(
+            expect_ok(
                 self,
                 *host,
                 &["CLUSTER", "SET-CONFIG-EPOCH", &number.to_string()],
@@ -78,14 +78,14 @@ impl World {
                 .get(number % primaries.len().max(1))
                 .and_then(|host| self.id_of(*host));
             let primary = primary.map(|id| id.to_string()).unwrap_or_default();
-            must(self, *replica, &["CLUSTER", "REPLICATE", &primary])?;
+            expect_ok(self, *replica, &["CLUSTER", "REPLICATE", &primary])?;
         }
-        self.run_until(FORMATION_TIMEOUT, Self::is_well)
+        self.run_until(FORMATION_TIMEOUT, Self::is_fully_healthy)
     }
 }
 
 /// Makes every node meet the first one, and waits until all know each other.
-fn introduce(world: &mut World, hosts: &[HostId]) -> Result<(), Stuck> {
+fn introduce(world: &mut World, hosts: &[HostId]) -> Result<(), SimError> {
     let Some((first, others)) = hosts.split_first() else {
         return Ok(());
     };
@@ -105,19 +105,19 @@ fn introduce(world: &mut World, hosts: &[HostId]) -> Result<(), Stuck> {
                 .gossip(*host)
                 .is_none_or(|gossip| gossip.nodes().len() < hosts.len());
             if missing {
-                must(world, *host, &["CLUSTER", "MEET", &ip, "7000"])?;
+                expect_ok(world, *host, &["CLUSTER", "MEET", &ip, "7000"])?;
             }
         }
         match world.run_until(FORMATION_TIMEOUT / 20, all_known) {
-            Err(Stuck::TimedOut) => {}
+            Err(SimError::TimedOut) => {}
             other => return other,
         }
     }
-    Err(Stuck::TimedOut)
+    Err(SimError::TimedOut)
 }
 
 /// Sends a command whose reply must be `OK`.
-fn must(world: &mut World, host: HostId, words: &[&str]) -> Result<(), Stuck> {
+fn expect_ok(world: &mut World, host: HostId, words: &[&str]) -> Result<(), SimError> {
     match world.command(host, words) {
         Some(reply) if reply == b"+OK\r\n" => Ok(()),
         reply => {
@@ -125,7 +125,7 @@ fn must(world: &mut World, host: HostId, words: &[&str]) -> Result<(), Stuck> {
                 || "no process".into(),
                 |reply| String::from_utf8_lossy(&reply).into_owned(),
             );
-            Err(Stuck::Refused(format!(
+            Err(SimError::Refused(format!(
                 "{} at {host}: {reply}",
                 words.join(" ")
             )))

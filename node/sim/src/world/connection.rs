@@ -29,7 +29,7 @@ impl World {
     /// assert_eq!(world.request(worker, &["BLPOP", "jobs", "0"]), b"");
     /// assert_eq!(world.request(producer, &[&b"RPUSH"[..], b"jobs", b"\xff"]), b":1\r\n");
     /// assert_eq!(world.receive(worker), b"*2\r\n$4\r\njobs\r\n$1\r\n\xff\r\n");
-    /// # Ok::<(), shoal_sim::Stuck>(())
+    /// # Ok::<(), shoal_sim::SimError>(())
     /// ```
     pub fn connect(&mut self, host: HostId) -> Option<Connection> {
         let number = self.with(host, |node, world| node.connect(world))??;

@@ -7,7 +7,7 @@ use crate::check::Violation;
 /// The reason that a simulation failed.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
-pub enum Stuck {
+pub enum SimError {
     /// An invariant was violated.
     Violated(Violation),
     /// The awaited condition did not hold within the time limit.
@@ -24,7 +24,7 @@ pub enum Stuck {
     Spins,
 }
 
-impl fmt::Display for Stuck {
+impl fmt::Display for SimError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Violated(violation) => violation.fmt(f),
@@ -38,9 +38,9 @@ impl fmt::Display for Stuck {
     }
 }
 
-impl std::error::Error for Stuck {}
+impl std::error::Error for SimError {}
 
-impl From<Violation> for Stuck {
+impl From<Violation> for SimError {
     fn from(violation: Violation) -> Self {
         Self::Violated(violation)
     }

@@ -7,7 +7,7 @@ use shoal_core::{ControlPlane, DataPlane};
 use shoal_simnet::HostId;
 use shoal_slots::Now;
 
-use super::{Stuck, World};
+use super::{SimError, World};
 use crate::disk::{Disk, DiskFault};
 use crate::trace::Trace;
 
@@ -58,7 +58,7 @@ impl World {
     ///
     /// # Errors
     /// The same as [`Self::run_for`].
-    pub fn resume_disk(&mut self, host: HostId) -> Result<(), Stuck> {
+    pub fn resume_disk(&mut self, host: HostId) -> Result<(), SimError> {
         self.with(host, |node, _| node.disk.is_suspended = false);
         self.run_for(Duration::ZERO)
     }
@@ -74,25 +74,25 @@ impl World {
     ///
     /// # Errors
     /// The same as [`Self::run_for`].
-    pub fn resume_data_plane(&mut self, host: HostId) -> Result<(), Stuck> {
+    pub fn resume_data_plane(&mut self, host: HostId) -> Result<(), SimError> {
         let arrivals = self.with(host, |node, _| node.set_data_suspended(false));
         self.run_and_check(host, |node, world| node.read_local_input(world))?;
         let mut arrivals = arrivals.into_iter().flatten();
         arrivals.try_for_each(|arrival| self.deliver(arrival))
     }
 
-    /// Calls `act` with the control plane, the data plane and the current time of a running node,
+    /// Calls `f` with the control plane, the data plane and the current time of a running node,
     /// and then processes their output. Returns `None` if the node is down.
     ///
     /// Use this to inject input that a healthy cluster does not produce, such as a forged packet.
     pub fn with_planes<T>(
         &mut self,
         host: HostId,
-        act: impl FnOnce(&mut ControlPlane, &mut DataPlane, Now) -> T,
+        f: impl FnOnce(&mut ControlPlane, &mut DataPlane, Now) -> T,
     ) -> Option<T> {
         self.with(host, |node, world| {
             let process = node.process.as_mut()?;
-            let result = act(&mut process.control, &mut process.data, world.now);
+            let result = f(&mut process.control, &mut process.data, world.now);
             node.flush(world);
             Some(result)
         })?

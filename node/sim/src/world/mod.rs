@@ -21,8 +21,8 @@ use shoal_simnet::{Arrival, HostId, Network};
 use shoal_slots::{Instant, Now};
 
 pub use connection::Connection;
-pub use error::Stuck;
-pub use options::{Options, Sabotage};
+pub use error::SimError;
+pub use options::{InjectedBug, Options};
 pub(crate) use session::Session;
 
 use crate::check::Checker;
@@ -196,11 +196,11 @@ impl World {
         replies
     }
 
-    pub(crate) fn sabotage_disks(&mut self) {
-        let sabotage = self.options.sabotage;
+    pub(crate) fn inject_disk_bug(&mut self) {
+        let bug = self.options.sabotage;
         self.nodes
             .iter_mut()
-            .for_each(|node| node.disk.sabotage(sabotage));
+            .for_each(|node| node.disk.inject_bug(bug));
     }
 
     /// Sets how long data threads take to wake up after an I/O thread has executed commands.
@@ -243,21 +243,21 @@ impl World {
     /// Starts a node, unless it is already running.
     ///
     /// # Errors
-    /// Returns [`Stuck::CannotStart`] if its redis.conf or nodes.conf is invalid, and
-    /// [`Stuck::Died`] if it exits with a fatal error although its disk works.
-    pub fn restart(&mut self, host: HostId) -> Result<(), Stuck> {
+    /// Returns [`SimError::CannotStart`] if its redis.conf or nodes.conf is invalid, and
+    /// [`SimError::Died`] if it exits with a fatal error although its disk works.
+    pub fn restart(&mut self, host: HostId) -> Result<(), SimError> {
         if self.is_running(host) {
             return Ok(());
         }
         let timeout = self.options.node_timeout;
         let started = self.with(host, |node, world| node.start(world, timeout));
-        started.transpose().map_err(Stuck::CannotStart)?;
+        started.transpose().map_err(SimError::CannotStart)?;
         self.handle_fatal_error(host)
     }
 
     /// Sends a command and advances time until the reply arrives. Retries while the node is
     /// loading.
-    pub(crate) fn ask(&mut self, host: HostId, words: &[&str]) -> Result<Frame, Stuck> {
+    pub(crate) fn ask(&mut self, host: HostId, words: &[&str]) -> Result<Frame, SimError> {
         for _ in 0..REPLY_TIMEOUT_MS {
             let reply = self.ask_once(host, words)?;
             let loading = |error: &[u8]| error.starts_with(b"LOADING");
@@ -266,12 +266,12 @@ impl World {
             }
             self.run_for(Duration::from_millis(1))?;
         }
-        Err(Stuck::Refused(format!("{host} still loads its data")))
+        Err(SimError::Refused(format!("{host} still loads its data")))
     }
 
-    fn ask_once(&mut self, host: HostId, words: &[&str]) -> Result<Frame, Stuck> {
+    fn ask_once(&mut self, host: HostId, words: &[&str]) -> Result<Frame, SimError> {
         let Some(mut session) = Session::open(self, host, &[words]) else {
-            return Err(Stuck::Refused(format!("{host} does not run")));
+            return Err(SimError::Refused(format!("{host} does not run")));
         };
         for _ in 0..REPLY_TIMEOUT_MS {
             if let Some(reply) = session.poll_reply(self) {
@@ -280,7 +280,9 @@ impl World {
             }
             self.run_for(Duration::from_millis(1))?;
         }
-        Err(Stuck::Refused(format!("{host} does not answer {words:?}")))
+        Err(SimError::Refused(format!(
+            "{host} does not answer {words:?}"
+        )))
     }
 
     pub(crate) fn note(&mut self, host: HostId, text: fmt::Arguments<'_>) {
@@ -310,8 +312,8 @@ impl World {
     /// Disables the check that no two primaries claim a slot in the same epoch. Call this before
     /// commands that assign slots or bump epochs without an election, which can legitimately cause
     /// that.
-    pub(crate) const fn expect_operator(&mut self) {
-        self.checker.operated = true;
+    pub(crate) const fn allow_epoch_conflicts(&mut self) {
+        self.checker.allows_epoch_conflicts = true;
     }
 
     pub(crate) fn add_clients(&mut self, client_options: ClientOptions) {
@@ -321,12 +323,12 @@ impl World {
     /// Runs until `done` returns `true`. The condition is checked every 10 ms of virtual time.
     ///
     /// # Errors
-    /// Returns [`Stuck::TimedOut`] after `limit`, and otherwise the errors of [`Self::run_for`].
+    /// Returns [`SimError::TimedOut`] after `limit`, and otherwise the errors of [`Self::run_for`].
     pub fn run_until(
         &mut self,
         limit: Duration,
         mut done: impl FnMut(&Self) -> bool,
-    ) -> Result<(), Stuck> {
+    ) -> Result<(), SimError> {
         let deadline = self.now + limit;
         let mut next_poll = self.now;
         loop {
@@ -339,7 +341,7 @@ impl World {
             let Some(next) = self.next_event().filter(|at| *at <= deadline) else {
                 self.now = deadline;
                 let result = done(self).then_some(());
-                return result.ok_or(Stuck::TimedOut);
+                return result.ok_or(SimError::TimedOut);
             };
             self.step(next)?;
         }
@@ -348,10 +350,10 @@ impl World {
     /// Advances virtual time by `time`.
     ///
     /// # Errors
-    /// Returns [`Stuck::Violated`], [`Stuck::Died`] or [`Stuck::Spins`] as soon as a check fails.
-    pub fn run_for(&mut self, time: Duration) -> Result<(), Stuck> {
+    /// Returns [`SimError::Violated`], [`SimError::Died`] or [`SimError::Spins`] as soon as a check fails.
+    pub fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
         match self.run_until(time, |_| false) {
-            Err(Stuck::TimedOut) => Ok(()),
+            Err(SimError::TimedOut) => Ok(()),
             other => other,
         }
     }
@@ -365,14 +367,14 @@ impl World {
     }
 
     /// Advances to `at`, and executes all events that are due.
-    fn step(&mut self, at: Instant) -> Result<(), Stuck> {
+    fn step(&mut self, at: Instant) -> Result<(), SimError> {
         if at > self.now {
             self.now = at;
             self.steps_at_now = 0;
         }
         self.steps_at_now += 1;
         if self.steps_at_now > MAX_STEPS_PER_INSTANT {
-            return Err(Stuck::Spins);
+            return Err(SimError::Spins);
         }
         self.deliver_all()?;
         self.wake_all()?;
@@ -385,7 +387,7 @@ impl World {
         self.options.nodes > MANY_NODES
     }
 
-    fn deliver_all(&mut self) -> Result<(), Stuck> {
+    fn deliver_all(&mut self) -> Result<(), SimError> {
         let mut arrivals = Vec::new();
         while let Some(first) = self.network.poll(self.now) {
             if !self.is_large() {
@@ -400,7 +402,7 @@ impl World {
         Ok(())
     }
 
-    fn wake_all(&mut self) -> Result<(), Stuck> {
+    fn wake_all(&mut self) -> Result<(), SimError> {
         for hosts in self.schedule.due(self.now).chunks(prefetch::BATCH_SIZE) {
             if self.is_large() {
                 prefetch::wakes(&self.nodes, hosts, self.now);
@@ -416,7 +418,7 @@ impl World {
         Ok(())
     }
 
-    fn deliver(&mut self, arrival: Arrival<Bytes>) -> Result<(), Stuck> {
+    fn deliver(&mut self, arrival: Arrival<Bytes>) -> Result<(), SimError> {
         if arrival.host().0 >= FIRST_CLIENT {
             self.deliver_to_client(arrival.host(), arrival);
             return Ok(());
@@ -449,14 +451,14 @@ impl World {
         }
     }
 
-    /// Calls `act` on a node, and then checks the invariants.
+    /// Calls `f` on a node, and then checks the invariants.
     fn run_and_check(
         &mut self,
         host: HostId,
-        act: impl FnOnce(&mut Node, &mut NodeContext<'_>),
-    ) -> Result<(), Stuck> {
+        f: impl FnOnce(&mut Node, &mut NodeContext<'_>),
+    ) -> Result<(), SimError> {
         let mut votes = Vec::new();
-        self.with_votes(host, &mut votes, act);
+        self.with_votes(host, &mut votes, f);
         let Some(node) = self.nodes.get(host.0 as usize) else {
             return Ok(());
         };
@@ -485,14 +487,14 @@ impl World {
     }
 
     /// Stops a node that reported a fatal error. This fails the run unless its disk is faulty.
-    fn handle_fatal_error(&mut self, host: HostId) -> Result<(), Stuck> {
+    fn handle_fatal_error(&mut self, host: HostId) -> Result<(), SimError> {
         let node = self.node(host);
         let process = node.and_then(|node| node.process.as_ref());
         let Some(reason) = process.and_then(|process| process.died.as_ref()) else {
             return Ok(());
         };
         if !self.has_faulty_disk(host) {
-            return Err(Stuck::Died(format!("{host}: {reason}")));
+            return Err(SimError::Died(format!("{host}: {reason}")));
         }
         self.crash(host, Loss::Nothing);
         Ok(())
@@ -533,16 +535,16 @@ impl World {
     fn with<T>(
         &mut self,
         host: HostId,
-        act: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
+        f: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
     ) -> Option<T> {
-        self.with_votes(host, &mut Vec::new(), act)
+        self.with_votes(host, &mut Vec::new(), f)
     }
 
     fn with_votes<T>(
         &mut self,
         host: HostId,
         sent_votes: &mut Vec<(Option<HostId>, Bytes)>,
-        act: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
+        f: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
     ) -> Option<T> {
         let clock = self.nodes.get(host.0 as usize).map_or(0, |node| node.clock);
         let unix_micros = (START_UNIX_MICROS + self.now.as_micros()).saturating_add_signed(clock);
@@ -557,11 +559,11 @@ impl World {
                 unix_micros,
             },
             disk_delay: self.options.disk_delay,
-            sabotage: self.options.sabotage,
+            bug: self.options.sabotage,
             sent_votes,
         };
         let node = self.nodes.get_mut(host.0 as usize)?;
-        let result = act(node, &mut context);
+        let result = f(node, &mut context);
         self.schedule.set(host, node.next_timeout());
         Some(result)
     }

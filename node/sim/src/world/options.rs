@@ -7,7 +7,7 @@ use shoal_simnet::Faults;
 /// A deliberate bug, used to verify that the simulator's checks detect it.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
-pub enum Sabotage {
+pub enum InjectedBug {
     /// No bug is injected.
     #[default]
     None,
@@ -35,7 +35,7 @@ pub struct Options {
     /// Additional lines for every node's redis.conf.
     pub conf: String,
     /// The deliberate bug to inject into the simulated driver or disks.
-    pub sabotage: Sabotage,
+    pub sabotage: InjectedBug,
     /// Ignored: safety rules can no longer be disabled.
     pub rules: shoal_slots::Rules,
 }
@@ -48,7 +48,7 @@ impl Default for Options {
             faults: Faults::default(),
             disk_delay: Duration::from_millis(3),
             conf: String::new(),
-            sabotage: Sabotage::None,
+            sabotage: InjectedBug::None,
             rules: shoal_slots::Rules::ALL,
         }
     }

@@ -27,7 +27,7 @@ pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
             prefetch_all(payload.get(..PACKED_HEADER).unwrap_or(payload));
         }
     }
-    let mut fetches = own_parts(nodes, arrivals.iter().map(Arrival::host));
+    let mut fetches = prefetch_nodes(nodes, arrivals.iter().map(Arrival::host));
     // Look up all links in a loop of their own, so that the CPU can overlap the cache misses.
     let links: Vec<_> = arrivals.iter().map(|it| link_of(nodes, it)).collect();
     for (arrival, link) in arrivals.iter_mut().zip(links) {
@@ -46,14 +46,14 @@ pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
 
 /// Prefetches the state that these nodes need to handle their timeouts.
 pub(super) fn wakes(nodes: &[Node], hosts: &[HostId], now: Instant) {
-    finish(own_parts(nodes, hosts.iter().copied()));
+    finish(prefetch_nodes(nodes, hosts.iter().copied()));
     let processes = hosts.iter().filter_map(|host| process_at(nodes, *host));
     for process in processes.filter(|process| process.is_data_due(now)) {
         prefetch_all(&*process.data);
     }
 }
 
-fn own_parts(nodes: &[Node], hosts: impl Iterator<Item = HostId>) -> Vec<Prefetch<'_>> {
+fn prefetch_nodes(nodes: &[Node], hosts: impl Iterator<Item = HostId>) -> Vec<Prefetch<'_>> {
     let mut fetches = Vec::with_capacity(2 * BATCH_SIZE);
     let mut last = None;
     let others = hosts.filter(|host| last.replace(*host) != Some(*host));

@@ -64,7 +64,7 @@ impl World {
 
     /// Returns whether every replica has the same replication offset as its primary.
     #[must_use]
-    pub fn replicas_have_everything(&self) -> bool {
+    pub fn replicas_caught_up(&self) -> bool {
         self.replicas().all(|(replica, primary)| {
             let offset = |host| Some(self.data(host)?.replication_status().offset);
             offset(replica).is_some() && offset(replica) == offset(primary)
@@ -125,7 +125,7 @@ impl World {
     /// Returns whether [`Self::is_healthy`] holds, all nodes are running and all replicas are
     /// connected.
     #[must_use]
-    pub fn is_well(&self) -> bool {
+    pub fn is_fully_healthy(&self) -> bool {
         let in_sync = |host: HostId| self.is_in_sync(host);
         self.is_healthy() && self.hosts().into_iter().all(in_sync)
     }

@@ -2,9 +2,9 @@
 
 use core::time::Duration;
 
-use shoal_sim::{Happening, Moment, Options, Report, Scenario, Trouble};
+use shoal_sim::{BuiltInScenario, Options, Report, Scenario, ScenarioEvent, TimedEvent};
 
-fn run(seed: u64, nodes: u32, trouble: Trouble) -> (Report, Vec<Moment>) {
+fn run(seed: u64, nodes: u32, built_in: BuiltInScenario) -> (Report, Vec<TimedEvent>) {
     let cluster = Scenario {
         seed,
         options: Options {
@@ -14,27 +14,27 @@ fn run(seed: u64, nodes: u32, trouble: Trouble) -> (Report, Vec<Moment>) {
         shards: u16::try_from(nodes / 2).unwrap_or(1),
         ..Scenario::default()
     };
-    let mut moments = Vec::new();
+    let mut events = Vec::new();
     let report = cluster
-        .with(trouble)
-        .run(&mut |moment| moments.push(moment.clone()));
-    if let Err(stuck) = &report.outcome.result {
-        let lines: Vec<String> = moments.iter().map(ToString::to_string).collect();
-        panic!("{trouble} with seed {seed}: {stuck}\n{}", lines.join("\n"));
+        .with(built_in)
+        .run(&mut |event| events.push(event.clone()));
+    if let Err(error) = &report.outcome.result {
+        let lines: Vec<String> = events.iter().map(ToString::to_string).collect();
+        panic!("{built_in} with seed {seed}: {error}\n{}", lines.join("\n"));
     }
-    (report, moments)
+    (report, events)
 }
 
-fn any_node_failed(moments: &[Moment]) -> bool {
-    let failed = |moment: &Moment| matches!(moment.what, Happening::Failed(_));
-    moments.iter().any(failed)
+fn any_node_failed(events: &[TimedEvent]) -> bool {
+    let failed = |event: &TimedEvent| matches!(event.what, ScenarioEvent::Failed(_));
+    events.iter().any(failed)
 }
 
 #[test]
 fn all_built_in_scenarios_pass() {
-    for trouble in Trouble::ALL {
-        let (report, _) = run(1, 10, trouble);
-        assert!(report.idle.packets > 0, "{trouble}: nodes talk");
+    for built_in in BuiltInScenario::ALL {
+        let (report, _) = run(1, 10, built_in);
+        assert!(report.idle.packets > 0, "{built_in}: nodes talk");
     }
 }
 
@@ -44,7 +44,7 @@ fn all_built_in_scenarios_pass() {
 fn large_cluster_survives_loss_of_half_its_nodes() {
     let mut cluster = Scenario::default();
     (cluster.options.nodes, cluster.shards, cluster.quiet) = (102, 51, Duration::ZERO);
-    let report = cluster.with(Trouble::KillHalf).run(&mut |_| ());
+    let report = cluster.with(BuiltInScenario::KillHalf).run(&mut |_| ());
     assert_eq!(report.outcome.result, Ok(()));
     assert!(
         report
@@ -57,53 +57,53 @@ fn large_cluster_survives_loss_of_half_its_nodes() {
 
 #[test]
 fn isolation_shorter_than_node_timeout_causes_no_failure() {
-    let (report, moments) = run(2, 8, Trouble::Flapping);
+    let (report, events) = run(2, 8, BuiltInScenario::Flapping);
     // Each of the four primaries is unreachable for 600 ms.
     assert_eq!(report.outage, Some(Duration::from_millis(4 * 600)));
-    assert!(!any_node_failed(&moments));
+    assert!(!any_node_failed(&events));
 }
 
 #[test]
 fn slow_link_causes_no_failure() {
-    let (report, moments) = run(2, 8, Trouble::SlowLink);
+    let (report, events) = run(2, 8, BuiltInScenario::SlowLink);
     assert_eq!(report.outage, None);
-    assert!(!any_node_failed(&moments));
+    assert!(!any_node_failed(&events));
 }
 
 #[test]
 fn clock_jump_causes_no_failure() {
-    let (_, moments) = run(5, 8, Trouble::ClockJump);
-    let killed = |moment: &Moment| moment.to_string().contains("> kill");
-    let killed = moments.iter().position(killed).expect("one is killed");
-    let (before, after) = moments.split_at(killed);
+    let (_, events) = run(5, 8, BuiltInScenario::ClockJump);
+    let killed = |event: &TimedEvent| event.to_string().contains("> kill");
+    let killed = events.iter().position(killed).expect("one is killed");
+    let (before, after) = events.split_at(killed);
     assert!(!any_node_failed(before) && any_node_failed(after));
 }
 
 /// Returns the successive numbers of served slots.
-fn served(moments: &[Moment]) -> Vec<usize> {
-    let served = |moment: &Moment| match moment.what {
-        Happening::Served(slots) => Some(slots),
+fn served(events: &[TimedEvent]) -> Vec<usize> {
+    let served = |event: &TimedEvent| match event.what {
+        ScenarioEvent::Served(slots) => Some(slots),
         _ => None,
     };
-    moments.iter().filter_map(served).collect()
+    events.iter().filter_map(served).collect()
 }
 
 #[test]
 fn partitioned_primary_counts_as_outage() {
     // The isolated primary keeps serving for the 2 s node timeout, but clients cannot reach it.
-    let (report, moments) = run(1, 6, Trouble::Partition);
+    let (report, events) = run(1, 6, BuiltInScenario::Partition);
     let outage = report
         .outage
         .expect("a third of the slots was out of reach");
     let (least, most) = (Duration::from_millis(1900), Duration::from_secs(4));
     assert!((least..most).contains(&outage), "{outage:?}");
-    assert!(served(&moments).ends_with(&[10_923, 16_384]));
+    assert!(served(&events).ends_with(&[10_923, 16_384]));
 }
 
 #[test]
 fn kill_half_of_six_nodes_kills_three() {
-    let (_, moments) = run(1, 6, Trouble::KillHalf);
-    let lines = moments.iter().map(|moment| moment.what.to_string());
+    let (_, events) = run(1, 6, BuiltInScenario::KillHalf);
+    let lines = events.iter().map(|event| event.what.to_string());
     let killed: Vec<String> = lines.filter(|text| text.starts_with("> kill")).collect();
     assert_eq!(killed, ["> kill 1,5-6"]);
 }
@@ -111,23 +111,29 @@ fn kill_half_of_six_nodes_kills_three() {
 #[test]
 fn kill_half_of_forty_nodes_recovers_within_12_seconds() {
     // Allow for the 2 s node timeout, the failure reports and successive elections.
-    let (report, moments) = run(3, 40, Trouble::KillHalf);
+    let (report, events) = run(3, 40, BuiltInScenario::KillHalf);
     let outage = report.outage.expect("slots were without a primary");
     assert!(outage < Duration::from_secs(12), "{outage:?}");
-    let promoted = |moment: &&Moment| matches!(moment.what, Happening::Promoted(_));
-    assert!(moments.iter().any(|moment| promoted(&moment)));
+    let promoted = |event: &&TimedEvent| matches!(event.what, ScenarioEvent::Promoted(_));
+    assert!(events.iter().any(|event| promoted(&event)));
 }
 
 #[test]
 fn reshard_recovers_from_target_crash() {
-    let (_, moments) = run(6, 6, Trouble::Reshard);
-    let refused = |moment: &&Moment| matches!(moment.what, Happening::Refused(..));
-    assert_eq!(moments.iter().find(refused), None);
+    let (_, events) = run(6, 6, BuiltInScenario::Reshard);
+    let refused = |event: &&TimedEvent| matches!(event.what, ScenarioEvent::Refused(..));
+    assert_eq!(events.iter().find(refused), None);
 }
 
 #[test]
 fn built_in_scenario_is_deterministic() {
-    let fingerprint = |seed| run(seed, 6, Trouble::KillOne).0.outcome.log.fingerprint();
+    let fingerprint = |seed| {
+        run(seed, 6, BuiltInScenario::KillOne)
+            .0
+            .outcome
+            .log
+            .fingerprint()
+    };
     assert_eq!(fingerprint(4), fingerprint(4));
     assert_ne!(fingerprint(4), fingerprint(5));
 }

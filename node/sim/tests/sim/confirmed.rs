@@ -1,6 +1,6 @@
 //! Checks that writes that `WAIT` confirmed on a replica survive a failover to that replica.
 
-use shoal_sim::{Sabotage, Scenario};
+use shoal_sim::{InjectedBug, Scenario};
 
 use crate::seeds::{first_detection, run_scenarios};
 
@@ -9,11 +9,11 @@ const SEEDS: u64 = 60;
 
 #[test]
 fn confirmed_writes_survive_failover_even_seeds() {
-    let sum = run_scenarios(0, SEEDS, Scenario::failovers);
-    assert!(sum.confirmed > 20 * sum.days, "they wait: {sum:?}");
+    let totals = run_scenarios(0, SEEDS, Scenario::failovers);
+    assert!(totals.confirmed > 20 * totals.runs, "they wait: {totals:?}");
     assert!(
-        sum.days == 1 || sum.promoted > 0,
-        "somebody takes over: {sum:?}"
+        totals.runs == 1 || totals.promoted > 0,
+        "somebody takes over: {totals:?}"
     );
 }
 
@@ -25,8 +25,8 @@ fn confirmed_writes_survive_failover_odd_seeds() {
 #[test]
 fn checker_detects_replica_that_acknowledges_data_it_lacks() {
     let text = first_detection(50, |seed| {
-        let day = Scenario::failovers(seed).sabotaged(Sabotage::ConfirmTooMuch);
-        day.run(&mut |_| {}).outcome
+        let scenario = Scenario::failovers(seed).with_bug(InjectedBug::ConfirmTooMuch);
+        scenario.run(&mut |_| {}).outcome
     });
     let text = text.expect("it is noticed");
     assert!(text.contains("and had"), "{text}");

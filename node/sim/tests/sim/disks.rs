@@ -1,6 +1,6 @@
 //! Durability of acknowledged writes under crashes and disk faults.
 
-use shoal_sim::{DiskDay, Fsync, Sabotage};
+use shoal_sim::{DiskFaultRun, Fsync, InjectedBug};
 
 use crate::seeds::{first_detection, run_half, run_seeds};
 
@@ -9,28 +9,31 @@ const SEEDS: u64 = 100;
 
 #[test]
 fn durable_writes_survive_crashes_even_seeds() {
-    let sum = run_half(0, SEEDS, |seed| DiskDay::from_seed(seed).run());
-    assert!(sum.acknowledged > 100 * sum.days, "they write: {sum:?}");
+    let totals = run_half(0, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
+    assert!(
+        totals.acknowledged > 100 * totals.runs,
+        "they write: {totals:?}"
+    );
 }
 
 #[test]
 fn durable_writes_survive_crashes_odd_seeds() {
-    run_half(1, SEEDS, |seed| DiskDay::from_seed(seed).run());
+    run_half(1, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
 }
 
 const REGRESSION_SEEDS: [u64; 1] = [562];
 
 #[test]
 fn disk_fault_run_passes_with_seeds_that_once_failed() {
-    run_seeds(REGRESSION_SEEDS, |seed| DiskDay::from_seed(seed).run());
+    run_seeds(REGRESSION_SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
 }
 
 /// Returns the message of the check that detects a deliberate bug.
-fn failure_message(fsync: Fsync, sabotage: Sabotage) -> String {
+fn failure_message(fsync: Fsync, sabotage: InjectedBug) -> String {
     let text = first_detection(100, |seed| {
-        let mut day = DiskDay::from_seed(seed).sabotaged(sabotage);
-        day.promise(fsync);
-        day.run()
+        let mut run = DiskFaultRun::from_seed(seed).with_bug(sabotage);
+        run.set_fsync(fsync);
+        run.run()
     });
     text.expect("it is noticed")
 }
@@ -38,19 +41,19 @@ fn failure_message(fsync: Fsync, sabotage: Sabotage) -> String {
 #[test]
 fn checker_detects_disk_that_skips_fsync() {
     for fsync in [Fsync::Always, Fsync::Everysec] {
-        let text = failure_message(fsync, Sabotage::LieAboutSyncs);
+        let text = failure_message(fsync, InjectedBug::LieAboutSyncs);
         assert!(text.contains("Allowed"), "{fsync:?}: {text}");
     }
 }
 
 #[test]
 fn checker_detects_partially_applied_transaction() {
-    let text = failure_message(Fsync::Everysec, Sabotage::LogWithoutTransactions);
+    let text = failure_message(Fsync::Everysec, InjectedBug::LogWithoutTransactions);
     assert!(text.contains("half a write"), "{text}");
 }
 
 #[test]
 fn disk_fault_run_is_deterministic() {
-    let day = DiskDay::from_seed(5);
-    assert_eq!(day.run().log, day.run().log);
+    let run = DiskFaultRun::from_seed(5);
+    assert_eq!(run.run().log, run.run().log);
 }

@@ -9,8 +9,8 @@ use crate::support::{WorldExt, formed};
 /// Runs until `done` holds, and fails with the seed and the log otherwise.
 #[track_caller]
 fn run_until_or_panic(world: &mut World, limit_secs: u64, done: impl FnMut(&World) -> bool) {
-    if let Err(stuck) = world.run_until(Duration::from_secs(limit_secs), done) {
-        panic!("seed {}: {stuck}\n{}", world.seed(), world.log());
+    if let Err(error) = world.run_until(Duration::from_secs(limit_secs), done) {
+        panic!("seed {}: {error}\n{}", world.seed(), world.log());
     }
 }
 
@@ -125,7 +125,7 @@ fn cluster_without_persistence_recovers_quickly_from_full_restart() {
         for &host in &hosts {
             world.restart(host).expect("nodes.conf is readable");
         }
-        run_until_or_panic(&mut world, 10, World::is_well);
+        run_until_or_panic(&mut world, 10, World::is_fully_healthy);
     }
 }
 
@@ -141,7 +141,7 @@ fn primary_restarted_from_aof_keeps_its_slots() {
         world.kill(owner);
         world.restart(owner).expect("nodes.conf is readable");
         world.advance(5 * rest);
-        assert!(world.is_well(), "seed {seed}\n{}", world.log());
+        assert!(world.is_fully_healthy(), "seed {seed}\n{}", world.log());
         assert_eq!(world.owner_of(b"user:1"), Some(owner), "seed {seed}");
     }
 }
@@ -161,7 +161,7 @@ fn keys_moved_by_network_outage(seed: u64) -> usize {
     }
     world.advance_ms(10_000);
     world.network_mut().heal();
-    run_until_or_panic(&mut world, 30, World::is_well);
+    run_until_or_panic(&mut world, 30, World::is_fully_healthy);
     let pairs = before.into_iter().zip(owners(&world));
     pairs.filter(|(before, after)| before != after).count()
 }
@@ -231,7 +231,7 @@ fn single_shard_cluster_fails_over_only_on_takeover() {
     world.kill(HostId(0));
     let is_served = |world: &World| world.owner_of(b"user:1").is_some();
     let elected = world.run_until(Duration::from_secs(30), is_served);
-    assert_eq!(elected, Err(shoal_sim::Stuck::TimedOut));
+    assert_eq!(elected, Err(shoal_sim::SimError::TimedOut));
     world.command(HostId(1), &["CLUSTER", "FAILOVER", "TAKEOVER"]);
     let promoted = world.run_until(Duration::from_secs(5), is_served);
     promoted.expect("the replica takes over");

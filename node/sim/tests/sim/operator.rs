@@ -1,6 +1,6 @@
 //! Resharding under writes and faults loses no durable write and leaves no stray keys.
 
-use shoal_sim::OperatorDay;
+use shoal_sim::OperatorRun;
 
 use crate::seeds::run_half;
 
@@ -9,11 +9,14 @@ const SEEDS: u64 = 40;
 
 #[test]
 fn resharding_under_faults_preserves_keys_even_seeds() {
-    let sum = run_half(0, SEEDS, |seed| OperatorDay::from_seed(seed).run());
-    assert!(sum.acknowledged > 100 * sum.days, "they write: {sum:?}");
+    let totals = run_half(0, SEEDS, |seed| OperatorRun::from_seed(seed).run());
+    assert!(
+        totals.acknowledged > 100 * totals.runs,
+        "they write: {totals:?}"
+    );
 }
 
 #[test]
 fn resharding_under_faults_preserves_keys_odd_seeds() {
-    run_half(1, SEEDS, |seed| OperatorDay::from_seed(seed).run());
+    run_half(1, SEEDS, |seed| OperatorRun::from_seed(seed).run());
 }

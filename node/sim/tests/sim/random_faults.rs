@@ -1,6 +1,6 @@
 //! Random scenarios: every invariant holds at every step, and every cluster recovers.
 
-use shoal_sim::{Sabotage, Scenario, Stuck, Violation};
+use shoal_sim::{InjectedBug, Scenario, SimError, Violation};
 
 use crate::seeds::run_scenarios;
 
@@ -29,14 +29,14 @@ fn same_seed_gives_same_event_log() {
 
 /// Returns a scenario in which votes are sent before they are durable.
 fn with_early_votes(seed: u64) -> Scenario {
-    Scenario::from_seed(seed).sabotaged(Sabotage::ForgetToWaitForTheDisk)
+    Scenario::from_seed(seed).with_bug(InjectedBug::ForgetToWaitForTheDisk)
 }
 
 fn is_caught(scenario: &Scenario) -> bool {
     let result = scenario.run(&mut |_| {}).outcome.result;
     matches!(
         result,
-        Err(Stuck::Violated(
+        Err(SimError::Violated(
             Violation::VoteNotOnDisk { .. } | Violation::TwoVotes { .. }
         ))
     )
@@ -44,19 +44,19 @@ fn is_caught(scenario: &Scenario) -> bool {
 
 #[test]
 fn failing_scenario_shrinks_to_short_reproducer() {
-    let days = (0..50).map(with_early_votes);
-    let day = days
+    let scenarios = (0..50).map(with_early_votes);
+    let scenario = scenarios
         .into_iter()
         .find(is_caught)
         .expect("the checker sleeps");
-    let shrunk = day.shrink(200).expect("it goes wrong");
+    let shrunk = scenario.shrink(200).expect("it goes wrong");
     let text = shrunk.scenario.to_string();
     // The injected bug needs only an election, so a crash and a few other steps must suffice to
     // reproduce it.
     assert!(shrunk.scenario.steps.len() <= 3, "{text}");
     let again: Scenario = text.parse().expect("it is a scenario");
     assert!(
-        is_caught(&again.sabotaged(Sabotage::ForgetToWaitForTheDisk)),
+        is_caught(&again.with_bug(InjectedBug::ForgetToWaitForTheDisk)),
         "{text}"
     );
 }

@@ -1,26 +1,28 @@
 //! Regression scenarios from Redis and Valkey issues. Each passes, and fails without its safeguard.
 
-use shoal_sim::{Prevention, Tale};
+use shoal_sim::{Prevention, Regression};
 
 const SEEDS: u64 = 5;
 const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/mutants");
 
 fn check(issue: &str) {
-    let tale = Tale::ALL.iter().find(|tale| tale.issue == issue);
-    let tale = tale.unwrap_or_else(|| panic!("nobody tells {issue}"));
+    let regression = Regression::ALL
+        .iter()
+        .find(|regression| regression.issue == issue);
+    let regression = regression.unwrap_or_else(|| panic!("nobody tells {issue}"));
     for seed in 0..SEEDS {
-        if let Err(stuck) = tale.play(seed) {
-            panic!("{issue} with seed {seed}: {stuck}");
+        if let Err(error) = regression.run(seed) {
+            panic!("{issue} with seed {seed}: {error}");
         }
     }
-    match tale.prevention {
+    match regression.prevention {
         // `fuzz/mutants/run` breaks the rule, and expects this test to fail.
         Prevention::Mutant(name) => {
             let patch = format!("{MUTANTS}/{name}.patch");
             assert!(std::fs::exists(&patch).unwrap_or(false), "no {patch}");
         }
         prevention => {
-            let happens = (0..SEEDS).any(|seed| tale.play_unprevented(seed).is_err());
+            let happens = (0..SEEDS).any(|seed| regression.run_without_safeguard(seed).is_err());
             assert!(happens, "{issue}: {prevention:?} prevents nothing");
         }
     }

@@ -2,12 +2,12 @@
 
 #![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
-use shoal_sim::{Outcome, Scenario, Stuck};
+use shoal_sim::{Outcome, Scenario, SimError};
 
 /// Totals over several runs.
 #[derive(Debug, Default)]
 pub struct Totals {
-    pub days: u64,
+    pub runs: u64,
     pub acknowledged: u64,
     pub confirmed: u64,
     pub promoted: u64,
@@ -42,15 +42,15 @@ pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outc
     let mut totals = Totals::default();
     for seed in seeds {
         let outcome = run(seed);
-        if let Err(stuck) = &outcome.result {
+        if let Err(error) = &outcome.result {
             let name = std::thread::current().name().map(str::to_owned);
             let name = name.unwrap_or_default();
             panic!(
-                "{}\n{stuck}\nreplay: SHOAL_SEED={seed} cargo test -p shoal-sim {name}",
+                "{}\n{error}\nreplay: SHOAL_SEED={seed} cargo test -p shoal-sim {name}",
                 outcome.log
             );
         }
-        totals.days += 1;
+        totals.runs += 1;
         totals.acknowledged += outcome.acknowledged;
         totals.confirmed += outcome.confirmed;
         totals.promoted += outcome.promoted;
@@ -87,7 +87,7 @@ pub fn run_scenarios(parity: u64, count: u64, draw: fn(u64) -> Scenario) -> Tota
 /// Returns the message of the first failed data check within `count` seeds.
 pub fn first_detection(count: u64, run: impl Fn(u64) -> Outcome) -> Option<String> {
     (0..count).find_map(|seed| match run(seed).result {
-        Err(Stuck::Wrong(text)) => Some(text),
+        Err(SimError::Wrong(text)) => Some(text),
         // Ignore other errors. A node may refuse to start from a disk with an injected bug, but
         // that does not show that the data checks work.
         _ => None,

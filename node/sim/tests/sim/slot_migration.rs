@@ -123,9 +123,9 @@ fn target_crash_before_commit_leaves_keys_on_source() {
             // The target's nodes.conf claims the slots, so the migration has committed.
             continue;
         }
-        assert_eq!(count(&mut world, SOURCE), ":50\r\n", "moment {delay_ms}");
+        assert_eq!(count(&mut world, SOURCE), ":50\r\n", "after {delay_ms} ms");
         let state = state(&mut world, SOURCE);
-        assert_eq!(state, "failed", "moment {delay_ms}: {reply}");
+        assert_eq!(state, "failed", "after {delay_ms} ms: {reply}");
     }
 }
 
@@ -143,7 +143,7 @@ fn source_crash_leaves_no_partial_import() {
         let mine = nodes.lines().find(|line| line.contains("myself")).unwrap();
         let taken = mine.contains("16000-16383");
         let kept = if taken { ":50\r\n" } else { ":0\r\n" };
-        assert_eq!(count(&mut world, TARGET), kept, "moment {delay_ms}");
+        assert_eq!(count(&mut world, TARGET), kept, "after {delay_ms} ms");
     }
 }
 

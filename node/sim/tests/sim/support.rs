@@ -115,7 +115,7 @@ pub fn formed(seed: u64, nodes: u32, shards: u16, conf: &str) -> World {
     };
     let mut world = World::new(seed, options);
     let formed = world.form_cluster(shards);
-    formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+    formed.unwrap_or_else(|error| panic!("{}\nseed {seed}: {error}", world.log()));
     world
 }
 
@@ -198,8 +198,8 @@ impl WorldExt for World {
 
     #[track_caller]
     fn advance(&mut self, time: Duration) {
-        if let Err(stuck) = self.run_for(time) {
-            panic!("{stuck}\n{}", self.log());
+        if let Err(error) = self.run_for(time) {
+            panic!("{error}\n{}", self.log());
         }
     }
 

@@ -61,9 +61,11 @@ fn rates(nodes: u32, conf: &str) -> String {
         ..Options::default()
     };
     let shards = u16::try_from(nodes / 2).expect("a small number");
-    let mut world = World::founded(1, options, shards).expect("it starts");
+    let mut world = World::preconfigured(1, options, shards).expect("it starts");
     let minutes = Duration::from_secs(120);
-    world.run_until(minutes, World::is_well).expect("all agree");
+    world
+        .run_until(minutes, World::is_fully_healthy)
+        .expect("all agree");
     let idle = rate(&mut world, nodes, period(nodes));
     let down: Vec<HostId> = (0..nodes).step_by(10).map(HostId).collect();
     for host in &down {

@@ -8,7 +8,7 @@ use super::slots::owns;
 use super::{WRITERS, primaries};
 use crate::clients::{Kind, slot_of};
 use crate::fault_runs::number_in;
-use crate::world::{Stuck, World};
+use crate::world::{SimError, World};
 
 /// The number of keys that are created once in each client's slot and never modified.
 const STATIC_KEYS: usize = 6;
@@ -19,7 +19,7 @@ fn static_keys(writer: usize) -> impl Iterator<Item = String> {
 
 /// Creates keys that are never modified in each client's slot, so that every slot migration has
 /// keys to move.
-pub(super) fn add_static_keys(world: &mut World) -> Result<(), Stuck> {
+pub(super) fn add_static_keys(world: &mut World) -> Result<(), SimError> {
     for key in (0..WRITERS).flat_map(static_keys) {
         if let Some(owner) = world.owner_of(key.as_bytes()) {
             world.ask(owner, &["SET", &key, &key])?;
@@ -29,7 +29,7 @@ pub(super) fn add_static_keys(world: &mut World) -> Result<(), Stuck> {
 }
 
 /// Checks that primaries hold keys only of their own slots, and that no required write is lost.
-pub(super) fn check_keys(world: &mut World, injector: &FaultInjector) -> Result<(), Stuck> {
+pub(super) fn check_keys(world: &mut World, injector: &FaultInjector) -> Result<(), SimError> {
     for host in primaries(world) {
         let keys = |slot: &Slot| {
             let data = world.data(host);
@@ -38,7 +38,7 @@ pub(super) fn check_keys(world: &mut World, injector: &FaultInjector) -> Result<
         let foreign = Slot::all().find(|slot| keys(slot) > 0 && !owns(world, host, *slot));
         if let Some(slot) = foreign {
             let text = format!("{host} has keys of slot {slot}, which is not its own");
-            return Err(Stuck::Wrong(text));
+            return Err(SimError::Wrong(text));
         }
     }
     for writer in 0..WRITERS {
@@ -54,16 +54,18 @@ pub(super) fn check_keys(world: &mut World, injector: &FaultInjector) -> Result<
         .try_for_each(|group| check_group(world, group))
 }
 
-fn check_static_key(world: &mut World, key: &str) -> Result<(), Stuck> {
+fn check_static_key(world: &mut World, key: &str) -> Result<(), SimError> {
     let owner = owner(world, key)?;
     let found = world.ask(owner, &["GET", key])?;
     if found.as_bytes() == Some(key.as_bytes()) {
         return Ok(());
     }
-    Err(Stuck::Wrong(format!("{owner} has lost {key}: {found:?}")))
+    Err(SimError::Wrong(format!(
+        "{owner} has lost {key}: {found:?}"
+    )))
 }
 
-fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), Stuck> {
+fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), SimError> {
     let (writer, kind) = group;
     let read = kind.read(writer);
     let read: Vec<&str> = read.iter().map(String::as_str).collect();
@@ -78,10 +80,10 @@ fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), Stuck> {
         return Ok(());
     }
     let text = format!("{owner} has {number} for {group:?}, not {allowed:?}");
-    Err(Stuck::Wrong(text))
+    Err(SimError::Wrong(text))
 }
 
-fn owner(world: &World, key: &str) -> Result<shoal_simnet::HostId, Stuck> {
+fn owner(world: &World, key: &str) -> Result<shoal_simnet::HostId, SimError> {
     let owner = world.owner_of(key.as_bytes());
-    owner.ok_or_else(|| Stuck::Wrong(format!("no node has {key}")))
+    owner.ok_or_else(|| SimError::Wrong(format!("no node has {key}")))
 }

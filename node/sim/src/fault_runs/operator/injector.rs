@@ -8,8 +8,8 @@ use shoal_simnet::{Faults, HostId};
 use shoal_slots::{Instant, NodeId, SlotSet};
 
 use crate::disk::Loss;
-use crate::scenario::{Act, Draw};
-use crate::world::{Stuck, World};
+use crate::scenario::{Action, Draw};
+use crate::world::{SimError, World};
 
 /// The interval between checks for promoted replicas.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -62,7 +62,7 @@ impl FaultInjector {
             .max(now)
     }
 
-    pub(super) fn handle_timeout(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn handle_timeout(&mut self, world: &mut World) -> Result<(), SimError> {
         if self.next_poll <= world.now() {
             self.detect_promotions(world);
             self.next_poll = world.now() + POLL_INTERVAL;
@@ -77,7 +77,7 @@ impl FaultInjector {
     }
 
     /// Stops injecting faults, and repairs everything.
-    pub(super) fn end(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn end(&mut self, world: &mut World) -> Result<(), SimError> {
         self.next = None;
         *world.network_mut().faults_mut() = Faults::default();
         world.network_mut().heal();
@@ -87,21 +87,21 @@ impl FaultInjector {
             .try_for_each(|host| world.restart(host))
     }
 
-    fn incident(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn incident(&mut self, world: &mut World) -> Result<(), SimError> {
         let nodes = u32::try_from(world.hosts().len()).unwrap_or(u32::MAX);
         let draw = &mut self.draw;
-        let act = match draw.below(12) {
+        let action = match draw.below(12) {
             0..3 => {
                 let loss = [Loss::Nothing, Loss::Unsynced][draw.below(2) as usize];
-                Act::Kill(draw.one(nodes), loss)
+                Action::Kill(draw.one(nodes), loss)
             }
-            3..6 => Act::Start(draw.some(nodes)),
-            6 => Act::Isolate(draw.one(nodes)),
-            7 => Act::Cut(draw.one(nodes), draw.one(nodes)),
-            8 => Act::Network(draw.network_faults(50, 10)),
-            _ => Act::Heal,
+            3..6 => Action::Start(draw.some(nodes)),
+            6 => Action::Isolate(draw.one(nodes)),
+            7 => Action::Cut(draw.one(nodes), draw.one(nodes)),
+            8 => Action::Network(draw.network_faults(50, 10)),
+            _ => Action::Heal,
         };
-        act.carry_out(world).map(drop)
+        action.carry_out(world).map(drop)
     }
 
     /// Detects promoted replicas, and permits the loss of acknowledged writes in the affected

@@ -6,13 +6,13 @@ use shoal_simnet::HostId;
 
 use super::{Operator, primaries};
 use crate::disk::Loss;
-use crate::world::{Stuck, World};
+use crate::world::{SimError, World};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Operator {
     /// Resets a replica, makes the other nodes forget it, and adds it again.
-    pub(super) fn replace_replica(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn replace_replica(&mut self, world: &mut World) -> Result<(), SimError> {
         let replicas: Vec<_> = world.replicas().map(|(replica, _)| replica).collect();
         let Some((replica, id)) = self
             .pick(&replicas)
@@ -38,7 +38,7 @@ impl Operator {
 
     /// Adds every unknown node and every primary without slots as a replica, like
     /// `redis-cli --cluster add-node --cluster-slave`.
-    pub(super) fn add_outsiders(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn add_outsiders(&mut self, world: &mut World) -> Result<(), SimError> {
         let belongs = |host: &HostId| {
             let gossip = world.gossip(*host);
             gossip.is_some_and(|gossip| {
@@ -64,7 +64,7 @@ impl Operator {
         Ok(())
     }
 
-    fn add(&mut self, world: &mut World, host: HostId, primary: HostId) -> Result<(), Stuck> {
+    fn add(&mut self, world: &mut World, host: HostId, primary: HostId) -> Result<(), SimError> {
         let Some(id) = world.id_of(primary) else {
             return Ok(());
         };
@@ -87,7 +87,7 @@ impl Operator {
     }
 
     /// Restarts two replicas at each other's address, as can happen to containers.
-    pub(super) fn exchange_addresses(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn exchange_addresses(&mut self, world: &mut World) -> Result<(), SimError> {
         let mut replicas: Vec<_> = world.replicas().map(|(replica, _)| replica).collect();
         let Some(one) = self.pick(&replicas) else {
             return Ok(());
@@ -105,7 +105,7 @@ impl Operator {
             .try_for_each(|host| world.restart(host))
     }
 
-    pub(super) fn fail_over(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn fail_over(&mut self, world: &mut World) -> Result<(), SimError> {
         let replicas: Vec<_> = world.replicas().map(|(replica, _)| replica).collect();
         let Some(replica) = self.pick(&replicas) else {
             return Ok(());

@@ -18,7 +18,7 @@ use shoal_slots::Slot;
 
 use super::{Outcome, pick};
 use crate::clients::{ClientOptions, slot_of};
-use crate::world::{Options, Sabotage, Session, Stuck, World};
+use crate::world::{InjectedBug, Options, Session, SimError, World};
 use injector::FaultInjector;
 
 /// The number of clients. Only the slots of their keys are migrated.
@@ -27,7 +27,7 @@ const WRITERS: usize = 6;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// A randomized fault-injection run with operator activity. See [`OperatorDay::from_seed`].
+/// A randomized fault-injection run with operator activity. See [`OperatorRun::from_seed`].
 ///
 /// The run crashes nodes, cuts links in one or both directions, and drops packets. Meanwhile an
 /// operator moves slots with `SETSLOT` and `MIGRATE` like `redis-cli --cluster`, abandons some
@@ -41,7 +41,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// - Every slot is served, and none is open.
 /// - Every replica has the same data as its primary.
 #[derive(Clone, Debug)]
-pub struct OperatorDay {
+pub struct OperatorRun {
     /// The random seed.
     pub seed: u64,
     /// The configuration of the simulated cluster.
@@ -54,7 +54,7 @@ pub struct OperatorDay {
     pub troubled: bool,
 }
 
-impl OperatorDay {
+impl OperatorRun {
     /// Generates a run with three shards of one or two replicas each. Two runs in three have
     /// faults.
     #[must_use]
@@ -79,8 +79,8 @@ impl OperatorDay {
 
     /// Returns the run with a deliberate bug, which the checks should detect.
     #[must_use]
-    pub const fn sabotaged(mut self, sabotage: Sabotage) -> Self {
-        self.options.sabotage = sabotage;
+    pub const fn with_bug(mut self, bug: InjectedBug) -> Self {
+        self.options.sabotage = bug;
         self
     }
 
@@ -91,7 +91,7 @@ impl OperatorDay {
         let mut operator = Operator {
             rng: Pcg64Mcg::seed_from_u64(self.seed ^ 0x1C1D_E275),
             injector: FaultInjector::new(self.seed),
-            may_stop: true,
+            may_abandon: true,
             moved: 0,
         };
         let result = self.simulate(&mut world, &mut operator);
@@ -102,9 +102,9 @@ impl OperatorDay {
         }
     }
 
-    fn simulate(&self, world: &mut World, operator: &mut Operator) -> Result<(), Stuck> {
+    fn simulate(&self, world: &mut World, operator: &mut Operator) -> Result<(), SimError> {
         world.form_cluster(self.shards)?;
-        world.expect_operator();
+        world.allow_epoch_conflicts();
         world.add_clients(ClientOptions {
             writers: WRITERS,
             think: Duration::from_millis(40),
@@ -136,7 +136,7 @@ struct Operator {
     injector: FaultInjector,
     /// Whether the operator may abandon a task halfway, leaving for example a slot in the migrating
     /// state.
-    may_stop: bool,
+    may_abandon: bool,
     /// The number of slots migrated.
     moved: u64,
 }
@@ -146,7 +146,7 @@ impl Operator {
         self.rng.next_u32() % n
     }
 
-    fn task(&mut self, world: &mut World) -> Result<(), Stuck> {
+    fn task(&mut self, world: &mut World) -> Result<(), SimError> {
         match self.below(10) {
             0 => self.fix_open_slots(world).map(drop),
             1 | 2 => self.migrate_slots(world),
@@ -158,7 +158,7 @@ impl Operator {
     }
 
     /// Advances time, and injects the faults that become due.
-    fn advance(&mut self, world: &mut World, time: Duration) -> Result<(), Stuck> {
+    fn advance(&mut self, world: &mut World, time: Duration) -> Result<(), SimError> {
         let end = world.now() + time;
         while world.now() < end {
             let next = self.injector.next(world.now()).min(end);
@@ -175,7 +175,7 @@ impl Operator {
         world: &mut World,
         host: HostId,
         words: &[&str],
-    ) -> Result<Option<Frame>, Stuck> {
+    ) -> Result<Option<Frame>, SimError> {
         Ok(self.call_all(world, host, &[words])?.pop())
     }
 
@@ -185,7 +185,7 @@ impl Operator {
         world: &mut World,
         host: HostId,
         commands: &[&[&str]],
-    ) -> Result<Vec<Frame>, Stuck> {
+    ) -> Result<Vec<Frame>, SimError> {
         let mut answers = Vec::new();
         for words in commands {
             world.note(host, format_args!("is told: {}", words.join(" ")));
@@ -210,14 +210,19 @@ impl Operator {
     }
 
     /// Sends a command and returns whether it succeeded.
-    fn is_done(&mut self, world: &mut World, host: HostId, words: &[&str]) -> Result<bool, Stuck> {
+    fn is_done(
+        &mut self,
+        world: &mut World,
+        host: HostId,
+        words: &[&str],
+    ) -> Result<bool, SimError> {
         let answer = self.call(world, host, words)?;
         Ok(answer.is_some_and(|answer| answer.as_error().is_none()))
     }
 
     /// Decides at random whether to abandon the current task.
     fn abandons(&mut self) -> bool {
-        self.may_stop && self.below(60) == 0
+        self.may_abandon && self.below(60) == 0
     }
 
     fn pick(&mut self, hosts: &[HostId]) -> Option<HostId> {

@@ -15,7 +15,7 @@ use shoal_slots::Slot;
 
 use super::{Operator, primaries};
 use crate::fault_runs::RECOVERY;
-use crate::world::{Stuck, World};
+use crate::world::{SimError, World};
 
 const MAX_KEYS_PER_MIGRATE: u32 = 4;
 
@@ -39,7 +39,7 @@ struct Open {
 }
 
 impl Operator {
-    pub(super) fn reshard(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn reshard(&mut self, world: &mut World) -> Result<(), SimError> {
         // Like `redis-cli`, do not reshard while a slot is open.
         if !self.fix_open_slots(world)? {
             return Ok(());
@@ -66,7 +66,7 @@ impl Operator {
         slot: Slot,
         from: HostId,
         to: HostId,
-    ) -> Result<bool, Stuck> {
+    ) -> Result<bool, SimError> {
         let (Some(source), Some(target)) = (world.id_of(from), world.id_of(to)) else {
             return Ok(false);
         };
@@ -108,7 +108,7 @@ impl Operator {
         from: HostId,
         to: HostId,
         direction: Direction,
-    ) -> Result<bool, Stuck> {
+    ) -> Result<bool, SimError> {
         let number = slot.to_string();
         loop {
             let count = (1 + self.below(MAX_KEYS_PER_MIGRATE)).to_string();
@@ -132,7 +132,7 @@ impl Operator {
         to: HostId,
         keys: &[String],
         direction: Direction,
-    ) -> Result<bool, Stuck> {
+    ) -> Result<bool, SimError> {
         let ip = to.to_string();
         let mut words = vec!["MIGRATE", &ip, "7000", "", "0", "5000"];
         if direction == Direction::Forward {
@@ -163,7 +163,7 @@ impl Operator {
     }
 
     /// Starts an atomic slot migration, which may be canceled or overlap with the next task.
-    pub(super) fn migrate_slots(&mut self, world: &mut World) -> Result<(), Stuck> {
+    pub(super) fn migrate_slots(&mut self, world: &mut World) -> Result<(), SimError> {
         let slot = self.pick_slot();
         let (owners, others): (Vec<_>, Vec<_>) = primaries(world)
             .into_iter()
@@ -189,12 +189,12 @@ impl Operator {
     }
 
     /// Waits for recovery after the last fault, and closes all open slots.
-    pub(super) fn repair(&mut self, world: &mut World) -> Result<(), Stuck> {
-        self.may_stop = false;
+    pub(super) fn repair(&mut self, world: &mut World) -> Result<(), SimError> {
+        self.may_abandon = false;
         let until = world.now() + RECOVERY;
-        while !world.is_well() {
+        while !world.is_fully_healthy() {
             if world.now() >= until {
-                return Err(Stuck::TimedOut);
+                return Err(SimError::TimedOut);
             }
             self.add_outsiders(world)?;
             self.advance(world, Duration::from_millis(50))?;
@@ -206,11 +206,11 @@ impl Operator {
             self.advance(world, Duration::from_secs(1))?;
         }
         let open = open_slots(world);
-        Err(Stuck::Wrong(format!("slots cannot be closed: {open:?}")))
+        Err(SimError::Wrong(format!("slots cannot be closed: {open:?}")))
     }
 
     /// Tries to close all open slots, and returns whether that succeeded.
-    pub(super) fn fix_open_slots(&mut self, world: &mut World) -> Result<bool, Stuck> {
+    pub(super) fn fix_open_slots(&mut self, world: &mut World) -> Result<bool, SimError> {
         for slot in open_slots(world) {
             // `redis-cli` refuses to work while nodes are down or disagree.
             if !world.is_healthy() || !self.fix(world, slot)? {
@@ -220,7 +220,7 @@ impl Operator {
         Ok(open_slots(world).is_empty())
     }
 
-    fn fix(&mut self, world: &mut World, slot: Slot) -> Result<bool, Stuck> {
+    fn fix(&mut self, world: &mut World, slot: Slot) -> Result<bool, SimError> {
         let open = inspect_slot(world, slot);
         let [owner] = open.owners[..] else {
             return Ok(false);
@@ -245,7 +245,7 @@ impl Operator {
         }
     }
 
-    fn close(&mut self, world: &mut World, slot: Slot, host: HostId) -> Result<bool, Stuck> {
+    fn close(&mut self, world: &mut World, slot: Slot, host: HostId) -> Result<bool, SimError> {
         let words = ["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"];
         self.is_done(world, host, &words)
     }

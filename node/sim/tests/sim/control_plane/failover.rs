@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_core::{PrimaryLinkStatus, ReplicationStatus, ToControl};
 use shoal_gossip::wire::{Body, Packet};
-use shoal_sim::{HostId, Stuck, World};
+use shoal_sim::{HostId, SimError, World};
 use shoal_slots::{Epoch, ReplOffset, Role};
 
 use crate::support::*;
@@ -35,7 +35,7 @@ fn replica_never_synced_since_start_is_not_promoted() {
     world.kill(D);
     world.restart_empty(D);
     let promoted = world.run_until(Duration::from_secs(15), |world| world.is_primary(D));
-    assert_eq!(promoted, Err(Stuck::TimedOut));
+    assert_eq!(promoted, Err(SimError::TimedOut));
     assert!(world.logged(D, "this replica has never synced with its primary"));
 }
 
