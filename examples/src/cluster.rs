@@ -77,13 +77,13 @@ impl Client {
             let from = address;
             address = redirect
                 .address(&from.host)
-                .ok_or("redirected to a node without a name")?;
+                .ok_or("redirected to an unknown endpoint")?;
             asking = redirect.kind == RedirectKind::Ask;
             if !asking {
                 self.map.patch(redirect.slot, address.clone());
             }
         }
-        Err("redirected again and again".into())
+        Err("too many redirections".into())
     }
 
     /// Pipelines `requests` to a node and returns the reply to the last one.
@@ -207,7 +207,7 @@ mod tests {
             }
             assert!(
                 client.idle.is_empty(),
-                "the connection went with the future"
+                "dropping the future closes the connection"
             );
 
             // Release the abandoned reply. The next command must not receive it.

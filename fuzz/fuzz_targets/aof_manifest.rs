@@ -5,7 +5,7 @@ use libfuzzer_sys::fuzz_target;
 use shoal_aof::{BaseForm, Manifest, Names};
 
 fn reread(manifest: &Manifest) -> Manifest {
-    Manifest::parse(manifest.to_string().as_bytes()).expect("it was written by us")
+    Manifest::parse(manifest.to_string().as_bytes()).expect("a written manifest parses")
 }
 
 fuzz_target!(|text: &[u8]| {

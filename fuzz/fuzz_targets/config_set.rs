@@ -144,7 +144,7 @@ fuzz_target!(|commands: Vec<(bool, Vec<Pair<'_>>)>| {
             Ok(changes) => {
                 let mut back = config.clone();
                 back.revert(changes);
-                assert_eq!(back, before, "a change can be taken back");
+                assert_eq!(back, before, "a change can be reverted");
                 for (name, _) in &words {
                     assert_get_round_trips(&config, name, context);
                 }
@@ -158,13 +158,13 @@ fuzz_target!(|commands: Vec<(bool, Vec<Pair<'_>>)>| {
 fn assert_get_round_trips(config: &Config, name: &[u8], context: SetContext) {
     let shown = config.get(&[name]);
     let [(_, text)] = &shown[..] else {
-        panic!("{} is shown once: {shown:?}", name.escape_ascii());
+        panic!("{} must appear once in CONFIG GET: {shown:?}", name.escape_ascii());
     };
     let mut again = config.clone();
     let changes = again.update(&[(name, text)], context);
     assert!(
         changes.is_ok(),
-        "{} shows what it does not take: {}",
+        "{} rejects its own CONFIG GET value: {}",
         name.escape_ascii(),
         text.escape_ascii()
     );

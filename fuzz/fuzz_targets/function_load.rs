@@ -188,7 +188,7 @@ fn perform(step: &Step<'_>, libraries: &mut Libraries, model: &mut Model) {
 /// Loads arbitrary code, then deletes the library, whose functions the model cannot predict.
 fn load_unknown(text: &[u8], replace: bool, libraries: &mut Libraries, model: &mut Model) {
     if let Ok(name) = libraries.load(&mut StubHost(0), text, replace) {
-        assert!(libraries.delete(&name), "what was loaded is there");
+        assert!(libraries.delete(&name), "a loaded library exists");
         model.remove(&String::from_utf8_lossy(&name).into_owned());
     }
 }
@@ -205,7 +205,7 @@ fn join(
             .load(&mut StubHost(0), source(*name, functions).as_bytes(), false)
             .is_ok()
         {
-            let library = library(*name, functions).expect("only sound libraries are loaded");
+            let library = library(*name, functions).expect("only valid libraries are loaded");
             assert!(add(&mut wanted, name.text(), library, false));
         }
     }
@@ -252,7 +252,7 @@ fn call_all(libraries: &Libraries, model: &Model) {
             argv: &[],
             version: Version::Resp2,
         };
-        let started = libraries.start(name.as_bytes(), &run).expect("it is there");
+        let started = libraries.start(name.as_bytes(), &run).expect("the function exists");
         let mut execution = started.expect("there is memory");
         let finished = loop {
             if let Some(finished) = execution.resume(&mut StubHost(0)) {

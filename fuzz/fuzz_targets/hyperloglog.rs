@@ -56,7 +56,7 @@ fn assert_commands_agree(node: &mut Node, text: &[u8], elements: u8) {
     assert_eq!(
         execute(node, "PFCOUNT a", text),
         count,
-        "a cached count is the count"
+        "the cached count equals the computed count"
     );
     let dense = execute(node, "PFDEBUG TODENSE d", text);
     let merged = execute(node, "PFMERGE m a", text);
@@ -66,7 +66,7 @@ fn assert_commands_agree(node: &mut Node, text: &[u8], elements: u8) {
         assert_eq!(
             valid,
             dense != CORRUPT,
-            "forms disagree about what is valid"
+            "PFCOUNT and PFDEBUG TODENSE disagree on validity"
         );
         assert_eq!(valid, merged != CORRUPT);
         assert_eq!(union, count);
@@ -76,7 +76,7 @@ fn assert_commands_agree(node: &mut Node, text: &[u8], elements: u8) {
                 count,
                 "the dense form counts the same"
             );
-            assert_eq!(execute(node, "PFCOUNT m", text), count, "so does a copy");
+            assert_eq!(execute(node, "PFCOUNT m", text), count, "a merged copy has the same count");
         }
     }
     for element in 0..elements {
@@ -87,5 +87,5 @@ fn assert_commands_agree(node: &mut Node, text: &[u8], elements: u8) {
     }
     execute(node, "PFCOUNT b", text);
     execute(node, "PFDEBUG DECODE b", text);
-    node.keyspace.audit().expect("the books agree");
+    node.keyspace.audit().expect("the accounting matches the keys");
 }

@@ -38,7 +38,7 @@ fn items_of(mut reader: Reader, stream: &[u8], piece: usize) -> Items {
         reader.feed(piece);
         assert!(
             reader.buffered() <= stream.len(),
-            "nothing is kept but what was fed"
+            "the reader buffers no more than its input"
         );
         loop {
             match reader.next() {
@@ -105,7 +105,7 @@ fn entries(items: &[Item]) -> Vec<Item> {
                     key: last, value, ..
                 }) = entries.last_mut()
                 else {
-                    panic!("a part without a beginning");
+                    panic!("a continuation without a preceding entry");
                 };
                 assert_eq!(last, key);
                 *value = value.clone().joined(part.clone());

@@ -27,7 +27,7 @@ fn check_parse(bytes: &[u8]) {
     assert_eq!(texts.len(), list.len());
     assert!(
         bytes.len() >= 7 + 2 * texts.len(),
-        "two bytes are the least"
+        "each element takes at least two bytes"
     );
     let (mut row, mut forward, mut backward) = (list.row(), Vec::new(), Vec::new());
     while let Some((element, size)) = first_element(row) {

@@ -110,7 +110,7 @@ fn dumped(keyspace: &mut Keyspace, key: &[u8]) -> Option<Vec<u8>> {
 
 /// Returns a canonical form of a payload's value, independent of encoding and hash table order.
 fn content(payload: &[u8]) -> String {
-    let value = dump::read(payload, &Limits::default()).expect("our own payloads are sound");
+    let value = dump::read(payload, &Limits::default()).expect("a DUMP payload is valid");
     if let Some(mut members) = value.set_members() {
         members.sort();
         return format!("{members:?}");
@@ -131,7 +131,7 @@ fn content(payload: &[u8]) -> String {
 
 /// Returns whether any score is -0, whose sign is lost in a listpack, as in Redis.
 fn has_minus_zero(payload: &[u8]) -> bool {
-    let value = dump::read(payload, &Limits::default()).expect("our own payloads are sound");
+    let value = dump::read(payload, &Limits::default()).expect("a DUMP payload is valid");
     let members = value.zset_members().unwrap_or_default();
     let mut scores = members.iter().map(|(_, score)| score);
     scores.any(|score| *score == 0.0 && score.is_sign_negative())
@@ -155,7 +155,7 @@ fn check(keyspace: &mut Keyspace) {
         keyspace.digest_value(0, b"copy")
     );
     let digest = keyspace.digest();
-    keyspace.reload(NOW).expect("our own snapshot is sound");
+    keyspace.reload(NOW).expect("a written snapshot loads");
     assert_eq!(keyspace.digest(), digest);
 }
 

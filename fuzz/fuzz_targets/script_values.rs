@@ -151,7 +151,7 @@ impl ScriptHost for Echo {
         write_command(&mut encoded, &words);
         assert_eq!(
             call.encoded, encoded,
-            "a command is what a client would send"
+            "the call is encoded as a RESP command"
         );
         reply.extend_from_slice(&self.reply);
         Ok(())
@@ -192,7 +192,7 @@ fuzz_target!(|input: Input<'_>| {
     assert_eq!(
         echo.received[1..],
         wanted,
-        "arguments arrive as they were meant"
+        "arguments reach the host unchanged"
     );
     assert_eq!(
         through_lua(&read(&answer), version),

@@ -9,7 +9,7 @@ pub(crate) struct StubHost(pub(crate) u32);
 
 impl ScriptHost for StubHost {
     fn call(&mut self, _: &HostCall<'_>, _: &mut Vec<u8>) -> Result<(), Refused> {
-        Err(Refused::new("nobody is here"))
+        Err(Refused::new("the stub host runs no commands"))
     }
 
     fn log(&mut self, _: LogLevel, _: &[u8]) {}
@@ -22,7 +22,7 @@ impl ScriptHost for StubHost {
         self.0 += 1;
         match self.0 {
             0..3 => Tick::Pause,
-            _ => Tick::Kill("enough"),
+            _ => Tick::Kill("tick limit reached"),
         }
     }
 }

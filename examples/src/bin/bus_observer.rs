@@ -91,14 +91,14 @@ fn show(packet: &Packet) {
     );
     if let Some(heartbeat) = packet.body.heartbeat() {
         for entry in &heartbeat.gossip {
-            println!("             knows {entry:?}");
+            println!("             gossip {entry:?}");
         }
         for extension in &heartbeat.extensions {
-            println!("             says {extension:?}");
+            println!("             extension {extension:?}");
         }
     }
     if let Body::Fail(node) = &packet.body {
-        println!("             about {node}");
+        println!("             failed node {node}");
     }
 }
 

@@ -97,10 +97,10 @@ impl Follower {
             ReplicaEvent::SnapshotStart { .. } => self.snapshot_len = 0,
             ReplicaEvent::SnapshotBytes(bytes) => self.snapshot_len += bytes.len(),
             ReplicaEvent::SnapshotDone => {
-                println!("# a first copy of {} bytes", self.snapshot_len);
+                println!("# full resync: received {} bytes of RDB", self.snapshot_len);
                 self.replica.snapshot_loaded(now, None);
             }
-            ReplicaEvent::LinkUp => println!("# following at offset {}", self.replica.offset()),
+            ReplicaEvent::LinkUp => println!("# replicating from offset {}", self.replica.offset()),
             _ => {}
         }
     }

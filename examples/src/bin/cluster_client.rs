@@ -19,7 +19,9 @@ fn main() -> Outcome<()> {
         println!("usage: cluster_client <host:port> <command> [<argument>...]");
         return Ok(());
     };
-    let (host, port) = seed.rsplit_once(':').ok_or("an address is host:port")?;
+    let (host, port) = seed
+        .rsplit_once(':')
+        .ok_or("expected an address as host:port")?;
     let seed = Address::new(host, port.parse()?);
     let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
     let runtime = tokio::runtime::Builder::new_current_thread()

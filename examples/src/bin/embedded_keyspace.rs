@@ -64,7 +64,7 @@ impl Store {
                 blocking: Blocking::Forbidden,
                 effects: &mut effects,
             }),
-            Ok(_) => reply.error("ERR that is a server's command"),
+            Ok(_) => reply.error("ERR this command needs a server"),
             Err(error) => error.write(&mut reply),
         }
         let mut output = BytesMut::from(&output[..]);
@@ -72,7 +72,10 @@ impl Store {
             println!("  {}", text(&reply));
         }
         if effects.dirty > 0 {
-            println!("  replicas hear {}", propagated(&effects.propagation));
+            println!(
+                "  propagated to replicas: {}",
+                propagated(&effects.propagation)
+            );
         }
         Ok(())
     }
@@ -84,7 +87,7 @@ fn propagated(propagation: &Propagation) -> String {
         words.collect::<Vec<_>>().join(" ")
     };
     match propagation {
-        Propagation::Verbatim => "the same".to_owned(),
+        Propagation::Verbatim => "the command unchanged".to_owned(),
         Propagation::Nothing => "nothing".to_owned(),
         Propagation::Instead(commands) => {
             let lines: Vec<String> = commands.iter().map(line).collect();

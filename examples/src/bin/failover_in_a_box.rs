@@ -45,6 +45,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("a cluster of {} nodes formed in {formed:?}", options.nodes);
     println!("{victim} crashed; its slots had a new primary after {took:?}");
     println!("(the node timeout is {:?})", options.node_timeout);
-    println!("{} events, seed {seed}: run it again", world.log().events());
+    println!(
+        "{} events; seed {seed} reproduces this run",
+        world.log().events()
+    );
     Ok(())
 }

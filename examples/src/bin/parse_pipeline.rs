@@ -44,7 +44,7 @@ fn take_requests(parser: &mut RequestParser, buffer: &mut Vec<u8>) -> Result<(),
         match parser.parse(buffer)? {
             Progress::Incomplete => return Ok(()),
             Progress::Skipped { consumed } => {
-                println!("(nothing asked)");
+                println!("(empty request)");
                 buffer.drain(..consumed);
             }
             Progress::Request { consumed } => {

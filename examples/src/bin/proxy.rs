@@ -31,20 +31,22 @@ fn main() -> Outcome<()> {
         println!("usage: proxy <host:port to listen on> <host:port of a node>");
         return Ok(());
     };
-    let (host, port) = seed.rsplit_once(':').ok_or("an address is host:port")?;
+    let (host, port) = seed
+        .rsplit_once(':')
+        .ok_or("expected an address as host:port")?;
     let seed = Address::new(host, port.parse()?);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     runtime.block_on(async {
         let listener = TcpListener::bind(listen).await?;
-        println!("clients connect to {}", listener.local_addr()?);
+        println!("listening on {}", listener.local_addr()?);
         loop {
             let (stream, _) = listener.accept().await?;
             let seed = seed.clone();
             tokio::spawn(async move {
                 if let Err(error) = serve(stream, seed).await {
-                    println!("a client was closed: {error}");
+                    println!("closed a client connection: {error}");
                 }
             });
         }
@@ -85,10 +87,7 @@ async fn forward(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
     if spec.flags.contains(CommandFlags::BLOCKING)
         || (keys.is_empty() && !KEYLESS_COMMANDS.contains(&spec.name))
     {
-        let text = format!(
-            "ERR '{}' needs a connection to a node of its own",
-            spec.name
-        );
+        let text = format!("ERR '{}' needs a direct connection to a node", spec.name);
         return Ok(Frame::error(&text));
     }
     let parts = split(spec.name, words, &keys);

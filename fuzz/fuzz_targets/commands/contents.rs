@@ -46,7 +46,7 @@ fn query(node: &mut Node, args: &[&[u8]]) -> Frame {
     let args: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
     let reply = node.execute(&args);
     let frame = Decoder::new(Limits::default()).decode(&mut BytesMut::from(&reply[..]));
-    frame.expect("execute checks replies").expect("it is whole")
+    frame.expect("execute checks replies").expect("the reply is complete")
 }
 
 fn value(node: &mut Node, key: &[u8]) -> String {
@@ -114,5 +114,5 @@ pub(crate) fn assert_dump_round_trips(node: &mut Node, other: &mut Node) {
             assert_eq!(value(node, &key), value(other, &key), "{key:?}");
         }
     }
-    other.keyspace.audit().expect("the books agree");
+    other.keyspace.audit().expect("the accounting matches the keys");
 }

@@ -4,7 +4,7 @@
 //! different mutations, and use `fuzz/campaign.sh` to search for new failures.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stderr, reason = "and says which input was at fault")]
+#![allow(clippy::print_stderr, reason = "a failure prints the input that caused it")]
 #![allow(
     clippy::duplicate_mod,
     reason = "targets share files, and are programs of their own elsewhere"
@@ -130,7 +130,7 @@ macro_rules! targets {
                 unused_attributes,
                 unused_imports,
                 unreachable_pub,
-                reason = "a target is a program elsewhere, and says what it needs for that"
+                reason = "each target is also built as a standalone program"
             )]
             #[path = $path]
             mod $name;

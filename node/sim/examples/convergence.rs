@@ -42,13 +42,13 @@ fn main() -> Result<(), Box<dyn Error>> {
                 println!("seed {seed}: served after {served:.2?}, agreed after {agreed:.2?}");
             }
         }
-        _ => return Err("give nothing, or: nodes, killed at once, seeds, loss in percent".into()),
+        _ => return Err("usage: convergence [NODES KILLED SEEDS LOSS_PERCENT]".into()),
     }
     Ok(())
 }
 
 fn table() -> Result<(), SimError> {
-    println!("| nodes | seeds | nothing lost | 2 % lost | 5 % lost |");
+    println!("| nodes | seeds | no packet loss | 2% loss | 5% loss |");
     println!("| --- | --- | --- | --- | --- |");
     for (nodes, seeds) in SIZES {
         let mut row = format!("| {nodes} | {seeds} |");

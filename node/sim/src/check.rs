@@ -64,7 +64,7 @@ impl fmt::Display for Violation {
                 write!(f, "{one} and {other} both own slot {slot} in epoch {epoch}")
             }
             Self::EpochShrank { host, from, to } => {
-                write!(f, "an epoch of {host} went from {from} back to {to}")
+                write!(f, "an epoch of {host} decreased from {from} to {to}")
             }
             Self::TwoVotes { voter, epoch } => write!(f, "{voter} voted twice in epoch {epoch}"),
             Self::VoteNotOnDisk {
@@ -74,7 +74,7 @@ impl fmt::Display for Violation {
             } => {
                 write!(
                     f,
-                    "{host} sent its vote of epoch {epoch} with only {durable} on disk"
+                    "{host} voted in epoch {epoch} while lastVoteEpoch on disk was {durable}"
                 )
             }
         }

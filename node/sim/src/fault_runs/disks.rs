@@ -346,7 +346,7 @@ impl Run {
                 return Ok(());
             }
         }
-        Err(SimError::Wrong("the log does not come back".into()))
+        Err(SimError::Wrong("the AOF was not re-enabled in time".into()))
     }
 }
 
@@ -379,7 +379,9 @@ fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>,
         let number = number_in(PRIMARY, group, &reply)?;
         let allowed = world.clients.history.allowed(group, until);
         if !allowed.contains(number) {
-            let text = format!("{PRIMARY} has {number} for {group:?}, not {allowed:?}");
+            let text = format!(
+                "{PRIMARY} holds write {number} of key group {group:?}, expected {allowed:?}"
+            );
             return Err(SimError::Wrong(text));
         }
         found.push((group, number));

@@ -93,7 +93,7 @@ pub(crate) fn check_replicas_converge(world: &mut World) -> Result<(), SimError>
     let pairs: Vec<(HostId, HostId)> = world.replicas().collect();
     for (replica, primary) in pairs {
         if world.digest_of(replica) != world.digest_of(primary) {
-            let text = format!("{replica} is not equal to its primary {primary}");
+            let text = format!("replica {replica} has different data from its primary {primary}");
             return Err(SimError::Wrong(text));
         }
     }
@@ -121,8 +121,11 @@ pub(crate) fn number_at(
 /// Fails if the reply shows a partially applied write.
 fn number_in(host: HostId, group: Group, reply: &Frame) -> Result<u64, SimError> {
     let (_, kind) = group;
-    kind.number_in(reply)
-        .map_err(|half| SimError::Wrong(format!("{host} has half a write of {group:?}: {half}")))
+    kind.number_in(reply).map_err(|values| {
+        SimError::Wrong(format!(
+            "{host} holds a partial write of key group {group:?}: {values}"
+        ))
+    })
 }
 
 fn disk_fault(rng: &mut impl Rng) -> DiskFault {

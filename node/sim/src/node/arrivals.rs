@@ -110,7 +110,7 @@ impl Node {
                     world.log.add(
                         world.now.instant,
                         self.host,
-                        format_args!("copies its primary anew"),
+                        format_args!("full resync started"),
                     );
                 }
                 process

@@ -163,9 +163,11 @@ impl Node {
         });
         world.network.listen(self.host, CLIENT_PORT);
         world.network.listen(self.host, BUS_PORT);
-        world
-            .log
-            .add(world.now.instant, self.host, format_args!("starts"));
+        world.log.add(
+            world.now.instant,
+            self.host,
+            format_args!("process started"),
+        );
         self.flush(world);
         while let Some(answer) = self.disk.answer_now() {
             if let Some(process) = &mut self.process {

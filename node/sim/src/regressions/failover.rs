@@ -12,7 +12,7 @@ use crate::world::{Options, World};
 /// A restarted replica that has not synced yet is empty, and must not replace its primary.
 pub(super) const EMPTY_REPLICA: Regression = Regression {
     issue: "valkey 4425",
-    fault: "an empty replica wins, and the shard is wiped",
+    fault: "an empty replica is elected, and the shard's data is lost",
     prevention: Prevention::Mutant("data-before-election"),
     options: Options::default,
     body: |world| {
@@ -31,7 +31,7 @@ pub(super) const EMPTY_REPLICA: Regression = Regression {
         let owner = world.owner_of(key.as_bytes()).unwrap_or(primary);
         match reply_text(world, owner, &["GET", key])?.as_str() {
             "kept" => Ok(()),
-            other => Err(check_failed(format!("{owner} answers {other:?}"))),
+            other => Err(check_failed(format!("{owner} replied {other:?}"))),
         }
     },
 };
@@ -40,7 +40,7 @@ pub(super) const EMPTY_REPLICA: Regression = Regression {
 /// has the data, and must not lose it in a full resync.
 pub(super) const EMPTY_PRIMARY: Regression = Regression {
     issue: "valkey 579",
-    fault: "a primary restarts empty, and its replicas copy that",
+    fault: "a primary restarts empty, and a full resync wipes its replicas",
     prevention: Prevention::Default("cluster-lost-data-patience 0\n"),
     options: Options::default,
     body: |world| {
@@ -55,7 +55,7 @@ pub(super) const EMPTY_PRIMARY: Regression = Regression {
         let owner = world.owner_of(key.as_bytes()).unwrap_or(primary);
         match reply_text(world, owner, &["GET", key])?.as_str() {
             "kept" => Ok(()),
-            other => Err(check_failed(format!("{owner} answers {other:?}"))),
+            other => Err(check_failed(format!("{owner} replied {other:?}"))),
         }
     },
 };
@@ -64,7 +64,7 @@ pub(super) const EMPTY_PRIMARY: Regression = Regression {
 /// newer configuration than the candidate. The replica must still be elected.
 pub(super) const OUTDATED_CANDIDATE: Regression = Regression {
     issue: "valkey 2169",
-    fault: "every vote is refused, for ever",
+    fault: "voters reject a candidate with a stale config epoch indefinitely",
     prevention: Prevention::Mutant("outdated-candidates-are-told"),
     options: Options::default,
     body: |world| {
@@ -82,7 +82,7 @@ pub(super) const OUTDATED_CANDIDATE: Regression = Regression {
 /// must be elected promptly, without a split vote.
 pub(super) const EQUAL_REPLICAS: Regression = Regression {
     issue: "valkey 762",
-    fault: "replicas with the same data take each other's votes",
+    fault: "replicas with equal offsets split the vote",
     prevention: Prevention::Mutant("equals-take-turns"),
     options: || Options {
         nodes: 9,
@@ -102,7 +102,7 @@ pub(super) const EQUAL_REPLICAS: Regression = Regression {
 /// replicas must be elected promptly.
 pub(super) const SPLIT_VOTES: Regression = Regression {
     issue: "redis 9797",
-    fault: "shards that fail together take each other's votes",
+    fault: "replicas of shards that fail together split the vote",
     prevention: Prevention::Mutant("shards-take-turns"),
     options: || Options {
         nodes: 40,
@@ -121,7 +121,7 @@ pub(super) const SPLIT_VOTES: Regression = Regression {
 /// A short node timeout must result in a short failover.
 pub(super) const SHORT_NODE_TIMEOUT: Regression = Regression {
     issue: "redis 5955",
-    fault: "no failover takes less than a second, whatever the node timeout is",
+    fault: "failover takes at least a second, regardless of the node timeout",
     prevention: Prevention::Default("cluster-election-early-start no\n"),
     options: || Options {
         node_timeout: Duration::from_millis(300),
@@ -138,7 +138,7 @@ pub(super) const SHORT_NODE_TIMEOUT: Regression = Regression {
 /// same epoch. The loser must retry promptly.
 pub(super) const SHARED_EPOCH: Regression = Regression {
     issue: "valkey 1640",
-    fault: "two candidates stand in one epoch, and the one that loses waits for four node timeouts",
+    fault: "two candidates use the same epoch, and the loser waits four node timeouts to retry",
     prevention: Prevention::Mutant("votes-are-asked-for-again"),
     options: || Options {
         nodes: 10,
@@ -186,7 +186,7 @@ pub(super) const MISSED_FAIL: Regression = Regression {
 /// of the current primary.
 pub(super) const SECOND_PRIMARY: Regression = Regression {
     issue: "valkey 2261",
-    fault: "a shard has two primaries, and one of them nothing",
+    fault: "a shard has two primaries, one of them without slots",
     prevention: Prevention::Mutant("loser-follows"),
     options: || Options {
         nodes: 7,

@@ -12,7 +12,7 @@ use crate::world::{Options, SimError, World};
 /// must not add it again after the one-minute blacklist expires.
 pub(super) const FORGET_ON_ONE_NODE: Regression = Regression {
     issue: "redis 10861",
-    fault: "a node that one node forgets is brought back by the others",
+    fault: "gossip re-adds a node after CLUSTER FORGET on a single node",
     prevention: Prevention::Mutant("forgetting-is-told"),
     options: Options::default,
     body: |world| {
@@ -34,7 +34,10 @@ fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), SimError> {
     };
     match (0..5).find(knows) {
         None => Ok(()),
-        Some(number) => Err(check_failed(format!("{} still knows it", host(number)))),
+        Some(number) => Err(check_failed(format!(
+            "{} still knows the forgotten node",
+            host(number)
+        ))),
     }
 }
 
@@ -42,7 +45,7 @@ fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), SimError> {
 /// removed node must not rejoin by itself.
 pub(super) const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
     issue: "valkey 2788",
-    fault: "a node that was forgotten introduces itself again",
+    fault: "a running node rejoins by itself after CLUSTER FORGET",
     prevention: Prevention::Mutant("operators-introduce"),
     options: Options::default,
     body: |world| {
@@ -60,7 +63,7 @@ pub(super) const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
 /// The new node must put both in the same shard.
 pub(super) const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
     issue: "valkey 2090",
-    fault: "a new node puts a replica and its dead primary into two shards, and never mends that",
+    fault: "a new node permanently puts a replica and its failed primary in different shards",
     prevention: Prevention::Mutant("replicas-name-the-shard"),
     options: || Options {
         nodes: 3,
@@ -91,7 +94,7 @@ pub(super) const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
 /// It must have a new shard ID.
 pub(super) const SHARD_OF_RESET_REPLICA: Regression = Regression {
     issue: "valkey 2989",
-    fault: "a replica that was reset stays in its shard, which has two primaries then",
+    fault: "a replica that was reset stays in its shard, which then has two primaries",
     prevention: Prevention::Mutant("reset-leaves-the-shard"),
     options: Options::default,
     body: |world| {
@@ -114,7 +117,7 @@ pub(super) const SHARD_OF_RESET_REPLICA: Regression = Regression {
 /// once per second on average.
 pub(super) const RECONNECT_STORM: Regression = Regression {
     issue: "valkey 2122",
-    fault: "those who are left are busy with dialling those who are gone",
+    fault: "surviving nodes waste CPU reconnecting to failed nodes",
     prevention: Prevention::Mutant("dials-become-rare"),
     options: || Options {
         nodes: 21,
@@ -132,7 +135,7 @@ pub(super) const RECONNECT_STORM: Regression = Regression {
         match world.traffic().since(before).dials / pairs {
             each if each <= time => Ok(()),
             each => Err(check_failed(format!(
-                "each dials each {each} times in {time} s"
+                "{each} connection attempts per node pair in {time} s"
             ))),
         }
     },
@@ -142,7 +145,7 @@ pub(super) const RECONNECT_STORM: Regression = Regression {
 /// still end up knowing each other.
 pub(super) const CRASH_DURING_MEET: Regression = Regression {
     issue: "valkey 1307",
-    fault: "MEET says OK, and only one of the two knows the other",
+    fault: "CLUSTER MEET returns OK, but only one of the two nodes knows the other",
     prevention: Prevention::Mutant("meet-is-repeated"),
     options: || Options {
         nodes: 2,
@@ -171,7 +174,7 @@ fn has_met(world: &World, number: u32) -> bool {
 /// `cluster-name`. The two clusters must not merge.
 pub(super) const TWO_CLUSTERS: Regression = Regression {
     issue: "redis 2472",
-    fault: "two clusters become one, and half of the data is lost",
+    fault: "two clusters merge, and half of the data is lost",
     prevention: Prevention::Mutant("clusters-stay-apart"),
     options: || Options {
         nodes: 2,
@@ -196,7 +199,7 @@ pub(super) const TWO_CLUSTERS: Regression = Regression {
         if alone(0) && alone(1) {
             Ok(())
         } else {
-            Err(check_failed("one has taken the other's slots"))
+            Err(check_failed("one cluster took over the other's slots"))
         }
     },
 };
@@ -205,7 +208,7 @@ pub(super) const TWO_CLUSTERS: Regression = Regression {
 /// must learn the new addresses.
 pub(super) const SWAPPED_ADDRESSES: Regression = Regression {
     issue: "redis 4289",
-    fault: "nodes that come back under other addresses are not found",
+    fault: "nodes that restart with new addresses stay unreachable",
     prevention: Prevention::Mutant("addresses-are-learnt"),
     options: Options::default,
     body: |world| {
@@ -226,7 +229,9 @@ pub(super) const SWAPPED_ADDRESSES: Regression = Regression {
         if (0..3).all(|number| knows(&number)) {
             Ok(())
         } else {
-            Err(check_failed(format!("a node looks for {ip} elsewhere")))
+            Err(check_failed(format!(
+                "a primary has a stale address for the node at {ip}"
+            )))
         }
     },
 };

@@ -16,7 +16,7 @@ use crate::world::{Options, SimError, World};
 /// node timeout.
 pub(super) const PLANNED_SHUTDOWN: Regression = Regression {
     issue: "valkey 939",
-    fault: "a primary that ends as planned is missed like one that crashed",
+    fault: "a planned shutdown of a primary causes the same outage as a crash",
     prevention: Prevention::Mutant("heirs-do-not-wait"),
     options: Options::default,
     body: |world| {
@@ -30,7 +30,7 @@ pub(super) const PLANNED_SHUTDOWN: Regression = Regression {
 /// repetitions must not restart the failover.
 pub(super) const REPEATED_FAILOVER_COMMAND: Regression = Regression {
     issue: "valkey 3996",
-    fault: "a failover that is asked for twice takes longer, or never happens",
+    fault: "repeating CLUSTER FAILOVER delays or prevents the failover",
     prevention: Prevention::Mutant("one-failover-at-a-time"),
     options: || Options {
         faults: Faults {
@@ -57,7 +57,7 @@ pub(super) const REPEATED_FAILOVER_COMMAND: Regression = Regression {
 /// replica still has the higher offset of its old shard, but must not win the election.
 pub(super) const DATA_OF_ANOTHER_SHARD: Regression = Regression {
     issue: "valkey 885",
-    fault: "a replica wins by its offset in the stream of another shard, and the data is lost",
+    fault: "a replica is elected for its offset in another shard, and data is lost",
     prevention: Prevention::Mutant("data-before-election"),
     options: || Options {
         nodes: 7,
@@ -72,7 +72,7 @@ pub(super) const DATA_OF_ANOTHER_SHARD: Regression = Regression {
 /// Like [`DATA_OF_ANOTHER_SHARD`], but the replica first restarts from an RDB of its old shard.
 pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Regression = Regression {
     issue: "valkey 885",
-    fault: "a replica that has moved is restarted, takes its old data for that of its shard, and the data is lost",
+    fault: "a moved replica restarts from its old shard's RDB and is elected, and data is lost",
     prevention: Prevention::Mutant("data-before-election"),
     options: || Options {
         nodes: 7,
@@ -110,7 +110,7 @@ fn check_synced_replica_is_promoted(world: &mut World) -> Result<(), SimError> {
     world.run_until(seconds(20), |world| is_primary(world, 4))?;
     match reply_text(world, host(4), &["GET", "{1}"])?.as_str() {
         "kept" => Ok(()),
-        other => Err(check_failed(format!("the new primary answers {other:?}"))),
+        other => Err(check_failed(format!("the new primary replied {other:?}"))),
     }
 }
 
@@ -134,7 +134,7 @@ pub(super) const STALE_REPLICA: Regression = Regression {
 /// promotion. The peers must not treat it as a replica again.
 pub(super) const STALE_HEARTBEAT: Regression = Regression {
     issue: "valkey 1015",
-    fault: "a new primary is a replica again, for those who hear old news of it",
+    fault: "a stale heartbeat makes peers treat a new primary as a replica again",
     prevention: Prevention::Mutant("old-news-are-old"),
     options: || Options {
         nodes: 12,
@@ -173,7 +173,7 @@ pub(super) const STALE_HEARTBEAT: Regression = Regression {
 /// No replica may go back to following the crashed primary.
 pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
     issue: "valkey 3468",
-    fault: "a replica leaves the new primary, and follows the dead one again",
+    fault: "a replica leaves the new primary, and follows the failed one again",
     prevention: Prevention::Mutant("stragglers-return"),
     options: || Options {
         nodes: 18,
@@ -200,7 +200,9 @@ pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
             .iter()
             .find(|replica| followed(world, **replica) == former);
         lost.map_or(Ok(()), |replica| {
-            Err(check_failed(format!("{replica} follows the dead")))
+            Err(check_failed(format!(
+                "{replica} follows the failed primary"
+            )))
         })
     },
 };
@@ -231,7 +233,9 @@ fn stays(
 ) -> Result<(), SimError> {
     match world.run_until(time, |world| !condition(world)) {
         Err(SimError::TimedOut) => Ok(()),
-        Ok(()) => Err(check_failed("it was so, and is not any more")),
+        Ok(()) => Err(check_failed(
+            "a condition that must keep holding became false",
+        )),
         other => other,
     }
 }

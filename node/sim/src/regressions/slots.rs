@@ -12,7 +12,7 @@ use crate::world::{Options, SimError, World};
 /// The source crashes during a key-by-key migration. Its promoted replica must redirect with `ASK`.
 pub(super) const FAILOVER_DURING_MIGRATION: Regression = Regression {
     issue: "redis 6339",
-    fault: "a failover during a reshard forgets what was moved",
+    fault: "a failover during resharding loses the slot's migrating state",
     prevention: Prevention::Mutant("replicas-know-open-slots"),
     options: Options::default,
     body: |world| {
@@ -29,7 +29,7 @@ pub(super) const FAILOVER_DURING_MIGRATION: Regression = Regression {
         if reply == expected {
             Ok(())
         } else {
-            Err(check_failed(format!("{owner} answers {reply:?}")))
+            Err(check_failed(format!("{owner} replied {reply:?}")))
         }
     },
 };
@@ -38,7 +38,7 @@ pub(super) const FAILOVER_DURING_MIGRATION: Regression = Regression {
 /// become the owner of the slot.
 pub(super) const UNOWNED_SLOT: Regression = Regression {
     issue: "redis 7116",
-    fault: "a slot is left without an owner, and both ends send clients to each other",
+    fault: "a slot is left without an owner, and source and target redirect to each other",
     prevention: Prevention::Mutant("given-up-slots-are-taken"),
     options: Options::default,
     body: |world| {
@@ -49,7 +49,7 @@ pub(super) const UNOWNED_SLOT: Regression = Regression {
         world.run_for(seconds(1))?;
         match reply_text(world, target, &["GET", "{user}"])?.as_str() {
             "here" => Ok(()),
-            other => Err(check_failed(format!("{target} answers {other:?}"))),
+            other => Err(check_failed(format!("{target} replied {other:?}"))),
         }
     },
 };
@@ -58,7 +58,7 @@ pub(super) const UNOWNED_SLOT: Regression = Regression {
 /// agree on one owner for each slot.
 pub(super) const TWO_OWNERS: Regression = Regression {
     issue: "redis 3776",
-    fault: "nodes disagree for ever about who has a slot",
+    fault: "nodes permanently disagree about the owner of a slot",
     prevention: Prevention::Mutant("equal-epochs-are-settled"),
     options: || Options {
         nodes: 2,
@@ -84,7 +84,7 @@ pub(super) const TWO_OWNERS: Regression = Regression {
 /// third node must still accept the new owner.
 pub(super) const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
     issue: "redis 12336",
-    fault: "a node looks for a slot at its old owner for ever",
+    fault: "a node permanently maps a slot to its old owner",
     prevention: Prevention::Mutant("what-is-left-out-is-free"),
     options: Options::default,
     body: |world| {
@@ -110,7 +110,7 @@ pub(super) const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
 /// must no longer show the slot as migrating.
 pub(super) const ABORTED_MIGRATION: Regression = Regression {
     issue: "valkey 998",
-    fault: "a slot stays open on a replica, and no operator can close it",
+    fault: "a slot stays in the migrating state on a replica, and no command clears it",
     prevention: Prevention::Mutant("old-moves-are-forgotten"),
     options: Options::default,
     body: |world| {
@@ -132,7 +132,7 @@ pub(super) const ABORTED_MIGRATION: Regression = Regression {
 /// `MIGRATE` must succeed.
 pub(super) const MIGRATE_TIMEOUT: Regression = Regression {
     issue: "redis 1616",
-    fault: "a slot cannot be closed after MIGRATE has timed out, since both ends have the key",
+    fault: "a migration cannot finish after MIGRATE times out, because both nodes have the key",
     prevention: Prevention::Mutant("second-arrivals-are-fine"),
     options: Options::default,
     body: |world| {
@@ -145,7 +145,9 @@ pub(super) const MIGRATE_TIMEOUT: Regression = Regression {
         world.network_mut().slow_down(target, source, seconds(2));
         let lost = move_key(world, source, target, "{user}")?;
         if lost == "OK" {
-            return Err(check_failed("MIGRATE did not notice anything"));
+            return Err(check_failed(
+                "MIGRATE succeeded although it should have timed out",
+            ));
         }
         world.network_mut().heal();
         world.run_for(seconds(3))?;
@@ -160,7 +162,7 @@ pub(super) const MIGRATE_TIMEOUT: Regression = Regression {
 /// reason to bump its epoch. All nodes must still agree on the new owner.
 pub(super) const SETSLOT_WITHOUT_IMPORTING: Regression = Regression {
     issue: "redis 2969",
-    fault: "nodes have different maps after a reshard",
+    fault: "nodes have different slot maps after resharding",
     prevention: Prevention::Mutant("import-takes-slots-from-no-owner"),
     options: Options::default,
     body: |world| {
@@ -207,7 +209,7 @@ pub(super) const EMPTIED_PRIMARY: Regression = Regression {
         if is_primary(world, source.0) {
             Ok(())
         } else {
-            Err(check_failed(format!("{source} copies another node")))
+            Err(check_failed(format!("{source} became a replica")))
         }
     },
 };
@@ -231,7 +233,7 @@ fn begin_move(world: &mut World) -> Result<(HostId, HostId), SimError> {
 fn open_slot(world: &mut World) -> Result<(HostId, HostId), SimError> {
     let source = world
         .owner_of(KEY)
-        .ok_or_else(|| check_failed("no node has the key"))?;
+        .ok_or_else(|| check_failed("no node owns the key's slot"))?;
     let target = host((source.0 + 1) % 3);
     reply_text(world, source, &["SET", "{user}", "here"])?;
     set_slot(world, target, "IMPORTING", source)?;

@@ -232,7 +232,7 @@ impl FromStr for BuiltInScenario {
             .find(|built_in| built_in.name() == text);
         known.ok_or_else(|| {
             let known = Self::ALL.map(Self::name).join(", ");
-            format!("unknown; there are {known}")
+            format!("unknown scenario; expected one of {known}")
         })
     }
 }

@@ -49,7 +49,9 @@ impl ConfirmedWrites {
             for (group, least) in &held {
                 let number = number_at(world, host, *group)?;
                 if let Some(number) = number.filter(|number| number < least) {
-                    let text = format!("{host} has {number} for {group:?}, and had {least}");
+                    let text = format!(
+                        "{host} lost a confirmed write of {group:?}: holds {number}, expected {least}"
+                    );
                     return Err(SimError::Wrong(text));
                 }
             }

@@ -89,7 +89,7 @@ impl Reader {
             [name, ref value @ ..] if SETTINGS.contains(&name) => {
                 if !self.scenario.steps.is_empty() {
                     return Err(format!(
-                        "{name} is a setting, and stands before the first step"
+                        "{name} is a setting and must come before the first step"
                     ));
                 }
                 self.set(name, value)?;
@@ -121,7 +121,7 @@ impl Reader {
             ("clients", [clients]) => scenario.clients = number(clients, 0, 1000)?,
             ("meet", ["yes"]) => scenario.meet = true,
             ("meet", ["no"]) => scenario.meet = false,
-            _ => return Err(format!("{name} cannot be {:?}", value.join(" "))),
+            _ => return Err(format!("invalid value {:?} for {name}", value.join(" "))),
         }
         Ok(())
     }
@@ -133,7 +133,9 @@ impl Reader {
         self.scenario.shards = self.primaries.unwrap_or(half);
         if u32::from(self.scenario.shards) > nodes {
             let shards = self.scenario.shards;
-            return Err(format!("{shards} primaries are more than {nodes} nodes"));
+            return Err(format!(
+                "primaries ({shards}) must not exceed nodes ({nodes})"
+            ));
         }
         check_databases(&self.scenario.options)?;
         Ok(self.scenario)
@@ -163,7 +165,7 @@ fn number<T: FromStr + PartialOrd + fmt::Display>(
         .parse()
         .ok()
         .filter(|it| (&least..=&most).contains(&it));
-    number.ok_or_else(|| format!("{text:?} is no number between {least} and {most}"))
+    number.ok_or_else(|| format!("{text:?} is not a number between {least} and {most}"))
 }
 
 fn at_least(text: &str, millis: u64) -> Result<Duration, String> {
@@ -217,7 +219,7 @@ mod tests {
 
     fn error(text: &str) -> String {
         let read = text.parse::<Scenario>();
-        read.expect_err("it is wrong").to_string()
+        read.expect_err("the scenario is invalid").to_string()
     }
 
     #[test]
@@ -228,7 +230,7 @@ mod tests {
         scenarios.extend(named);
         for scenario in scenarios {
             let text = scenario.to_string();
-            let again: Scenario = text.parse().expect("it is a scenario");
+            let again: Scenario = text.parse().expect("the scenario parses");
             assert_eq!(again.to_string(), text);
             assert_eq!(again.steps, scenario.steps);
         }
@@ -239,8 +241,11 @@ mod tests {
         let page = include_str!("../../../docs/rehearse.md");
         let blocks = page.split("```");
         let example = blocks.filter_map(|block| block.strip_prefix("text\nnodes "));
-        let example = format!("nodes {}", example.last().expect("it is there"));
-        let scenario: Scenario = example.parse().expect("it is a scenario");
+        let example = format!(
+            "nodes {}",
+            example.last().expect("the manual has an example")
+        );
+        let scenario: Scenario = example.parse().expect("the scenario parses");
         let report = scenario.run(&mut |_| {});
         assert_eq!(report.outcome.result, Ok(()));
     }
@@ -248,7 +253,7 @@ mod tests {
     #[test]
     fn lines_accept_time_prefix_and_comments() {
         let text = "nodes 4 # few\nprimaries 2\nconfig hz 1\n\n# Now:\nat 5s kill 1\n  start 1\n";
-        let scenario: Scenario = text.parse().expect("it is a scenario");
+        let scenario: Scenario = text.parse().expect("the scenario parses");
         assert_eq!((scenario.options.nodes, scenario.shards), (4, 2));
         assert_eq!(scenario.options.conf, "hz 1\n");
         let steps: Vec<String> = scenario.steps.iter().map(ToString::to_string).collect();
@@ -260,21 +265,24 @@ mod tests {
         assert!(error("nodes 6\n\nkil 1\n").starts_with("line 3: unknown word \"kil\""));
         assert_eq!(
             error("nodes 3\nkill 4"),
-            "line 2: there is no node 4: there are 3"
+            "line 2: node 4 does not exist; the cluster has 3 nodes"
         );
         assert_eq!(
             error("kill 1\nnodes 3"),
-            "line 2: nodes is a setting, and stands before the first step"
+            "line 2: nodes is a setting and must come before the first step"
         );
         assert_eq!(
             error("nodes many"),
-            "line 1: \"many\" is no number between 1 and 5000"
+            "line 1: \"many\" is not a number between 1 and 5000"
         );
         assert_eq!(
             error("nodes 2\nprimaries 3\n"),
-            "line 2: 3 primaries are more than 2 nodes"
+            "line 2: primaries (3) must not exceed nodes (2)"
         );
-        assert_eq!(error("meet perhaps"), "line 1: meet cannot be \"perhaps\"");
+        assert_eq!(
+            error("meet perhaps"),
+            "line 1: invalid value \"perhaps\" for meet"
+        );
         assert_eq!(
             error("at 5s explode").split(';').next(),
             Some("line 1: unknown word \"explode\"")
@@ -288,7 +296,9 @@ mod tests {
         assert!(error("config CLUSTER-DATABASES 16\nnodes 1000").contains("for 1000 nodes"));
 
         // The command line can raise the number of nodes after the file was read.
-        let mut scenario: Scenario = "config cluster-databases 500".parse().expect("it is valid");
+        let mut scenario: Scenario = "config cluster-databases 500"
+            .parse()
+            .expect("the scenario parses");
         scenario.options.nodes = 1000;
         let result = scenario.run(&mut |_| {}).outcome.result;
         assert!(result.is_err_and(|error| error.to_string().contains("is too large")));
@@ -297,14 +307,14 @@ mod tests {
     #[test]
     fn bom_and_line_endings_do_not_affect_parsing() {
         let text = "# ours\nnodes 4\nseed 7\n";
-        let clean: Scenario = text.parse().expect("it is a scenario");
+        let clean: Scenario = text.parse().expect("the scenario parses");
         assert_eq!((clean.options.nodes, clean.seed), (4, 7));
         for saved in [
             format!("\u{feff}{text}"),
             text.replace('\n', "\r\n"),
             text.replace('\n', "\r"),
         ] {
-            let read: Scenario = saved.parse().expect("it is a scenario");
+            let read: Scenario = saved.parse().expect("the scenario parses");
             assert_eq!(read.to_string(), clean.to_string());
         }
     }

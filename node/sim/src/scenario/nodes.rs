@@ -31,15 +31,17 @@ impl Nodes {
         for part in text.split(',') {
             if let Some(shard) = part.strip_prefix('p') {
                 let shard = shard.parse().ok().filter(|shard| *shard > 0);
-                nodes
-                    .shards
-                    .insert(shard.ok_or_else(|| format!("{part:?} is no shard"))?);
+                nodes.shards.insert(
+                    shard.ok_or_else(|| {
+                        format!("invalid shard {part:?}; expected p1, p2 and so on")
+                    })?,
+                );
                 continue;
             }
             let (first, last) = part.split_once('-').unwrap_or((part, part));
             let (first, last) = (number(first, count)?, number(last, count)?);
             if last < first {
-                return Err(format!("{part:?} ends before it begins"));
+                return Err(format!("node range {part:?} ends before it begins"));
             }
             nodes.hosts.extend((first - 1..last).map(HostId));
         }
@@ -84,8 +86,10 @@ impl Nodes {
 fn number(text: &str, count: u32) -> Result<u32, String> {
     match text.parse() {
         Ok(number) if (1..=count).contains(&number) => Ok(number),
-        Ok(_) => Err(format!("there is no node {text}: there are {count}")),
-        Err(_) => Err(format!("{text:?} is no number of a node")),
+        Ok(_) => Err(format!(
+            "node {text} does not exist; the cluster has {count} nodes"
+        )),
+        Err(_) => Err(format!("{text:?} is not a node number")),
     }
 }
 
@@ -134,10 +138,10 @@ mod tests {
     #[test]
     fn selector_round_trips_through_text() {
         for text in ["1", "1-3", "2,4-6,9", "1-10", "p1", "3,p1,p12"] {
-            let nodes = Nodes::parse(text, 10).expect("they are there");
+            let nodes = Nodes::parse(text, 10).expect("the selector is valid");
             assert_eq!(nodes.to_string(), text);
         }
-        let nodes = Nodes::parse("3,1,2,2-4", 10).expect("they are there");
+        let nodes = Nodes::parse("3,1,2,2-4", 10).expect("the selector is valid");
         assert_eq!(nodes.to_string(), "1-4");
     }
 
@@ -162,7 +166,7 @@ mod tests {
 
     #[test]
     fn halves_partition_the_set() {
-        let nodes = Nodes::parse("1-3,p1,p2", 10).expect("they are there");
+        let nodes = Nodes::parse("1-3,p1,p2", 10).expect("the selector is valid");
         let halves = nodes
             .halves()
             .map(|halves| halves.map(|half| half.to_string()));

@@ -51,7 +51,7 @@ pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
         ["disk", selector, "full", room] => {
             let room = room
                 .parse()
-                .map_err(|_| format!("{room:?} is no number of bytes"))?;
+                .map_err(|_| format!("{room:?} is not a number of bytes"))?;
             Action::Disk(nodes(selector)?, Some(DiskFault::Full { room }))
         }
         ["clock", selector, jump] => Action::Clock(nodes(selector)?, self::jump(jump)?),
@@ -66,7 +66,7 @@ pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
 
 fn usage(word: &str) -> String {
     match USAGE.iter().find(|(name, _)| *name == word) {
-        Some((_, usage)) => format!("it is said so: {usage}"),
+        Some((_, usage)) => format!("invalid arguments; usage: {usage}"),
         None => {
             let known = USAGE.map(|(name, _)| name).join(", ");
             format!("unknown word {word:?}; steps begin with {known}")
@@ -97,7 +97,7 @@ fn jump(text: &str) -> Result<Jump, String> {
     match text.split_at_checked(1) {
         Some(("+", time)) => time::parse(time).map(Jump::Forward),
         Some(("-", time)) => time::parse(time).map(Jump::Back),
-        _ => Err(format!("{text:?} is neither forward (+) nor back (-)")),
+        _ => Err(format!("clock jump {text:?} must start with + or -")),
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn parse(text: &str) -> Result<Duration, String> {
     let time = micros.and_then(|(_, micros)| Some(number.parse::<f64>().ok()? * *micros as f64));
     match time {
         Some(time) if time <= MAX_MICROS => Ok(Duration::from_micros(time.round() as u64)),
-        _ => Err(format!("{text:?} is no time like 5s or 300ms")),
+        _ => Err(format!("{text:?} is not a duration such as 5s or 300ms")),
     }
 }
 

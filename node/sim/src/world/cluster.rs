@@ -122,7 +122,7 @@ fn expect_ok(world: &mut World, host: HostId, words: &[&str]) -> Result<(), SimE
         Some(reply) if reply == b"+OK\r\n" => Ok(()),
         reply => {
             let reply = reply.map_or_else(
-                || "no process".into(),
+                || "the node is not running".into(),
                 |reply| String::from_utf8_lossy(&reply).into_owned(),
             );
             Err(SimError::Refused(format!(

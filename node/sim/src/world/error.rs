@@ -28,12 +28,14 @@ impl fmt::Display for SimError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Violated(violation) => violation.fmt(f),
-            Self::TimedOut => f.write_str("not reached in time"),
-            Self::Refused(what) => write!(f, "refused: {what}"),
-            Self::CannotStart(why) => write!(f, "cannot start: {why}"),
+            Self::TimedOut => f.write_str("timed out waiting for the expected cluster state"),
+            Self::Refused(what) => write!(f, "command failed: {what}"),
+            Self::CannotStart(why) => write!(f, "cannot start a node: {why}"),
             Self::Wrong(what) => f.write_str(what),
-            Self::Died(why) => write!(f, "gave up: {why}"),
-            Self::Spins => f.write_str("time stands still: a node asks to be woken for nothing"),
+            Self::Died(why) => write!(f, "node exited with a fatal error: {why}"),
+            Self::Spins => {
+                f.write_str("busy loop: a node's timer keeps firing at the same instant")
+            }
         }
     }
 }

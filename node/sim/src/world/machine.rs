@@ -46,7 +46,10 @@ impl World {
         if let Some(node) = self.node_mut(host) {
             node.disk.set_fault(fault);
         }
-        self.note(host, format_args!("its disk has {fault:?}"));
+        match fault {
+            Some(fault) => self.note(host, format_args!("disk fault injected: {fault:?}")),
+            None => self.note(host, format_args!("disk repaired")),
+        }
     }
 
     /// Delays saves of nodes.conf and background file operations until [`Self::resume_disk`].

@@ -161,7 +161,7 @@ impl World {
         }
         self.options.disk_delay = delay;
         for host in self.hosts() {
-            self.note(host, format_args!("its disk syncs in {delay:?}"));
+            self.note(host, format_args!("fsync latency set to {delay:?}"));
         }
     }
 
@@ -236,7 +236,10 @@ impl World {
             let (clients, mut context) = self.clients_and_context();
             clients.crashed(&mut context, host);
             clients.history.forget(host);
-            self.note(host, format_args!("crashes, losing {loss:?}"));
+            self.note(
+                host,
+                format_args!("process stopped (disk data lost: {loss:?})"),
+            );
         }
     }
 
@@ -266,12 +269,14 @@ impl World {
             }
             self.run_for(Duration::from_millis(1))?;
         }
-        Err(SimError::Refused(format!("{host} still loads its data")))
+        Err(SimError::Refused(format!(
+            "{host} is still loading its data"
+        )))
     }
 
     fn ask_once(&mut self, host: HostId, words: &[&str]) -> Result<Frame, SimError> {
         let Some(mut session) = Session::open(self, host, &[words]) else {
-            return Err(SimError::Refused(format!("{host} does not run")));
+            return Err(SimError::Refused(format!("{host} is not running")));
         };
         for _ in 0..REPLY_TIMEOUT_MS {
             if let Some(reply) = session.poll_reply(self) {
@@ -281,7 +286,7 @@ impl World {
             self.run_for(Duration::from_millis(1))?;
         }
         Err(SimError::Refused(format!(
-            "{host} does not answer {words:?}"
+            "{host} did not reply to {words:?}"
         )))
     }
 
@@ -298,7 +303,7 @@ impl World {
                 Jump::Back(by) => node.clock.saturating_sub(micros(by)),
             };
         }
-        self.note(host, format_args!("its clock jumps: {jump:?}"));
+        self.note(host, format_args!("wall clock changed: {jump:?}"));
     }
 
     /// Swaps the addresses of two stopped nodes by exchanging their disks.

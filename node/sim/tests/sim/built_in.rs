@@ -34,7 +34,7 @@ fn any_node_failed(events: &[TimedEvent]) -> bool {
 fn all_built_in_scenarios_pass() {
     for built_in in BuiltInScenario::ALL {
         let (report, _) = run(1, 10, built_in);
-        assert!(report.idle.packets > 0, "{built_in}: nodes talk");
+        assert!(report.idle.packets > 0, "{built_in}: no bus traffic");
     }
 }
 
@@ -74,7 +74,7 @@ fn slow_link_causes_no_failure() {
 fn clock_jump_causes_no_failure() {
     let (_, events) = run(5, 8, BuiltInScenario::ClockJump);
     let killed = |event: &TimedEvent| event.to_string().contains("> kill");
-    let killed = events.iter().position(killed).expect("one is killed");
+    let killed = events.iter().position(killed).expect("a node is killed");
     let (before, after) = events.split_at(killed);
     assert!(!any_node_failed(before) && any_node_failed(after));
 }
@@ -143,7 +143,7 @@ fn permanent_outage_is_reported() {
     // One of two primaries is not a majority, so no replica can be elected.
     let scenario: Scenario = "nodes 4\nprimaries 2\nquiet 1s\nkill 2\nuntil served\n"
         .parse()
-        .expect("it is a scenario");
+        .expect("the scenario parses");
     let report = scenario.run(&mut |_| {});
     assert!(report.outcome.result.is_err());
     assert_eq!(report.outage, Some(Duration::from_secs(300)));

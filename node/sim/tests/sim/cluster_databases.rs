@@ -66,7 +66,7 @@ fn atomic_migration_under_writes_moves_all_databases() {
     assert_eq!(
         world.ask(asker, &migrate_slots()),
         "",
-        "the target is asked"
+        "the reply waits for the target"
     );
     let mut written = [0; DATABASES];
     let mut current_db = 0;
@@ -96,7 +96,11 @@ fn atomic_migration_under_writes_moves_all_databases() {
     assert_eq!(counts(&mut world, TARGET), expected);
     assert_eq!(counts(&mut world, D), expected, "the replica of the target");
     assert_eq!(counts(&mut world, SOURCE), [0; DATABASES]);
-    assert_eq!(counts(&mut world, E), [0; DATABASES], "that of the source");
+    assert_eq!(
+        counts(&mut world, E),
+        [0; DATABASES],
+        "the replica of the source"
+    );
     let grown = core::array::from_fn(|db| {
         let text = format!("{db}{}", "+".repeat(written[db]));
         format!("${}\r\n{text}\r\n", text.len())

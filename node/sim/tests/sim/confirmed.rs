@@ -10,10 +10,13 @@ const SEEDS: u64 = 60;
 #[test]
 fn confirmed_writes_survive_failover_even_seeds() {
     let totals = run_scenarios(0, SEEDS, Scenario::failovers);
-    assert!(totals.confirmed > 20 * totals.runs, "they wait: {totals:?}");
+    assert!(
+        totals.confirmed > 20 * totals.runs,
+        "too few writes were confirmed: {totals:?}"
+    );
     assert!(
         totals.runs == 1 || totals.promoted > 0,
-        "somebody takes over: {totals:?}"
+        "no replica was promoted: {totals:?}"
     );
 }
 
@@ -28,8 +31,8 @@ fn checker_detects_replica_that_acknowledges_data_it_lacks() {
         let scenario = Scenario::failovers(seed).with_bug(InjectedBug::ConfirmTooMuch);
         scenario.run(&mut |_| {}).outcome
     });
-    let text = text.expect("it is noticed");
-    assert!(text.contains("and had"), "{text}");
+    let text = text.expect("a check detects the injected bug");
+    assert!(text.contains("lost a confirmed write"), "{text}");
 }
 
 #[test]

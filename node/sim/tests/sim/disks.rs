@@ -12,7 +12,7 @@ fn durable_writes_survive_crashes_even_seeds() {
     let totals = run_half(0, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
     assert!(
         totals.acknowledged > 100 * totals.runs,
-        "they write: {totals:?}"
+        "too few writes: {totals:?}"
     );
 }
 
@@ -35,7 +35,7 @@ fn failure_message(fsync: Fsync, sabotage: InjectedBug) -> String {
         run.set_fsync(fsync);
         run.run()
     });
-    text.expect("it is noticed")
+    text.expect("a check detects the injected bug")
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn checker_detects_disk_that_skips_fsync() {
 #[test]
 fn checker_detects_partially_applied_transaction() {
     let text = failure_message(Fsync::Everysec, InjectedBug::LogWithoutTransactions);
-    assert!(text.contains("half a write"), "{text}");
+    assert!(text.contains("partial write"), "{text}");
 }
 
 #[test]

@@ -80,8 +80,11 @@ fn primary_that_lost_data_serves_again_after_timeout() {
     // The replica has reported its offset, and crashes before it can take over.
     world.advance_ms(1100);
     world.kill(replica);
-    let reply = world.command(primary, &set).expect("it runs");
-    assert!(reply.starts_with(b"-CLUSTERDOWN"), "it waits");
+    let reply = world.command(primary, &set).expect("the node is running");
+    assert!(
+        reply.starts_with(b"-CLUSTERDOWN"),
+        "the primary waits for its replica"
+    );
     world.advance_ms(12_000);
     assert_eq!(
         world.command(primary, &set).as_deref(),
@@ -176,7 +179,7 @@ fn total_network_outage_causes_no_failover() {
 fn in_database(world: &mut World, host: HostId, db: u32, command: &str) -> String {
     let script = format!("redis.call('SELECT', {db}) return redis.call({command})");
     let reply = world.command(host, &["EVAL", &script, "1", "user:1"]);
-    String::from_utf8(reply.expect("it runs")).expect("text")
+    String::from_utf8(reply.expect("the node is running")).expect("text")
 }
 
 /// Fails over and back, to cover data from both a full resync and the replication stream.
@@ -219,7 +222,10 @@ fn all_databases_fail_over_together() {
                 world.is_in_sync(old) && world.is_healthy()
             });
         }
-        assert_eq!(owner, first, "seed {seed}: it has its role again");
+        assert_eq!(
+            owner, first,
+            "seed {seed}: the first node is the primary again"
+        );
     }
 }
 

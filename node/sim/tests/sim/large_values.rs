@@ -76,7 +76,7 @@ fn migrate_sends_large_values_in_chunks() {
             reply = world.read(client);
         }
         assert_eq!(reply, OK, "{key}");
-        assert!(incomplete > 2, "{key} came at once");
+        assert!(incomplete > 2, "{key} was not sent in chunks");
     }
     assert_eq!(digests(&mut world, TARGET), before);
     for key in KEYS {

@@ -12,7 +12,7 @@ fn resharding_under_faults_preserves_keys_even_seeds() {
     let totals = run_half(0, SEEDS, |seed| OperatorRun::from_seed(seed).run());
     assert!(
         totals.acknowledged > 100 * totals.runs,
-        "they write: {totals:?}"
+        "too few writes: {totals:?}"
     );
 }
 

@@ -21,7 +21,7 @@ fn random_faults_preserve_invariants_odd_seeds() {
 fn same_seed_gives_same_event_log() {
     let log = |seed| Scenario::from_seed(seed).run(&mut |_| {}).outcome.log;
     for seed in 0..4 {
-        assert!(log(seed).events() > 100, "something happened");
+        assert!(log(seed).events() > 100, "too few events");
         assert_eq!(log(seed), log(seed), "seed {seed}");
     }
     assert_ne!(log(1).fingerprint(), log(2).fingerprint());
@@ -48,13 +48,13 @@ fn failing_scenario_shrinks_to_short_reproducer() {
     let scenario = scenarios
         .into_iter()
         .find(is_caught)
-        .expect("the checker sleeps");
-    let shrunk = scenario.shrink(200).expect("it goes wrong");
+        .expect("a check detects the injected bug");
+    let shrunk = scenario.shrink(200).expect("the scenario fails");
     let text = shrunk.scenario.to_string();
     // The injected bug needs only an election, so a crash and a few other steps must suffice to
     // reproduce it.
     assert!(shrunk.scenario.steps.len() <= 3, "{text}");
-    let again: Scenario = text.parse().expect("it is a scenario");
+    let again: Scenario = text.parse().expect("the scenario parses");
     assert!(
         is_caught(&again.with_bug(InjectedBug::ForgetToWaitForTheDisk)),
         "{text}"

@@ -26,7 +26,7 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
     }
     let wanted = std::env::var("SHOAL_SEEDS").unwrap_or_else(|_| count.to_string());
     let (from, to) = wanted.split_once("..").unwrap_or(("0", &wanted));
-    let seed = |text: &str| text.parse().expect("SHOAL_SEEDS is a number, or two");
+    let seed = |text: &str| text.parse().expect("SHOAL_SEEDS is a count or a range");
     seed(from)..seed(to)
 }
 
@@ -74,7 +74,7 @@ pub fn run_scenarios(parity: u64, count: u64, draw: fn(u64) -> Scenario) -> Tota
             .is_err()
             .then(|| scenario.shrink(SHRINK_RUNS))
         {
-            let shrunk = shrunk.expect("it goes wrong again");
+            let shrunk = shrunk.expect("the failure is reproducible");
             println!(
                 "{}: shoal simulate --scenario FILE\n\n{}",
                 shrunk.stuck, shrunk.scenario

@@ -12,7 +12,11 @@ fn replica_is_promoted_with_all_writes_before_exit() {
     }
     let (admin, writer, reader) = (world.client(A), world.client(A), world.client(A));
     assert_eq!(world.ask(admin, "SHUTDOWN FAILOVER"), "");
-    assert_eq!(world.ask(writer, "SET {la2}0 late"), "", "held back");
+    assert_eq!(
+        world.ask(writer, "SET {la2}0 late"),
+        "",
+        "writes are paused"
+    );
     assert_eq!(world.ask(reader, "GET {la2}0"), "$1\r\n0\r\n");
     let took = world.wait_for(5000, |world| !world.is_running(A));
     assert!(took < Duration::from_millis(50), "{took:?}");
@@ -74,7 +78,11 @@ fn shutdown_abort_after_handover_began_demotes_primary_and_redirects_writes() {
     let writer = world.client(A);
     world.cmd(A, "SHUTDOWN FAILOVER");
     assert_eq!(world.cmd(A, "SHUTDOWN ABORT"), OK);
-    assert_eq!(world.ask(writer, "SET la2 1"), "", "still held back");
+    assert_eq!(
+        world.ask(writer, "SET la2 1"),
+        "",
+        "writes are still paused"
+    );
     world.wait_for(1000, |world| world.is_primary(D) && !world.is_primary(A));
     assert_eq!(world.read(writer), "-MOVED 0 10.0.0.4:7000\r\n");
     world.advance_ms(20_000);

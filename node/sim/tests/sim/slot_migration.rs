@@ -62,7 +62,7 @@ fn migration_under_writes_moves_slots_atomically() {
     migrate(&mut world);
     world.advance_ms(3);
     let open = world.cmd(TARGET, "CLUSTER NODES") + &world.nodes_conf(TARGET).unwrap();
-    assert!(!open.contains("-<-"), "nobody needs to know: {open}");
+    assert!(!open.contains("-<-"), "the import is not shown: {open}");
     let client = world.client(SOURCE);
     let mut written = 0;
     // Write until the source pauses or redirects. It must never reply `ASK` or `TRYAGAIN`.
@@ -152,14 +152,14 @@ fn unresponsive_target_causes_no_busy_loop() {
     let mut world = cluster(&[]);
     // Drop the target's traffic without closing its connections.
     world.isolate(TARGET);
-    assert_eq!(migrate(&mut world), "", "it may still refuse");
+    assert_eq!(migrate(&mut world), "", "the reply waits for the target");
     for _ in 0..100 {
         world.advance_ms(50);
         let is_idle = world.with_planes(SOURCE, |_, source, now| {
             source.handle_timeout(now);
-            source.poll_timeout().expect("it has a clock") > now.instant
+            source.poll_timeout().expect("a timer is set") > now.instant
         });
-        assert_eq!(is_idle, Some(true), "woken for nothing");
+        assert_eq!(is_idle, Some(true), "a timer is due again immediately");
     }
 }
 

@@ -61,11 +61,11 @@ fn rates(nodes: u32, conf: &str) -> String {
         ..Options::default()
     };
     let shards = u16::try_from(nodes / 2).expect("a small number");
-    let mut world = World::preconfigured(1, options, shards).expect("it starts");
+    let mut world = World::preconfigured(1, options, shards).expect("the nodes start");
     let minutes = Duration::from_secs(120);
     world
         .run_until(minutes, World::is_fully_healthy)
-        .expect("all agree");
+        .expect("the cluster becomes healthy");
     let idle = rate(&mut world, nodes, period(nodes));
     let down: Vec<HostId> = (0..nodes).step_by(10).map(HostId).collect();
     for host in &down {
@@ -76,9 +76,9 @@ fn rates(nodes: u32, conf: &str) -> String {
 }
 
 fn rate(world: &mut World, nodes: u32, period: Duration) -> String {
-    world.run_for(period).expect("every rule holds");
+    world.run_for(period).expect("no invariant is violated");
     let before = world.traffic();
-    world.run_for(period).expect("every rule holds");
+    world.run_for(period).expect("no invariant is violated");
     let Traffic { packets, bytes, .. } = world.traffic().since(before);
     let all = u64::from(nodes) * period.as_secs();
     let tenths = packets * 10 / all;

@@ -37,7 +37,7 @@ pub(super) fn check_keys(world: &mut World, injector: &FaultInjector) -> Result<
         };
         let foreign = Slot::all().find(|slot| keys(slot) > 0 && !owns(world, host, *slot));
         if let Some(slot) = foreign {
-            let text = format!("{host} has keys of slot {slot}, which is not its own");
+            let text = format!("{host} has keys of slot {slot}, which it does not own");
             return Err(SimError::Wrong(text));
         }
     }
@@ -79,11 +79,11 @@ fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), SimError> 
     if allowed.contains(number) {
         return Ok(());
     }
-    let text = format!("{owner} has {number} for {group:?}, not {allowed:?}");
+    let text = format!("{owner} holds write {number} of key group {group:?}, expected {allowed:?}");
     Err(SimError::Wrong(text))
 }
 
 fn owner(world: &World, key: &str) -> Result<shoal_simnet::HostId, SimError> {
     let owner = world.owner_of(key.as_bytes());
-    owner.ok_or_else(|| SimError::Wrong(format!("no node has {key}")))
+    owner.ok_or_else(|| SimError::Wrong(format!("no node owns the slot of {key}")))
 }

@@ -188,7 +188,7 @@ impl Operator {
     ) -> Result<Vec<Frame>, SimError> {
         let mut answers = Vec::new();
         for words in commands {
-            world.note(host, format_args!("is told: {}", words.join(" ")));
+            world.note(host, format_args!("operator command: {}", words.join(" ")));
         }
         let Some(mut session) = Session::open(world, host, commands) else {
             return Ok(answers);
@@ -201,7 +201,7 @@ impl Operator {
             };
             if let Some(error) = answer.as_error() {
                 let error = String::from_utf8_lossy(error);
-                world.note(host, format_args!("answers: {error}"));
+                world.note(host, format_args!("error reply: {error}"));
             }
             answers.push(answer);
         }

@@ -206,7 +206,9 @@ impl Operator {
             self.advance(world, Duration::from_secs(1))?;
         }
         let open = open_slots(world);
-        Err(SimError::Wrong(format!("slots cannot be closed: {open:?}")))
+        Err(SimError::Wrong(format!(
+            "slots are still migrating or importing: {open:?}"
+        )))
     }
 
     /// Tries to close all open slots, and returns whether that succeeded.

@@ -114,7 +114,7 @@ fn denied_vote_is_not_recorded() {
         let result = world.with_planes(n, |control, _, now| {
             control.handle_packet(now, link, &packet)
         });
-        result.unwrap().expect("a sound packet");
+        result.unwrap().expect("a valid packet");
         // Let the voter finish saving the new epoch. A vote, if granted, would be sent after that
         // save.
         world.advance_ms(0);
@@ -181,7 +181,7 @@ fn takeover_requests_no_votes() {
     world.kill(B);
     world.kill(C);
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER TAKEOVER"), OK);
-    assert!(world.is_primary(D), "before the answer");
+    assert!(world.is_primary(D), "promoted before the reply");
     assert_eq!(world.count_steps(D, "auth request"), 0);
     assert!(world.view(D).config_epoch() > Epoch(4));
 }
@@ -240,11 +240,11 @@ fn primary_with_hung_data_plane_is_failed_over_and_rejoins() {
     let took = world.wait_for(20_000, |world| world.is_primary(D));
     assert!(
         took > NODE_TIMEOUT,
-        "a short command is no failure: {took:?}"
+        "failed over before the node timeout: {took:?}"
     );
     world.clear_steps(A);
     world.advance_ms(1000);
-    assert_eq!(world.packets(A).len(), 0, "silent");
+    assert_eq!(world.packets(A).len(), 0, "a hung node sent packets");
     world.resume_data_plane(A).unwrap();
     world.wait_for(10_000, |world| !world.is_primary(A));
     world.advance_ms(5000);
@@ -312,7 +312,7 @@ fn low_hz_is_not_mistaken_for_hung_data_plane() {
     for _ in 0..20 {
         world.clear_steps(A);
         world.advance_ms(400);
-        assert!(!world.packets(A).is_empty(), "not even a ping");
+        assert!(!world.packets(A).is_empty(), "the node sent no packets");
     }
 }
 

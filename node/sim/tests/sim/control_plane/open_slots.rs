@@ -59,7 +59,7 @@ fn find(world: &mut World, mut n: HostId, command: &str) -> String {
         let ip = rest.split([' ', ':']).nth(1);
         n = ip.and_then(HostId::from_ip).expect("an address");
     }
-    "redirected for ever".into()
+    "too many redirections".into()
 }
 
 fn assert_all_keys_reachable(world: &mut World, from: HostId) {
@@ -159,7 +159,7 @@ fn promoted_replica_of_source_continues_migrating() {
     assert_eq!(
         open_slots(&mut world, TARGET),
         source,
-        "it comes from the heir now"
+        "the target imports from the promoted replica"
     );
     assert_all_keys_reachable(&mut world, C);
     move_keys(&mut world, promoted, TARGET, KEYS / 2..KEYS);
@@ -307,5 +307,5 @@ fn setslot_node_on_third_primary_saves_before_reply_only_if_owner_changed() {
     assert!(saves(&world) < 3, "{}", saves(&world));
     let before = saves(&world);
     world.advance_ms(200);
-    assert!(saves(&world) > before, "it is saved a little later");
+    assert!(saves(&world) > before, "nodes.conf is saved after a delay");
 }

@@ -37,7 +37,7 @@ fn delslots_updates_data_plane_slot_map_before_reply() {
     // The save only has to start before the view is updated. The real server completes a save
     // without fsync before it handles any other output.
     let save = after(&steps, 0, "save");
-    assert!(save < view, "on disk before anybody acts on it: {steps:?}");
+    assert!(save < view, "the save precedes the view update: {steps:?}");
     let conf = world.nodes_conf(A).unwrap();
     assert!(conf.contains("connected 1-5460"), "{conf}");
     assert!(!steps[reply + 1..].contains(&"view"), "{steps:?}");
@@ -60,13 +60,13 @@ fn bumpepoch_reply_and_bus_packets_wait_until_nodes_conf_is_saved() {
     assert_eq!(
         world.ask(other, "PING"),
         "+PONG\r\n",
-        "the data plane goes on"
+        "the data plane keeps serving"
     );
     let steps = world.steps(A);
     let is_silent = steps
         .iter()
         .all(|step| matches!(*step, "save" | "save with fsync"));
-    assert!(is_silent, "nothing leaves: {steps:?}");
+    assert!(is_silent, "output before the save completed: {steps:?}");
     world.resume_disk(A).unwrap();
     assert_eq!(world.read(client), "+BUMPED 5\r\n");
     assert!(world.count_steps(A, "ping") > 0);
@@ -104,7 +104,7 @@ fn failed_automatic_nodes_conf_save_exits_node() {
     assert!(!world.is_running(A));
     let fatal = "fatal: Fatal: can't update cluster config file. Input/output error";
     assert!(world.log().to_string().contains(fatal), "{}", world.log());
-    assert_eq!(world.read(client), "", "nothing was promised");
+    assert_eq!(world.read(client), "", "no reply is sent");
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn votes_and_vote_requests_are_durable_before_sending() {
         assert_eq!(
             world.count_steps(n, "auth ack"),
             0,
-            "node {n} keeps its vote back"
+            "node {n} voted before saving"
         );
     }
     world.resume_disk(B).unwrap();
@@ -156,7 +156,7 @@ fn promoted_node_changes_role_before_serving_slots() {
     world.wait_for(10_000, |world| world.is_primary(D));
     let sent = messages(&world, D);
     let primary = sent.iter().position(|what| *what == "become primary");
-    let primary = primary.expect("told");
+    let primary = primary.expect("the message was sent");
     assert_eq!(sent.get(primary + 1), Some(&"view"), "{sent:?}");
     assert_eq!(world.cmd(D, "SET la2 1"), OK);
 }
@@ -172,7 +172,7 @@ fn demoted_primary_redirects_paused_writes() {
     // Suspend the replica's disk to prolong the write pause.
     world.suspend_disk(D);
     world.wait_for(1000, |world| world.steps(A).contains(&"pause"));
-    assert_eq!(world.ask(client, "SET la2 new"), "", "held");
+    assert_eq!(world.ask(client, "SET la2 new"), "", "writes are paused");
     world.advance_ms(300);
     world.resume_disk(D).unwrap();
     world.wait_for(5000, |world| world.is_primary(D) && !world.is_primary(A));
@@ -180,15 +180,19 @@ fn demoted_primary_redirects_paused_writes() {
     assert_eq!(world.read(client), "-MOVED 0 10.0.0.4:7000\r\n");
     assert_eq!(world.cmd(D, "GET la2"), "$3\r\nold\r\n");
     let sent = messages(&world, A);
-    let last_index = |what| sent.iter().rposition(|sent| *sent == what).expect("told");
+    let last_index = |what| {
+        sent.iter()
+            .rposition(|sent| *sent == what)
+            .expect("the message was sent")
+    };
     let replica = sent
         .iter()
         .position(|sent| *sent == "become replica")
-        .expect("told");
+        .expect("the message was sent");
     let view = sent[..replica]
         .iter()
         .rposition(|sent| *sent == "view")
-        .expect("told");
+        .expect("the message was sent");
     assert!(
         last_index("pause") < view && view < replica && replica < last_index("resume"),
         "{sent:?}"

@@ -398,7 +398,7 @@ fn loaded_keys_in_unowned_slots_are_logged() {
         line.cloned().unwrap_or_default()
     };
     let mut whole = cluster(&[A]);
-    assert_eq!(found(&mut whole, A), "", "they are its own");
+    assert_eq!(found(&mut whole, A), "", "the node owns these slots");
     assert!(found(&mut whole, B).contains("belong to other nodes"));
     assert!(found(&mut start(vec![None], ""), A).contains("belonged to no node"));
 }
