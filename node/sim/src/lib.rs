@@ -9,7 +9,7 @@ mod fault_runs;
 mod log;
 mod node;
 mod packed;
-mod regressions;
+pub mod regressions;
 mod scenario;
 mod trace;
 mod wires;

@@ -10,7 +10,7 @@ use crate::disk::Loss;
 use crate::world::{Options, World};
 
 /// A restarted replica that has not synced yet is empty, and must not replace its primary.
-pub(super) const EMPTY_REPLICA: Regression = Regression {
+pub const EMPTY_REPLICA: Regression = Regression {
     issue: "valkey 4425",
     fault: "an empty replica is elected, and the shard's data is lost",
     prevention: Prevention::Mutant("data-before-election"),
@@ -38,7 +38,7 @@ pub(super) const EMPTY_REPLICA: Regression = Regression {
 
 /// A primary without persistence restarts empty before its failure is detected. Its replica still
 /// has the data, and must not lose it in a full resync.
-pub(super) const EMPTY_PRIMARY: Regression = Regression {
+pub const EMPTY_PRIMARY: Regression = Regression {
     issue: "valkey 579",
     fault: "a primary restarts empty, and a full resync wipes its replicas",
     prevention: Prevention::Default("cluster-lost-data-patience 0\n"),
@@ -62,7 +62,7 @@ pub(super) const EMPTY_PRIMARY: Regression = Regression {
 
 /// A primary bumps its epoch and crashes before its replica learns of that, so every voter has a
 /// newer configuration than the candidate. The replica must still be elected.
-pub(super) const OUTDATED_CANDIDATE: Regression = Regression {
+pub const OUTDATED_CANDIDATE: Regression = Regression {
     issue: "valkey 2169",
     fault: "voters reject a candidate with a stale config epoch indefinitely",
     prevention: Prevention::Mutant("outdated-candidates-are-told"),
@@ -80,7 +80,7 @@ pub(super) const OUTDATED_CANDIDATE: Regression = Regression {
 
 /// A primary with two replicas at the same offset crashes, and only two voters remain. One replica
 /// must be elected promptly, without a split vote.
-pub(super) const EQUAL_REPLICAS: Regression = Regression {
+pub const EQUAL_REPLICAS: Regression = Regression {
     issue: "valkey 762",
     fault: "replicas with equal offsets split the vote",
     prevention: Prevention::Mutant("equals-take-turns"),
@@ -100,7 +100,7 @@ pub(super) const EQUAL_REPLICAS: Regression = Regression {
 
 /// Nine of twenty primaries crash at once. Each voter has only one vote per epoch, yet all nine
 /// replicas must be elected promptly.
-pub(super) const SPLIT_VOTES: Regression = Regression {
+pub const SPLIT_VOTES: Regression = Regression {
     issue: "redis 9797",
     fault: "replicas of shards that fail together split the vote",
     prevention: Prevention::Mutant("shards-take-turns"),
@@ -119,7 +119,7 @@ pub(super) const SPLIT_VOTES: Regression = Regression {
 };
 
 /// A short node timeout must result in a short failover.
-pub(super) const SHORT_NODE_TIMEOUT: Regression = Regression {
+pub const SHORT_NODE_TIMEOUT: Regression = Regression {
     issue: "redis 5955",
     fault: "failover takes at least a second, regardless of the node timeout",
     prevention: Prevention::Default("cluster-election-early-start no\n"),
@@ -136,7 +136,7 @@ pub(super) const SHORT_NODE_TIMEOUT: Regression = Regression {
 
 /// Two primaries crash, and their replicas cannot reach each other, so both request votes in the
 /// same epoch. The loser must retry promptly.
-pub(super) const SHARED_EPOCH: Regression = Regression {
+pub const SHARED_EPOCH: Regression = Regression {
     issue: "valkey 1640",
     fault: "two candidates use the same epoch, and the loser waits four node timeouts to retry",
     prevention: Prevention::Mutant("votes-are-asked-for-again"),
@@ -159,7 +159,7 @@ pub(super) const SHARED_EPOCH: Regression = Regression {
 /// A replica is isolated while the FAIL message about its primary is broadcast, and must still take
 /// over. Nine of twenty primaries crash, so marking a node FAIL needs reports from all surviving
 /// primaries.
-pub(super) const MISSED_FAIL: Regression = Regression {
+pub const MISSED_FAIL: Regression = Regression {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",
     prevention: Prevention::Mutant("verdicts-are-repeated"),
@@ -184,7 +184,7 @@ pub(super) const MISSED_FAIL: Regression = Regression {
 
 /// Two former primaries return after successive failovers in their shard. Both must become replicas
 /// of the current primary.
-pub(super) const SECOND_PRIMARY: Regression = Regression {
+pub const SECOND_PRIMARY: Regression = Regression {
     issue: "valkey 2261",
     fault: "a shard has two primaries, one of them without slots",
     prevention: Prevention::Mutant("loser-follows"),

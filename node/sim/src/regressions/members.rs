@@ -10,7 +10,7 @@ use crate::world::{Options, SimError, World};
 
 /// `CLUSTER FORGET` is sent to only one node. All nodes must forget the removed node, and gossip
 /// must not add it again after the one-minute blacklist expires.
-pub(super) const FORGET_ON_ONE_NODE: Regression = Regression {
+pub const FORGET_ON_ONE_NODE: Regression = Regression {
     issue: "redis 10861",
     fault: "gossip re-adds a node after CLUSTER FORGET on a single node",
     prevention: Prevention::Mutant("forgetting-is-told"),
@@ -43,7 +43,7 @@ fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), SimError> {
 
 /// `CLUSTER FORGET` removes a node that is still running and still knows all other nodes. The
 /// removed node must not rejoin by itself.
-pub(super) const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
+pub const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
     issue: "valkey 2788",
     fault: "a running node rejoins by itself after CLUSTER FORGET",
     prevention: Prevention::Mutant("operators-introduce"),
@@ -61,7 +61,7 @@ pub(super) const FORGOTTEN_WHILE_RUNNING: Regression = Regression {
 
 /// A new node joins after a primary has crashed, and learns of that primary only from its replica.
 /// The new node must put both in the same shard.
-pub(super) const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
+pub const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
     issue: "valkey 2090",
     fault: "a new node permanently puts a replica and its failed primary in different shards",
     prevention: Prevention::Mutant("replicas-name-the-shard"),
@@ -92,7 +92,7 @@ pub(super) const SHARD_OF_FAILED_PRIMARY: Regression = Regression {
 
 /// A replica is reset with `CLUSTER RESET SOFT`, which keeps its node ID, and rejoins as a primary.
 /// It must have a new shard ID.
-pub(super) const SHARD_OF_RESET_REPLICA: Regression = Regression {
+pub const SHARD_OF_RESET_REPLICA: Regression = Regression {
     issue: "valkey 2989",
     fault: "a replica that was reset stays in its shard, which then has two primaries",
     prevention: Prevention::Mutant("reset-leaves-the-shard"),
@@ -115,7 +115,7 @@ pub(super) const SHARD_OF_RESET_REPLICA: Regression = Regression {
 
 /// Ten of 21 primaries crash. Each surviving node must try to reconnect to each of them at most
 /// once per second on average.
-pub(super) const RECONNECT_STORM: Regression = Regression {
+pub const RECONNECT_STORM: Regression = Regression {
     issue: "valkey 2122",
     fault: "surviving nodes waste CPU reconnecting to failed nodes",
     prevention: Prevention::Mutant("dials-become-rare"),
@@ -143,7 +143,7 @@ pub(super) const RECONNECT_STORM: Regression = Regression {
 
 /// The receiver of a MEET crashes before it has saved the sender in nodes.conf. The two nodes must
 /// still end up knowing each other.
-pub(super) const CRASH_DURING_MEET: Regression = Regression {
+pub const CRASH_DURING_MEET: Regression = Regression {
     issue: "valkey 1307",
     fault: "CLUSTER MEET returns OK, but only one of the two nodes knows the other",
     prevention: Prevention::Mutant("meet-is-repeated"),
@@ -172,7 +172,7 @@ fn has_met(world: &World, number: u32) -> bool {
 
 /// An operator sends `CLUSTER MEET` with the address of a cluster that has a different
 /// `cluster-name`. The two clusters must not merge.
-pub(super) const TWO_CLUSTERS: Regression = Regression {
+pub const TWO_CLUSTERS: Regression = Regression {
     issue: "redis 2472",
     fault: "two clusters merge, and half of the data is lost",
     prevention: Prevention::Mutant("clusters-stay-apart"),
@@ -206,7 +206,7 @@ pub(super) const TWO_CLUSTERS: Regression = Regression {
 
 /// Two replicas restart, each with the other's address, as can happen to containers. The primaries
 /// must learn the new addresses.
-pub(super) const SWAPPED_ADDRESSES: Regression = Regression {
+pub const SWAPPED_ADDRESSES: Regression = Regression {
     issue: "redis 4289",
     fault: "nodes that restart with new addresses stay unreachable",
     prevention: Prevention::Mutant("addresses-are-learnt"),

@@ -13,6 +13,11 @@ use core::time::Duration;
 use shoal_simnet::HostId;
 use shoal_slots::Role;
 
+pub use failover::*;
+pub use members::*;
+pub use promotion::*;
+pub use slots::*;
+
 use crate::world::{Options, SimError, World};
 
 /// The safeguard that prevents the failure of a [`Regression`].
@@ -52,38 +57,38 @@ pub struct Regression {
 impl Regression {
     /// All regression scenarios.
     pub const ALL: [Self; 32] = [
-        failover::EMPTY_REPLICA,
-        failover::EMPTY_PRIMARY,
-        failover::OUTDATED_CANDIDATE,
-        failover::EQUAL_REPLICAS,
-        failover::SPLIT_VOTES,
-        failover::SHARED_EPOCH,
-        failover::MISSED_FAIL,
-        failover::SECOND_PRIMARY,
-        failover::SHORT_NODE_TIMEOUT,
-        slots::FAILOVER_DURING_MIGRATION,
-        slots::UNOWNED_SLOT,
-        slots::TWO_OWNERS,
-        slots::EPOCH_BUMP_OF_OLD_OWNER,
-        slots::ABORTED_MIGRATION,
-        members::FORGET_ON_ONE_NODE,
-        members::FORGOTTEN_WHILE_RUNNING,
-        members::RECONNECT_STORM,
-        members::SHARD_OF_FAILED_PRIMARY,
-        members::CRASH_DURING_MEET,
-        members::TWO_CLUSTERS,
-        members::SWAPPED_ADDRESSES,
-        members::SHARD_OF_RESET_REPLICA,
-        promotion::PLANNED_SHUTDOWN,
-        promotion::REPEATED_FAILOVER_COMMAND,
-        promotion::DATA_OF_ANOTHER_SHARD,
-        promotion::DATA_OF_ANOTHER_SHARD_ON_DISK,
-        promotion::STALE_REPLICA,
-        promotion::STALE_HEARTBEAT,
-        promotion::STALE_HEARTBEAT_AMONG_REPLICAS,
-        slots::MIGRATE_TIMEOUT,
-        slots::SETSLOT_WITHOUT_IMPORTING,
-        slots::EMPTIED_PRIMARY,
+        EMPTY_REPLICA,
+        EMPTY_PRIMARY,
+        OUTDATED_CANDIDATE,
+        EQUAL_REPLICAS,
+        SPLIT_VOTES,
+        SHARED_EPOCH,
+        MISSED_FAIL,
+        SECOND_PRIMARY,
+        SHORT_NODE_TIMEOUT,
+        FAILOVER_DURING_MIGRATION,
+        UNOWNED_SLOT,
+        TWO_OWNERS,
+        EPOCH_BUMP_OF_OLD_OWNER,
+        ABORTED_MIGRATION,
+        FORGET_ON_ONE_NODE,
+        FORGOTTEN_WHILE_RUNNING,
+        RECONNECT_STORM,
+        SHARD_OF_FAILED_PRIMARY,
+        CRASH_DURING_MEET,
+        TWO_CLUSTERS,
+        SWAPPED_ADDRESSES,
+        SHARD_OF_RESET_REPLICA,
+        PLANNED_SHUTDOWN,
+        REPEATED_FAILOVER_COMMAND,
+        DATA_OF_ANOTHER_SHARD,
+        DATA_OF_ANOTHER_SHARD_ON_DISK,
+        STALE_REPLICA,
+        STALE_HEARTBEAT,
+        STALE_HEARTBEAT_AMONG_REPLICAS,
+        MIGRATE_TIMEOUT,
+        SETSLOT_WITHOUT_IMPORTING,
+        EMPTIED_PRIMARY,
     ];
 
     /// Runs the scenario with its safeguard enabled.

@@ -14,7 +14,7 @@ use crate::world::{Options, SimError, World};
 
 /// A primary exits with `SHUTDOWN FAILOVER`. Its replica must take over without waiting for the
 /// node timeout.
-pub(super) const PLANNED_SHUTDOWN: Regression = Regression {
+pub const PLANNED_SHUTDOWN: Regression = Regression {
     issue: "valkey 939",
     fault: "a planned shutdown of a primary causes the same outage as a crash",
     prevention: Prevention::Mutant("heirs-do-not-wait"),
@@ -28,7 +28,7 @@ pub(super) const PLANNED_SHUTDOWN: Regression = Regression {
 
 /// `CLUSTER FAILOVER` is sent repeatedly, on a network with intercontinental latency. The
 /// repetitions must not restart the failover.
-pub(super) const REPEATED_FAILOVER_COMMAND: Regression = Regression {
+pub const REPEATED_FAILOVER_COMMAND: Regression = Regression {
     issue: "valkey 3996",
     fault: "repeating CLUSTER FAILOVER delays or prevents the failover",
     prevention: Prevention::Mutant("one-failover-at-a-time"),
@@ -55,7 +55,7 @@ pub(super) const REPEATED_FAILOVER_COMMAND: Regression = Regression {
 
 /// A replica moves to another shard, whose primary crashes before the replica has synced. The
 /// replica still has the higher offset of its old shard, but must not win the election.
-pub(super) const DATA_OF_ANOTHER_SHARD: Regression = Regression {
+pub const DATA_OF_ANOTHER_SHARD: Regression = Regression {
     issue: "valkey 885",
     fault: "a replica is elected for its offset in another shard, and data is lost",
     prevention: Prevention::Mutant("data-before-election"),
@@ -70,7 +70,7 @@ pub(super) const DATA_OF_ANOTHER_SHARD: Regression = Regression {
 };
 
 /// Like [`DATA_OF_ANOTHER_SHARD`], but the replica first restarts from an RDB of its old shard.
-pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Regression = Regression {
+pub const DATA_OF_ANOTHER_SHARD_ON_DISK: Regression = Regression {
     issue: "valkey 885",
     fault: "a moved replica restarts from its old shard's RDB and is elected, and data is lost",
     prevention: Prevention::Mutant("data-before-election"),
@@ -116,7 +116,7 @@ fn check_synced_replica_is_promoted(world: &mut World) -> Result<(), SimError> {
 
 /// A primary crashes long after losing the link to its replica. With
 /// `cluster-replica-validity-factor 0`, the replica must take over despite its stale data.
-pub(super) const STALE_REPLICA: Regression = Regression {
+pub const STALE_REPLICA: Regression = Regression {
     issue: "redis 2875",
     fault: "no replica takes over, because the data of the replica is too old",
     prevention: Prevention::Option("cluster-replica-validity-factor 0\n"),
@@ -132,7 +132,7 @@ pub(super) const STALE_REPLICA: Regression = Regression {
 
 /// Heartbeats that a replica sent before its promotion arrive after its peers have learned of the
 /// promotion. The peers must not treat it as a replica again.
-pub(super) const STALE_HEARTBEAT: Regression = Regression {
+pub const STALE_HEARTBEAT: Regression = Regression {
     issue: "valkey 1015",
     fault: "a stale heartbeat makes peers treat a new primary as a replica again",
     prevention: Prevention::Mutant("old-news-are-old"),
@@ -171,7 +171,7 @@ pub(super) const STALE_HEARTBEAT: Regression = Regression {
 
 /// A primary crashes, and old heartbeats between its replicas arrive after one of them is promoted.
 /// No replica may go back to following the crashed primary.
-pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
+pub const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
     issue: "valkey 3468",
     fault: "a replica leaves the new primary, and follows the failed one again",
     prevention: Prevention::Mutant("stragglers-return"),

@@ -10,7 +10,7 @@ use crate::disk::Loss;
 use crate::world::{Options, SimError, World};
 
 /// The source crashes during a key-by-key migration. Its promoted replica must redirect with `ASK`.
-pub(super) const FAILOVER_DURING_MIGRATION: Regression = Regression {
+pub const FAILOVER_DURING_MIGRATION: Regression = Regression {
     issue: "redis 6339",
     fault: "a failover during resharding loses the slot's migrating state",
     prevention: Prevention::Mutant("replicas-know-open-slots"),
@@ -36,7 +36,7 @@ pub(super) const FAILOVER_DURING_MIGRATION: Regression = Regression {
 
 /// `SETSLOT NODE` reaches the source of a migration, but never the target. The target must still
 /// become the owner of the slot.
-pub(super) const UNOWNED_SLOT: Regression = Regression {
+pub const UNOWNED_SLOT: Regression = Regression {
     issue: "redis 7116",
     fault: "a slot is left without an owner, and source and target redirect to each other",
     prevention: Prevention::Mutant("given-up-slots-are-taken"),
@@ -56,7 +56,7 @@ pub(super) const UNOWNED_SLOT: Regression = Regression {
 
 /// Two nodes with equal epochs are assigned overlapping slots before they meet. They must then
 /// agree on one owner for each slot.
-pub(super) const TWO_OWNERS: Regression = Regression {
+pub const TWO_OWNERS: Regression = Regression {
     issue: "redis 3776",
     fault: "nodes permanently disagree about the owner of a slot",
     prevention: Prevention::Mutant("equal-epochs-are-settled"),
@@ -82,7 +82,7 @@ pub(super) const TWO_OWNERS: Regression = Regression {
 
 /// The old owner of a slot bumps its epoch before a third node has learned of the new owner. The
 /// third node must still accept the new owner.
-pub(super) const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
+pub const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
     issue: "redis 12336",
     fault: "a node permanently maps a slot to its old owner",
     prevention: Prevention::Mutant("what-is-left-out-is-free"),
@@ -108,7 +108,7 @@ pub(super) const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
 
 /// A migration is aborted while a replica of the source is down. After its full resync, the replica
 /// must no longer show the slot as migrating.
-pub(super) const ABORTED_MIGRATION: Regression = Regression {
+pub const ABORTED_MIGRATION: Regression = Regression {
     issue: "valkey 998",
     fault: "a slot stays in the migrating state on a replica, and no command clears it",
     prevention: Prevention::Mutant("old-moves-are-forgotten"),
@@ -130,7 +130,7 @@ pub(super) const ABORTED_MIGRATION: Regression = Regression {
 
 /// The target stores a key, but `MIGRATE` times out, so the source keeps the key too. A retry of
 /// `MIGRATE` must succeed.
-pub(super) const MIGRATE_TIMEOUT: Regression = Regression {
+pub const MIGRATE_TIMEOUT: Regression = Regression {
     issue: "redis 1616",
     fault: "a migration cannot finish after MIGRATE times out, because both nodes have the key",
     prevention: Prevention::Mutant("second-arrivals-are-fine"),
@@ -160,7 +160,7 @@ pub(super) const MIGRATE_TIMEOUT: Regression = Regression {
 
 /// An operator assigns a slot with `SETSLOT NODE` but without `IMPORTING`, so the new owner has no
 /// reason to bump its epoch. All nodes must still agree on the new owner.
-pub(super) const SETSLOT_WITHOUT_IMPORTING: Regression = Regression {
+pub const SETSLOT_WITHOUT_IMPORTING: Regression = Regression {
     issue: "redis 2969",
     fault: "nodes have different slot maps after resharding",
     prevention: Prevention::Mutant("import-takes-slots-from-no-owner"),
@@ -187,7 +187,7 @@ pub(super) const SETSLOT_WITHOUT_IMPORTING: Regression = Regression {
 
 /// A primary migrates all its slots away. With `cluster-allow-replica-migration no`, it must remain
 /// a primary.
-pub(super) const EMPTIED_PRIMARY: Regression = Regression {
+pub const EMPTIED_PRIMARY: Regression = Regression {
     issue: "redis 3083",
     fault: "a primary becomes a replica because its last slot was moved",
     prevention: Prevention::Option("cluster-allow-replica-migration no\n"),

@@ -1,184 +1,191 @@
 //! Regression scenarios from Redis and Valkey issues. Each passes, and fails without its safeguard.
 
-use shoal_sim::{Prevention, Regression};
+use shoal_sim::{Prevention, Regression, regressions};
 
 const SEEDS: u64 = 5;
 const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/mutants");
 
-fn check(issue: &str) {
-    let regression = Regression::ALL
-        .iter()
-        .find(|regression| regression.issue == issue);
-    let regression = regression.unwrap_or_else(|| panic!("nobody tells {issue}"));
+/// Checks that the scenario passes, and that its safeguard is what makes it pass.
+fn check(regression: &Regression) {
+    let issue = regression.issue;
     for seed in 0..SEEDS {
         if let Err(error) = regression.run(seed) {
             panic!("{issue} with seed {seed}: {error}");
         }
     }
     match regression.prevention {
-        // `fuzz/mutants/run` breaks the rule, and expects this test to fail.
+        // Only check that the patch exists. `fuzz/mutants/run` applies it to remove the safeguard,
+        // and expects this test to fail.
         Prevention::Mutant(name) => {
             let patch = format!("{MUTANTS}/{name}.patch");
             assert!(std::fs::exists(&patch).unwrap_or(false), "no {patch}");
         }
         prevention => {
-            let happens = (0..SEEDS).any(|seed| regression.run_without_safeguard(seed).is_err());
-            assert!(happens, "{issue}: {prevention:?} prevents nothing");
+            let fails = (0..SEEDS).any(|seed| regression.run_without_safeguard(seed).is_err());
+            assert!(
+                fails,
+                "{issue}: {prevention:?} is not needed for the scenario to pass"
+            );
         }
     }
 }
 
 #[test]
 fn empty_replica_is_not_elected() {
-    check("valkey 4425");
+    check(&regressions::EMPTY_REPLICA);
 }
 
 #[test]
 fn empty_primary_does_not_wipe_its_replica() {
-    check("valkey 579");
+    check(&regressions::EMPTY_PRIMARY);
 }
 
 #[test]
 fn candidate_with_stale_epoch_is_elected() {
-    check("valkey 2169");
+    check(&regressions::OUTDATED_CANDIDATE);
 }
 
 #[test]
 fn replicas_with_equal_offsets_do_not_split_votes() {
-    check("valkey 762");
+    check(&regressions::EQUAL_REPLICAS);
 }
 
 #[test]
 fn shards_that_fail_together_all_recover() {
-    check("redis 9797");
+    check(&regressions::SPLIT_VOTES);
 }
 
 #[test]
 fn short_node_timeout_gives_fast_failover() {
-    check("redis 5955");
+    check(&regressions::SHORT_NODE_TIMEOUT);
 }
 
 #[test]
 fn failover_preserves_migrating_state() {
-    check("redis 6339");
+    check(&regressions::FAILOVER_DURING_MIGRATION);
 }
 
 #[test]
 fn setslot_node_on_source_only_transfers_slot() {
-    check("redis 7116");
+    check(&regressions::UNOWNED_SLOT);
 }
 
 #[test]
 fn slot_conflict_with_equal_epochs_is_resolved() {
-    check("redis 3776");
+    check(&regressions::TWO_OWNERS);
 }
 
 #[test]
 fn forget_propagates_to_all_nodes() {
-    check("redis 10861");
+    check(&regressions::FORGET_ON_ONE_NODE);
 }
 
 #[test]
 fn meet_completes_after_receiver_crash() {
-    check("valkey 1307");
+    check(&regressions::CRASH_DURING_MEET);
 }
 
 #[test]
 fn meet_does_not_merge_differently_named_clusters() {
-    check("redis 2472");
+    check(&regressions::TWO_CLUSTERS);
 }
 
 #[test]
 fn nodes_with_swapped_addresses_rejoin() {
-    check("redis 4289");
+    check(&regressions::SWAPPED_ADDRESSES);
 }
 
 #[test]
 fn candidate_losing_shared_epoch_retries_quickly() {
-    check("valkey 1640");
+    check(&regressions::SHARED_EPOCH);
 }
 
 #[test]
 fn replica_that_missed_fail_message_is_promoted() {
-    check("valkey 2181");
+    check(&regressions::MISSED_FAIL);
 }
 
 #[test]
 fn old_primaries_follow_winner_after_two_failovers() {
-    check("valkey 2261");
+    check(&regressions::SECOND_PRIMARY);
 }
 
 #[test]
 fn forgotten_running_node_does_not_rejoin() {
-    check("valkey 2788");
+    check(&regressions::FORGOTTEN_WHILE_RUNNING);
 }
 
 #[test]
 fn epoch_bump_of_old_owner_does_not_reclaim_slot() {
-    check("redis 12336");
+    check(&regressions::EPOCH_BUMP_OF_OLD_OWNER);
 }
 
 #[test]
 fn aborted_migration_is_cleared_on_restarted_replica() {
-    check("valkey 998");
+    check(&regressions::ABORTED_MIGRATION);
 }
 
 #[test]
 fn new_node_puts_failed_primary_in_shard_of_its_replica() {
-    check("valkey 2090");
+    check(&regressions::SHARD_OF_FAILED_PRIMARY);
 }
 
 #[test]
 fn reconnects_to_failed_nodes_are_rate_limited() {
-    check("valkey 2122");
+    check(&regressions::RECONNECT_STORM);
 }
 
 #[test]
 fn planned_shutdown_fails_over_immediately() {
-    check("valkey 939");
+    check(&regressions::PLANNED_SHUTDOWN);
 }
 
 #[test]
 fn repeated_failover_command_does_not_restart_failover() {
-    check("valkey 3996");
+    check(&regressions::REPEATED_FAILOVER_COMMAND);
 }
 
 #[test]
 fn replica_with_data_of_another_shard_is_not_elected() {
-    check("valkey 885");
+    check(&regressions::DATA_OF_ANOTHER_SHARD);
+}
+
+#[test]
+fn replica_restarted_from_rdb_of_another_shard_is_not_elected() {
+    check(&regressions::DATA_OF_ANOTHER_SHARD_ON_DISK);
 }
 
 #[test]
 fn stale_replica_is_elected_with_validity_factor_zero() {
-    check("redis 2875");
+    check(&regressions::STALE_REPLICA);
 }
 
 #[test]
 fn stale_heartbeat_does_not_demote_new_primary() {
-    check("valkey 1015");
+    check(&regressions::STALE_HEARTBEAT);
 }
 
 #[test]
 fn stale_heartbeat_does_not_reattach_replica_to_failed_primary() {
-    check("valkey 3468");
+    check(&regressions::STALE_HEARTBEAT_AMONG_REPLICAS);
 }
 
 #[test]
 fn reset_replica_gets_new_shard_id() {
-    check("valkey 2989");
+    check(&regressions::SHARD_OF_RESET_REPLICA);
 }
 
 #[test]
 fn migrate_retry_after_timeout_succeeds() {
-    check("redis 1616");
+    check(&regressions::MIGRATE_TIMEOUT);
 }
 
 #[test]
 fn setslot_node_without_importing_converges() {
-    check("redis 2969");
+    check(&regressions::SETSLOT_WITHOUT_IMPORTING);
 }
 
 #[test]
 fn primary_without_slots_keeps_role_if_replica_migration_is_off() {
-    check("redis 3083");
+    check(&regressions::EMPTIED_PRIMARY);
 }
