@@ -82,9 +82,9 @@ impl Reader {
         match *words {
             [] => {}
             // An action may follow the time on the same line.
-            ["at", time, ref act @ ..] if !act.is_empty() => {
+            ["at", time, ref action @ ..] if !action.is_empty() => {
                 self.read(&["at", time])?;
-                self.read(act)?;
+                self.read(action)?;
             }
             [name, ref value @ ..] if SETTINGS.contains(&name) => {
                 if !self.scenario.steps.is_empty() {

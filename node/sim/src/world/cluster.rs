@@ -48,7 +48,8 @@ impl World {
     }
 
     /// Forms a cluster of `shards` primaries with `CLUSTER MEET`, and assigns the other nodes as
-    /// replicas round-robin. Returns when all nodes know each other and [`Self::is_fully_healthy`] holds.
+    /// replicas round-robin. Returns when all nodes know each other and [`Self::is_fully_healthy`]
+    /// holds.
     ///
     /// # Errors
     /// Returns [`SimError`] if a command is refused, an invariant is violated or the cluster times

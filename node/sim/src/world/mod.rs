@@ -355,7 +355,8 @@ impl World {
     /// Advances virtual time by `time`.
     ///
     /// # Errors
-    /// Returns [`SimError::Violated`], [`SimError::Died`] or [`SimError::Spins`] as soon as a check fails.
+    /// Returns [`SimError::Violated`], [`SimError::Died`] or [`SimError::Spins`] as soon as a
+    /// check fails.
     pub fn run_for(&mut self, time: Duration) -> Result<(), SimError> {
         match self.run_until(time, |_| false) {
             Err(SimError::TimedOut) => Ok(()),

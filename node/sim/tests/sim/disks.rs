@@ -29,9 +29,9 @@ fn disk_fault_run_passes_with_seeds_that_once_failed() {
 }
 
 /// Returns the message of the check that detects a deliberate bug.
-fn failure_message(fsync: Fsync, sabotage: InjectedBug) -> String {
+fn failure_message(fsync: Fsync, bug: InjectedBug) -> String {
     let text = first_detection(100, |seed| {
-        let mut run = DiskFaultRun::from_seed(seed).with_bug(sabotage);
+        let mut run = DiskFaultRun::from_seed(seed).with_bug(bug);
         run.set_fsync(fsync);
         run.run()
     });
