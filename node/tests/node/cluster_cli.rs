@@ -150,7 +150,8 @@ impl Fixture {
         assert!(follows(&self.cluster.nodes[7]));
         self.command(&[&rebalance[..], &["--cluster-weight", &none]].concat());
         self.verify();
-        // A primary without slots becomes a replica of their new owner, as do its replicas.
+        // The primary has lost all its slots, so it and its replica now replicate the new owner of
+        // those slots. Remove both nodes.
         for id in [&replica, &primary] {
             self.command(&["del-node", &first, id]);
             self.cluster.nodes.pop();

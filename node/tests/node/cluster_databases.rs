@@ -201,7 +201,8 @@ fn aof_with_more_databases_than_configured_fails_startup() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux enforces ulimit -v")]
 fn databases_beyond_address_space_are_refused_at_startup() {
-    // 2,000 databases fit in most machines, so only the address space limit refuses them.
+    // Most machines have enough memory for 2,000 databases, so that case fails only because of the
+    // address space limit set with `ulimit -v`.
     for databases in ["2000", "2000000000"] {
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new("sh");

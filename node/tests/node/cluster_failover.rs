@@ -265,7 +265,8 @@ fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line
     let _replacement = Node::start_at(program.to_owned(), Host::local(), nodes[0].port, &lines);
     let redirection = format!("MOVED 0 {}", nodes[3].address());
     wait_long("the replica to take over", || {
-        // Ask a Shoal node, because Redis does redirect to `:0`.
+        // Check that no redirection names port 0. Ask a Shoal node, because Redis does send such
+        // redirections.
         let reply = nodes[4].text(&["GET", "{06S}"]);
         assert!(!reply.ends_with(":0"), "{reply}");
         reply.ends_with(&redirection)

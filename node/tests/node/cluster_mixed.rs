@@ -154,7 +154,8 @@ fn failover_works_between_shoal_and_redis_in_both_directions() {
     let Some(mut cluster) = mixed_cluster() else {
         return;
     };
-    // Redis replaces Shoal, then Shoal replaces Redis. Both implementations vote.
+    // A Redis replica replaces a Shoal primary, and then a Shoal replica replaces a Redis primary.
+    // Nodes of both implementations vote in the elections.
     fail_over(&mut cluster, 0, 3);
     fail_over(&mut cluster, 1, 4);
     // Restore the original roles with manual failovers.

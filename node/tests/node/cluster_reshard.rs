@@ -18,7 +18,7 @@ const CONF: [&str; 4] = [
 ];
 /// Number of slots to migrate.
 const SLOTS: u16 = 40;
-/// Number of static keys of each type in the migrated slots.
+/// Number of keys of each type in the migrated slots that the load generator does not modify.
 const KEYS: usize = 60;
 /// A TTL in milliseconds that outlasts the test.
 const LONG_TTL: i64 = 10_000_000;

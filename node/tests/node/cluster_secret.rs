@@ -45,7 +45,8 @@ fn node_without_secret_cannot_join_and_rotation_keeps_cluster_healthy() {
     assert!(view.of(&outsider).is_none());
 }
 
-/// A packet must be buffered completely before its sender can be authenticated.
+/// A packet must be buffered completely before its sender can be authenticated, so unauthenticated
+/// links could exhaust memory without a limit.
 #[test]
 fn unauthenticated_links_over_buffer_limit_are_closed() {
     let secret = ["--cluster-auth", "require", "--cluster-auth-secret"];

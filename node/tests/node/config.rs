@@ -135,7 +135,8 @@ fn option_defaults_match_redis() {
     let Some(real) = tool("redis-server") else {
         return;
     };
-    // These differ per process, between Redis 7.0 and 7.2, or on purpose (node/docs/differences).
+    // Options that are not compared. Their defaults differ per process, between Redis 7.0 and 7.2,
+    // or on purpose (see node/docs/differences).
     let own = [
         "port",
         "dir",
@@ -191,7 +192,8 @@ fn config_set_and_get_replies_match_redis() {
             .chain(line.split(' '))
             .collect();
         let (real, ours) = (real.text(&args), ours.text(&args));
-        // The list of log levels grew in 7.2.
+        // Skip the `loglevel` error, which lists the valid levels: Redis 7.2 has more of them than
+        // 7.0.
         if !line.contains("loglevel") {
             assert_eq!(ours, real, "{line}");
         }
@@ -325,7 +327,8 @@ fn config_file_with_every_option_of_a_peer_starts_a_node() {
         let mut text = Vec::new();
         for (name, value) in options.as_pairs().unwrap() {
             let name = name.as_bytes().unwrap();
-            // No server reads an empty `replicaof`, and the files belong to the running peer.
+            // Skip `replicaof`, because no server accepts its empty value in a config file, and the
+            // paths that the running Redis or Valkey server is using.
             if [&b"replicaof"[..], b"slaveof", b"dir", b"pidfile"].contains(&name) {
                 continue;
             }

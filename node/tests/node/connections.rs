@@ -22,7 +22,8 @@ fn simultaneous_requests_and_half_closes_all_get_replies() {
             (client, socket)
         };
         let mut clients: Vec<_> = (0..150).map(connect).collect();
-        // Cover every length near the short-read buffer size, and some that need several reads.
+        // Cover every request length around the size of the buffer for small reads, and some
+        // requests that need several reads.
         let text = |number: usize| match number % 25 {
             0 => number.to_string().repeat(10_000),
             _ => format!("{number:0width$}", width = 1000 + number),
@@ -92,7 +93,8 @@ fn toggling_io_uring_keeps_connections_open() {
             .filter(|target| target.to_string_lossy().contains("io_uring"))
             .count()
     };
-    // This is 0 if the system does not allow io_uring.
+    // Count the io_uring instances of a single-threaded server. The count is 0 if the system does
+    // not allow io_uring.
     let alone = Server::start(&["--io-threads", "1"]);
     let allowed = rings(&alone);
     let server = Server::start(&["--io-uring", "no", "--io-threads", "3"]);

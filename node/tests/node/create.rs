@@ -175,7 +175,8 @@ fn ping_exit_status_reflects_node_availability() {
         .env("REDISCLI_AUTH", "secret");
     assert!(run_to_end(command).0);
 
-    // A node without slots fails `--cluster`, and `--wait` succeeds once slots are assigned.
+    // `shoal ping --cluster` fails on a node without slots. With `--wait`, it succeeds once slots
+    // are assigned.
     let node = Node::start(shoal(), &[]);
     let address = node.address();
     let (serves, output) = run(&["ping", "--cluster", &address]);

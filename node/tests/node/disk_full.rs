@@ -213,7 +213,8 @@ fn read_only_dir_fails_startup_only_with_aof_or_cluster_mode() {
         assert!(!output.status.success());
         assert_contains!(log, reason);
     }
-    // No snapshot is needed at startup, so the server only logs a warning.
+    // With only RDB snapshots enabled, the server writes no file at startup, so a read-only
+    // directory causes only a warning.
     let mut server = Command::new(shoal())
         .args(["--port", &port, "--dir", &dir, "--save", "3600 1"])
         .stdout(Stdio::piped())

@@ -19,7 +19,8 @@ fn shutdown_abort_fails_all_waiting_callers() {
     replica.signal("STOP");
     assert_eq!(client.text(&["SET", "unacknowledged", "1"]), "OK");
 
-    // Each poll submits one request. The channel has room for the second once the first is taken.
+    // Start two concurrent `shutdown_async` calls. The first poll of each future sends its request,
+    // and the channel has room for the second request only after the node has received the first.
     let mut context = Context::from_waker(Waker::noop());
     let mut callers = [(); 2].map(|()| Box::pin(node.shutdown_async()));
     for caller in &mut callers {

@@ -7,7 +7,8 @@ use std::path::Path;
 use crate::harness::{Server, free_port, run, shoal, wait_for};
 use crate::metrics::get;
 
-/// The limit on open files of the nodes under test, and the pool size that results from it.
+/// The limit on open files of the nodes under test. At this limit, each connection pool (for
+/// example, that of the metrics port) holds `POOL` connections.
 const LIMIT: usize = 128;
 pub(crate) const POOL: usize = 16;
 
@@ -32,7 +33,7 @@ pub(crate) fn start_limited(options: &[&str]) -> Server {
 pub(crate) fn flood(port: u16, count: usize, prefixes: &[&str]) -> Vec<TcpStream> {
     let connect = |prefix: &&str| {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        // The server may have closed it already.
+        // Ignore write errors, because the server may have closed the connection already.
         let _ = stream.write_all(prefix.as_bytes());
         stream.set_nonblocking(true).unwrap();
         stream
@@ -74,7 +75,8 @@ fn node_flooded_on_bus_and_metrics_ports_keeps_working() {
     let mut idle = flood(node.port + 10_000, LIMIT, &["", "RCmb"]);
     idle.extend(http.into_iter().chain(bus));
     wait_until_open_at_most(&mut idle, 0);
-    // The member's link has the same creation time, so it was neither evicted nor timed out.
+    // The inbound bus link from the real cluster member still has its original creation time, so
+    // the idle connections did not displace it and it did not time out.
     let inbound = |links: &str| {
         let (_, link) = links.split_once("direction from").unwrap();
         link.split(" events").next().unwrap().to_owned()
@@ -102,7 +104,8 @@ fn nodes_conf_without_free_descriptors_is_saved() {
     let node = Server::start_node(&["--io-threads", "1"]);
     let mut client = node.client();
     assert_eq!(client.text(&["PING"]), "PONG");
-    // Lowering the limit of the running process defeats its budget.
+    // The node divides up its file descriptors at startup. Lowering the limit afterward lets
+    // clients use up all of them.
     let limit = |files| Rlimit {
         current: Some(files),
         maximum: Some(files),
@@ -119,8 +122,8 @@ fn nodes_conf_without_free_descriptors_is_saved() {
     let saved = || std::fs::read_to_string(node.file("nodes.conf")).unwrap();
     assert!(saved().contains(" connected 7\n"), "{}", saved());
 
-    // Under this limit even the reserved descriptor cannot be reused. The new content is shorter
-    // than the old, so the file must be truncated.
+    // With a limit of three, the node cannot even reuse the descriptor that it reserves for saving
+    // nodes.conf. The new content is shorter than the old, so the save must truncate the file.
     prlimit(pid, Resource::Nofile, limit(3)).unwrap();
     client.ok(&["CLUSTER", "DELSLOTS", "7"]);
     client.ok(&["CLUSTER", "SAVECONFIG"]);

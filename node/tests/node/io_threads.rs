@@ -53,7 +53,8 @@ fn slow_reader_receives_all_replies_without_blocking_others() {
     let value = "x".repeat(3 << 20);
     slow.send(&request(&["SET", "large", &value]));
     slow.receive();
-    // The replies exceed both the socket buffers and the output limit between the threads.
+    // The replies total more than the socket buffers plus the output that the data thread may queue
+    // for an I/O thread.
     for _ in 0..20 {
         slow.send(&request(&["GET", "large"]));
     }

@@ -233,7 +233,8 @@ fn kill_during_bgsave_under_load_keeps_previous_snapshot() {
         let mut client = server.client();
         let finished = round % 4 == 3;
         if finished {
-            // Let this snapshot finish, so that later rounds fall back to it.
+            // Let this snapshot finish, so that later rounds, which are killed during a save,
+            // restart from it.
             let begun = Instant::now();
             client.text(&["BGSAVE"]);
             client.wait_for_text(&["INFO", "persistence"], "rdb_bgsave_in_progress:0");

@@ -29,7 +29,8 @@ impl Local {
 impl Drop for Local {
     fn drop(&mut self) {
         if let Ok(None) = self.0.try_wait() {
-            // SIGKILL would leave its nodes running.
+            // Send SIGTERM, because SIGKILL would leave the nodes that `shoal local` started
+            // running.
             send_signal(self.0.id(), "-TERM");
             let _ = self.0.wait();
         }
@@ -130,7 +131,7 @@ fn console_kills_and_restarts_nodes_and_reports_failovers() {
         info.contains("cluster_state:ok") && info.contains("cluster_known_nodes:6")
     });
 
-    // `e` shuts the primary down gracefully, which promotes its replica first.
+    // The console command `e` shuts the primary down gracefully, which promotes its replica first.
     let second = first + 1;
     writeln!(typed, "e {second}").unwrap();
     wait(&format!("{second} exited: exit status: 0"));

@@ -157,7 +157,8 @@ fn documented_subcommands_and_flags_exist() {
                 "{page}: shoal {first}"
             );
         }
-        // As in Redis, these two tools have no `--help`. The main usage text covers them.
+        // `check-aof` and `check-rdb` have no `--help`, as in Redis. The main usage text covers
+        // them.
         let help = match *first {
             "check-aof" | "check-rdb" => usage.clone(),
             first if subcommand => {
@@ -243,7 +244,7 @@ fn commands_and_options_in_inline_code_exist() {
         .iter()
         .filter_map(|spec| Some(spec.name.split_once('-')?.0))
         .collect();
-    // These look like Shoal options but are not.
+    // Terms in the manual that look like Shoal options but are not.
     let others = [
         "client-side",
         "cluster-scale",

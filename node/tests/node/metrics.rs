@@ -215,7 +215,8 @@ fn assert_valid(page: &str) {
     let stdin = check.stdin.as_mut().unwrap();
     stdin.write_all(page.as_bytes()).unwrap();
     let output = check.wait_with_output().unwrap();
-    // Status 3 reports only naming advice, which redis_exporter's names do not follow.
+    // Accept exit status 3, with which `promtool` reports only advice on metric names. Shoal uses
+    // the names of redis_exporter, which do not follow that advice.
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(matches!(output.status.code(), Some(0 | 3)), "{errors}");
 }

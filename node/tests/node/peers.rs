@@ -32,14 +32,14 @@ const TRANSFERS: [(&str, Transfer); 4] = [
     ("a snapshot", by_snapshot),
     ("a log", by_aof),
     ("replication", by_replication),
-    // Must be last, because it flushes database 3.
+    // `MIGRATE` must be the last method, because its test flushes database 3 of the source.
     ("MIGRATE", by_migration),
 ];
 
 /// Waits until both servers have the same data.
 fn assert_equal(from: &Server, to: &Server) {
     let (mut from, mut to) = (from.client().long_timeout(), to.client().long_timeout());
-    // Some hash fields may be about to expire.
+    // Poll instead of comparing once, because some hash fields may be about to expire.
     wait_for_long("the same data", || contents(&mut to) == contents(&mut from));
 }
 
@@ -88,7 +88,8 @@ fn by_migration(from: &Server, to: &Path) {
     for args in [&["SELECT", "3"][..], &["FLUSHDB"], &["SELECT", "0"]] {
         client.ok(args);
     }
-    // Shoal must detect the target's payload version regardless of this setting.
+    // `MIGRATE` must detect which payload format the target accepts, regardless of
+    // `encoding-version`.
     client.text(&["CONFIG", "SET", "encoding-version", "7.2"]);
     let keys = client.ask(&["KEYS", "*"]);
     let keys: Vec<String> = keys.as_items().unwrap().iter().map(text_of).collect();
@@ -230,7 +231,8 @@ fn check_shutdown_failover(cluster: &mut Cluster, cli: &Path) {
     let port = other.port.to_string();
     third.ok(&["CLUSTER", "RESET"]);
     third.ok(&["CLUSTER", "MEET", "127.0.0.1", &port]);
-    // Epochs are not compared, because nodes may disagree on the new primary's until it has a slot.
+    // Compare only slots, not epochs. Nodes may disagree on the epoch of the new primary until it
+    // owns a slot.
     let slots = |node: &Node| {
         let view = node.view()?;
         let known = view.0.values().all(Line::is_steady) && view.of(third)?.is_primary();

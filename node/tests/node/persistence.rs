@@ -148,10 +148,12 @@ fn sigterm_saves_and_exits_only_if_save_succeeds() {
     std::fs::remove_dir_all(&gone).unwrap();
     assert_eq!(client.text(&["SAVE"]), "-ERR");
     server.signal("TERM");
-    // The log's directory is gone, so use a command to check that the server survived.
+    // The save on SIGTERM fails, so the server must keep running. Check that with a command,
+    // because the directory for its log has been deleted.
     client.wait_for_reply(&["SET", "still", "here"], "OK");
     assert!(log.exists());
-    // Retry, because a SHUTDOWN that arrives during the signal's failing attempt fails with it.
+    // Retry, because a `SHUTDOWN` that arrives while the shutdown started by SIGTERM is still in
+    // progress fails together with it.
     while client.try_send(b"SHUTDOWN NOSAVE\r\n") && client.try_receive().is_some() {}
     assert!(server.wait_for_exit().success());
 }

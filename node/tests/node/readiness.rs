@@ -123,13 +123,15 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
         "cluster-node-timeout 5000",
         "appendonly yes",
         "shutdown-on-sigterm failover",
-        // Keeps a restarted replica without its data for longer than the restart takes.
+        // Delay the full resync, so that a restarted replica stays without data for longer than a
+        // restart takes.
         "repl-diskless-sync-delay 1",
     ]);
     let seeds: Vec<String> = cluster.addresses();
     let load = Load::start(seeds, keys_in("key", 0..=16_383, 60), Kept::All);
     wait_long("every key to be written", || load.report().keys.len() == 60);
-    // Both nodes of a shard in a row, so that each restart depends on the previous one.
+    // Restart the two nodes of each shard one after the other, so that the second restart is safe
+    // only if the first node is really ready.
     for index in [3, 0, 1, 4, 5, 2] {
         let node = &mut cluster.nodes[index];
         node.signal("-TERM");
@@ -162,7 +164,8 @@ fn debian_upgrade_starts_stopped_units_and_restarts_none() {
     for unit in ["shoal@7000.service", "shoal@7001.service"] {
         symlink("shoal@.service", wants.join(unit)).unwrap();
     }
-    // Shell functions replace the system's programs. Only the first unit is running.
+    // Stub the programs that the package script calls with shell functions. The `systemctl` stub
+    // reports only the first unit as running.
     let stubs = r#"
         getent() { :; }
         alternatives() { :; }

@@ -123,7 +123,8 @@ fn without_numbers(text: &str) -> String {
             out.push('#');
         }
     }
-    // The units of sizes may differ too.
+    // Remove size units as well, because the same size may be `K` on one server and `M` on the
+    // other.
     ["#K", "#M", "#B"]
         .iter()
         .fold(out, |out, unit| out.replace(unit, "#"))

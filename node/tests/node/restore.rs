@@ -1,4 +1,5 @@
-//! The manual's recipe for restoring one shard in place, run as it is written.
+//! Runs the manual's commands for restoring one shard of a cluster from a backup, exactly as they
+//! are written.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! Compares one client session on each server, including `SELECT`, transactions and scripts.
+//! Sends the same random commands over one connection to Shoal and to Valkey, and compares the
+//! replies. The commands include `SELECT`, transactions and scripts.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -18,8 +19,8 @@ use crate::support::{Rig, whole_cluster};
 use crate::{arguments, conditions, fields};
 
 const DATABASES: &str = "4";
-/// Templates of transaction and cross-database commands that are mixed into each command family.
-/// `d` is a valid database index, and `d?` an invalid one.
+/// Templates of transaction and cross-database commands, which are mixed into the random commands
+/// for each data type. `d` is replaced by a valid database index, and `d?` by an invalid one.
 const SESSION_COMMANDS: &[&str] = &[
     "SELECT d",
     "SELECT d",
@@ -120,7 +121,8 @@ fn is_cross_slot(words: &[Vec<u8>]) -> bool {
     let args = Args::from_slices(&words);
     resolve(args).is_ok_and(|spec| {
         let mut slots = spec.keys(args).map(|position| Slot::of_key(position.key));
-        // Valkey 9.1.2 does not check the slots of `MSETEX` keys, so require the common slot.
+        // Valkey 9.1.2 does not check the slots of `MSETEX` keys. Treat that command as cross-slot
+        // unless all its keys are in the slot of the usual hash tag, `{t}`.
         let usual = (words[0] == b"MSETEX").then(|| Slot::of_key(b"t"));
         let first = usual.or_else(|| slots.next());
         slots.any(|slot| Some(slot) != first)
@@ -180,7 +182,8 @@ fn compare_sessions(
     for _ in 0..commands() / 4 {
         let words = random_request(&mut rng, family, cluster);
         if in_transaction && matches!(&words[0][..], b"MULTI" | b"WATCH") {
-            // Valkey aborts the transaction, whereas Redis 7.2 only returns an error.
+            // Skip `MULTI` and `WATCH` inside a transaction. Valkey aborts the transaction, whereas
+            // Shoal, like Redis 7.2, only returns an error.
             continue;
         }
         let cross_slot = cluster && is_cross_slot(&words);
@@ -209,7 +212,8 @@ fn compare_sessions(
                         same(family, &args, theirs, mine)
                     })
             }
-            // If there are two reasons to fail, the errors differ: Redis 7.2 checks slots first.
+            // If `EXEC` has two reasons to fail, the servers may report different ones, because
+            // Shoal checks slots first, as Redis 7.2 does. Require only that both fail.
             ([b"EXEC"], _) if theirs[0] == b'-' => mine[0] == b'-',
             _ => same(family, &plain, &theirs, &mine),
         };

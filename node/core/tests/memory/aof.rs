@@ -58,13 +58,15 @@ fn replica_with_full_disk_discards_buffer_and_rewrites_later() {
     let before = digest(&mut net.rigs[1]);
     net.rigs[1].disk_is_full = true;
     assert_growth_below(56 * MIB, "full disk", || write_mebibytes(&mut net, 70));
-    // Long enough for the usual backoff between failed rewrites to reach minutes.
+    // Keep the disk full for so long that the usual backoff between failed AOF rewrites would grow
+    // to minutes. The replica must still recover within seconds afterward.
     net.advance_ms(30_000);
     assert_eq!(digest(&mut net.rigs[1]), digest(&mut net.rigs[0]));
     assert_eq!(info(&mut net.rigs[1], "aof_last_write_status"), "err");
     assert!(!is_synced(&mut net));
 
-    // At every step of the recovery, the files hold either the old prefix or everything.
+    // Free the disk and run the AOF rewrite one disk operation at a time. A restart after any step
+    // must load either the data from before the disk filled up, or the current data.
     net.rigs[1].disk_is_full = false;
     net.rigs[1].disk_stalls = true;
     net.ask(0, "DEL k");

@@ -1,4 +1,5 @@
-//! Replies that are much larger than the data stop at the client's limit.
+//! A command whose reply is much larger than the stored data must stop building that reply at the
+//! client's output buffer or memory limit.
 
 use shoal_core::ClientId;
 
@@ -56,7 +57,8 @@ fn eval(script: &str) -> Vec<u8> {
     encode_args(["EVAL", script, "0"])
 }
 
-/// Sends a request followed by a write, and asserts that the client is disconnected first.
+/// Pipelines `request` and a `SET`. Asserts that the client is disconnected without a reply, that
+/// the `SET` does not run, and that memory grows by less than `GROWTH_MAX`.
 #[track_caller]
 fn assert_disconnected(rig: &mut Rig, case: &str, request: &[u8]) {
     let client = rig.client();

@@ -1,4 +1,8 @@
-//! Writes during a snapshot retain a bounded amount of old values, even if its consumer stalls.
+//! Memory usage during a snapshot.
+//!
+//! Before a write changes a key that the snapshot has not saved yet, the old value is added to the
+//! *snapshot backlog*. That backlog must stay bounded even if the disk or the replica that receives
+//! the snapshot stalls.
 
 use shoal_core::ClientId;
 
@@ -8,10 +12,12 @@ use crate::support::files::{digest, info};
 use crate::support::net::Net;
 use crate::support::{Rig, encode};
 
-/// The dataset has 64 MiB, four times the smallest backlog limit.
+/// Number of keys in the test dataset. They total 64 MiB, four times the smallest limit on the old
+/// values that a snapshot may retain in memory.
 const KEYS: usize = 256;
 const VALUE_LEN: usize = MIB / 4;
-/// The backlog limit plus the file's write queue and some slack, in bytes.
+/// Allowed memory growth, in bytes, while writes wait for a snapshot: the limit on retained old
+/// values, plus the queue of pending file writes and some slack.
 const PAUSED_GROWTH_MAX: usize = 28 * MIB;
 const HARD_GROWTH_MAX: usize = 44 * MIB;
 const STALL_MS: u64 = 3200;
@@ -31,7 +37,8 @@ fn server(options: &str) -> (Rig, ClientId) {
     (rig, client)
 }
 
-/// Requests a diskless full resync. The replica reads only when the test does.
+/// Connects a replica that requests a diskless full resync. The snapshot stalls unless the test
+/// reads that client's output.
 fn attach_replica(rig: &mut Rig) -> ClientId {
     let replica = rig.client();
     rig.ask(replica, "REPLCONF capa eof");
@@ -288,7 +295,8 @@ fn snapshot_on_replica_pauses_stream_between_transactions() {
     assert!(info(&mut net.rigs[1], "db0").contains(&format!("expires={applied},")));
     assert_ne!(applied, KEYS.to_string());
 
-    // A partial resync during the pause must not repeat a transaction.
+    // Break the link while the replica has paused applying the replication stream. The partial
+    // resync that follows must not apply any transaction twice.
     net.cut(1);
     net.advance_ms(STALL_MS + 2000);
     assert_eq!(info(&mut net.rigs[0], "sync_full"), "1");

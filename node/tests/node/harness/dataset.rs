@@ -168,7 +168,7 @@ pub(crate) fn digest(client: &mut Client) -> String {
 /// Describes every key of a small dataset, including field TTLs. Redis 8 and Valkey 9 digest those
 /// differently, so [`digest`] cannot compare them.
 pub(crate) fn contents(client: &mut Client) -> Vec<String> {
-    // Cluster replicas redirect reads without this.
+    // Without `READONLY`, a cluster replica redirects reads to its primary.
     client.text(&["READONLY"]);
     let mut all = Vec::new();
     for db in ["3", "0"] {

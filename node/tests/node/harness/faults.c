@@ -1,4 +1,7 @@
-/* Calls of the C library as they fail or hang on some systems. Which of them is said when this is compiled. */
+/*
+ * An LD_PRELOAD library that makes C library calls fail or hang, as they do on some systems.
+ * A macro defined at compile time selects the fault.
+ */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -35,7 +38,10 @@ int socket(int domain, int type, int protocol) {
 #endif
 
 #ifdef NAMES_TAKE_LONG
-/* Leaves a file behind, so that a test knows when it has begun. */
+/*
+ * Hangs on names that contain ".test". Creates the file "looking-up" first, so that a test can wait
+ * until the lookup has started.
+ */
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
     int (*next)(const char *, const char *, const struct addrinfo *, struct addrinfo **) = dlsym(RTLD_NEXT, "getaddrinfo");
     if (name && strstr(name, ".test")) {

@@ -14,7 +14,8 @@ use super::{Client, text_of};
 
 /// Time to wait for a reply before dropping the connection.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The reply timeout when no node fails. A manual failover may pause writes for this long.
+/// The reply timeout for tests in which no node fails. It is long enough for a manual failover,
+/// which pauses writes.
 const PAUSED_REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of attempts for a command that is redirected.
 const REDIRECTIONS_MAX: usize = 5;
@@ -163,8 +164,8 @@ impl Written {
     }
 }
 
-/// The acknowledged writes that must survive. Replication is asynchronous, so an unplanned failover
-/// may lose the latest ones.
+/// Whether all acknowledged writes must survive, or only most. Replication is asynchronous, so an
+/// unplanned failover may lose the latest ones.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Kept {
     All,

@@ -94,7 +94,8 @@ impl Namespaces {
         let prefix = format!("shoal-{}", std::process::id());
         let namespaces = Self { prefix, count };
         if let Err(reason) = namespaces.build() {
-            // No package can grant the privileges, so skip even with `SHOAL_REQUIRE_REAL=1`.
+            // Skip the test even with `SHOAL_REQUIRE_REAL=1`, because namespaces need privileges
+            // that installing a package cannot provide.
             eprintln!("skipped: no network namespaces here: {reason}");
             return None;
         }

@@ -29,7 +29,7 @@ const PEERS: [[&str; 3]; 3] = [
     ],
 ];
 
-/// Returns the installed peers.
+/// Returns the installed Redis and Valkey servers.
 pub(crate) fn peers() -> &'static [Peer] {
     static FOUND: OnceLock<Vec<Peer>> = OnceLock::new();
     FOUND.get_or_init(|| {

@@ -1,4 +1,5 @@
-//! An import harms neither side, and exits with 0 only after a complete copy.
+//! `shoal import` must not evict or overwrite data unasked on the source or the target, and exits
+//! with 0 only after a complete copy.
 
 use std::process::Output;
 
@@ -86,7 +87,8 @@ fn source_near_maxmemory_evicts_nothing() {
         add_values(&mut client, 40, 100_000);
         // This value is larger than the source's free memory.
         add_values(&mut client, 1, 1_500_000);
-        // A new connection, because the old one has a large query buffer.
+        // Reconnect, because the old connection has a large query buffer that would count as used
+        // memory.
         client.text(&["QUIT"]);
         let mut client = setup.source.client();
         limit_memory(&mut client, 1 << 20);
@@ -128,7 +130,7 @@ fn state_file_never_permits_overwriting() {
     setup.run(&["SET", "key", "source"]);
     succeeded(&setup.import(&[]));
     assert_eq!(setup.cluster.text(&["SET", "key", "target"]), "OK");
-    // These are state files in the formats of earlier versions.
+    // Try state files (the saved progress of an import) in the formats of earlier versions.
     for position in ["end", "scan 0 127.0.0.1:1 gone 0", "done"] {
         let state = format!("merge false\n1\n{position}\n");
         setup.write_state(&state);
@@ -165,7 +167,7 @@ fn libraries_are_updated_only_with_replace() {
     succeeded(&setup.import(&[]));
     let call = |function| setup.cluster.text(&["FCALL", function, "1", "key"]);
 
-    // `f` moves to a new library.
+    // Move function `f` from library `one` to a new library, in two steps.
     setup.run(&["FUNCTION", "LOAD", "REPLACE", &library("one", "g", 2)]);
     succeeded(&setup.import(&["--keep"]));
     assert_eq!(call("f"), "1");
@@ -173,7 +175,8 @@ fn libraries_are_updated_only_with_replace() {
     succeeded(&setup.import(&["--replace"]));
     assert_eq!([call("g"), call("f")], ["2", "3"]);
 
-    // A renamed library conflicts with its old copy, because deletions are not imported.
+    // The import does not delete libraries from the target. After a library is renamed on the
+    // source, its function conflicts with the copy under the old name.
     setup.run(&["FUNCTION", "DELETE", "another"]);
     setup.run(&["FUNCTION", "LOAD", &library("renamed", "f", 4)]);
     let output = setup.import(&["--replace"]);
@@ -217,7 +220,8 @@ fn evicting_target_fails_import_until_it_has_room() {
 
 #[test]
 fn comparison_that_never_converges_fails_import() {
-    // Both keys get the same name, so each comparison overwrites one with the other.
+    // `--databases prefix` renames `key` of database 3 to `db3:key`, which also exists in database
+    // 0. Each verification pass overwrites one with the other.
     let setup = Setup::new();
     let mut client = setup.source.client();
     client.text(&["SET", "db3:key", "0"]);

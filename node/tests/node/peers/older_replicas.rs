@@ -27,7 +27,8 @@ const FIXTURE: &str = "MSET a abc b cde n 5; SET t abc EX 5000; HSET h f 1 g 2; 
 // A case is a list of commands separated by `;`, the last of which must change the data.
 // `{x|y}` expands to one case per alternative. 78af5f94892f3950 is the digest of "abc".
 
-/// Cases whose data every server can hold.
+/// Test cases that create no hash field TTLs, so that every Redis and Valkey version can store the
+/// resulting data.
 const WITHOUT_FIELD_TTLS: &[&str] = &[
     "SET t x {IFEQ abc|IFNE x|IFDEQ 78af5f94892f3950|IFDNE 0000000000000000} {|GET|KEEPTTL|EX 100}",
     "DELEX a {|IFEQ abc|IFNE x|IFDEQ 78af5f94892f3950|IFDNE 0000000000000000}",
@@ -54,7 +55,7 @@ const WITHOUT_FIELD_TTLS: &[&str] = &[
     "HEXPIRE h 0 FIELDS 1 f",
 ];
 
-/// Cases that need Redis 7.4 or Valkey 9.
+/// Test cases that create hash field TTLs, which need Redis 7.4 or Valkey 9.
 const WITH_FIELD_TTLS: &[&str] = &[
     "{HEXPIRE h 900|HPEXPIRE h 900000|HEXPIREAT h 4102444800|HPEXPIREAT h 4102444800000} \
      {|NX|LT} FIELDS 1 f",
@@ -131,7 +132,7 @@ fn contents(client: &mut Client, db: usize) -> Vec<String> {
 fn describe_hash(client: &mut Client, key: &str) -> String {
     let pairs = items(client, &format!("HGETALL {key}"));
     let describe = |pair: &[String]| {
-        // Redis 7.0 replies with an error, and its fields have no TTL.
+        // Redis 7.0 has no `HPEXPIRETIME`. Treat its error reply as "no TTL".
         let time = client.text(&["HPEXPIRETIME", key, "FIELDS", "1", &pair[0]]);
         format!("{} {}", pair.join("="), time.parse::<i64>().unwrap_or(-1))
     };
@@ -141,7 +142,8 @@ fn describe_hash(client: &mut Client, key: &str) -> String {
 fn describe_stream(client: &mut Client, key: &str) -> String {
     let mut parts = items(client, &format!("XRANGE {key} - +"));
     for group in items(client, &format!("XINFO GROUPS {key}")) {
-        // Each server derives the lag from the other values, and they differ in how.
+        // Ignore the consumer group's `lag`. It is computed from the other fields, and each server
+        // computes it differently.
         let (stored, _) = group.split_once(" lag ").unwrap();
         parts.push(stored.to_owned());
         parts.push(client.text(&["XPENDING", key, "g"]));
@@ -211,7 +213,9 @@ impl Deployment {
                     assert_eq!(actual, expected, "{} from {source}: {label}", peer.name);
                 }
             }
-            // Redis 7.4 is the oldest server with field TTLs, but is not among the peers.
+            // Check that no command added in version 8 or later was propagated. Redis 7.4, the
+            // oldest server with hash field TTLs, would reject them, but it is not among the tested
+            // servers.
             let stats = replica.client().text(&["INFO", "commandstats"]);
             for spec in commands().filter(|spec| !spec.since.starts_with(|major| major < '8')) {
                 let line = format!("cmdstat_{}:", spec.name);
@@ -280,7 +284,8 @@ fn command_table_newer_writes_all_have_cases() {
             missing.push(spec.name.to_owned());
         }
         for token in tokens(spec.arguments) {
-            // Redis 7.0 lists the empty key argument of MIGRATE without quotes.
+            // Remove quotes before comparing, because `COMMAND DOCS` of Redis 7.0 lists the empty
+            // key argument of `MIGRATE` without them.
             let known = docs.contains(&format!(" TOKEN {} ", token.trim_matches('"')));
             if !known && !own.iter().any(|args| args.contains(&token)) {
                 missing.push(format!("{} {token}", spec.name));

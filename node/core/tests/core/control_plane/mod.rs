@@ -6,7 +6,8 @@ mod nodes_conf;
 use shoal_core::{Ticket, ToControl};
 use shoal_slots::{ReplOffset, Role};
 
-/// Returns a `CLUSTER` command as the data plane of an empty primary forwards it.
+/// Builds the message that forwards a `CLUSTER` subcommand from the data plane to the control
+/// plane. The sender is a primary without keys.
 #[expect(deprecated, reason = "requests in words still work")]
 fn request(subcommand: &'static str, args: &[&str]) -> ToControl {
     ToControl::Admin(shoal_core::AdminRequest {

@@ -43,7 +43,8 @@ fn new_node_keeps_node_and_shard_id_after_restart() {
 
 #[test]
 fn failed_saveconfig_is_fatal_if_merged_with_epoch_save() {
-    // The second save is requested before the driver polls the first, so the two are merged.
+    // `BUMPEPOCH` and `SAVECONFIG` each request a save of nodes.conf. The second request arrives
+    // before the first is polled, so both become one save.
     let mut plane = plane(NODES_CONF).expect("starts");
     while plane.poll_event().is_some() {}
     plane.handle_data(START, request("bumpepoch", &[]));

@@ -305,7 +305,8 @@ fn acl_load_keeps_clients_of_remaining_users_and_applies_new_rules() {
     assert_eq!(rig.ask(same, "RPUSH list x"), ":1\r\n");
     assert!(rig.read(blocked).starts_with("-NOPERM "));
 
-    // Later changes still reach these clients.
+    // Clients that stayed connected through `ACL LOAD` are still affected by later changes to their
+    // user.
     load_file(&mut rig, same, file);
     rig.ask(same, "ACL SETUSER app +set");
     assert_eq!(rig.ask(limited, "SET k v"), "+OK\r\n");

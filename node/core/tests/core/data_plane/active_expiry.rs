@@ -1,11 +1,11 @@
-//! The delay of active expiry, in virtual time.
+//! The time that active expiry takes to delete expired keys and hash fields, in virtual time.
 
 use shoal_core::ClientId;
 
 use crate::support::{Rig, whole_cluster};
 
 const OPTIONS: &str = "enable-debug-command yes";
-/// The TTL of 500 ms plus two cron ticks.
+/// Time by which an expired key must be deleted: its TTL of 500 ms plus two cron ticks.
 const DEADLINE_MS: u64 = 700;
 
 fn assert_expired(rig: &mut Rig, client: ClientId, keys: usize, fields: usize) {
@@ -52,8 +52,8 @@ fn ttls_in_many_databases_expire_promptly() {
         rig.ask(client, "SET k v EX 1000");
         rig.ask(client, "HSETEX h EX 1000 FIELDS 1 f v");
     }
-    // Each database in turn has the only entries that expire, so the position of the scan when
-    // they do cannot hide a delay.
+    // Give each database in turn the only keys that are about to expire. Wherever the expiry scan
+    // happens to be, some database is then far from it, so a slow scan fails the test.
     for db in (0..16).rev() {
         rig.ask(client, &format!("SELECT {db}"));
         rig.ask(client, "SET short v PX 500");

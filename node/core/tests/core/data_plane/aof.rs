@@ -119,7 +119,8 @@ fn appendfsync_always_syncs_on_data_thread_if_disk_is_fast() {
     disk.crash();
     let log = disk.file(&aof_path("1.incr.aof")).unwrap();
     assert_eq!(log.windows(4).filter(|word| word == b"INCR").count(), 42);
-    // After a slow fsync, syncing moves back to the background.
+    // After a slow fsync, the server stops syncing on the data thread and syncs in the background
+    // again.
     rig.disk_latency = Duration::from_millis(20);
     rig.ask(client, "INCR n");
     assert!(stalled(&mut rig).0);
@@ -230,7 +231,8 @@ fn slow_everysec_fsync_delays_only_writes_after_two_seconds() {
     rig.disk_stalls = true;
     rig.ask(writer, "SET a 1");
     assert_eq!(rig.disk_queue.len(), 1, "a sync");
-    // Appends use a separate disk lane, so they do not wait for the running fsync.
+    // AOF appends have their own queue of disk operations (`Lane::Append`), so they do not wait for
+    // the running fsync.
     assert_eq!(rig.ask(writer, "SET b 1"), "+OK\r\n");
     let lanes: Vec<Lane> = rig.disk_queue.iter().map(|request| request.lane).collect();
     assert_eq!(lanes, [Lane::Log, Lane::Append]);

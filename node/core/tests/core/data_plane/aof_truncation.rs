@@ -132,7 +132,8 @@ fn truncated_aof_base_file_is_fatal_unless_cut_between_commands() {
         if fatal(&restarted) {
             assert_refused(&restarted, &base, cut_to);
         } else {
-            // Truncation between commands is undetectable. The incremental file is still loaded.
+            // A base file that is cut between two commands looks complete, so the server starts and
+            // also loads the incremental file.
             let count = keys(&mut restarted);
             let count: usize = count[1..].trim().parse().expect("a number");
             assert!((8..16).contains(&count), "{cut_to}: {count}");
@@ -147,8 +148,8 @@ fn truncated_manifest_is_fatal_unless_cut_between_lines() {
     for cut_to in 0..whole.len() {
         let mut restarted = start("", &cut(&rig, MANIFEST, cut_to));
         if whole[..cut_to].ends_with(b"\n") {
-            // As in Redis, this is indistinguishable from a manifest without incremental files, so
-            // only the base file is loaded.
+            // A manifest that is cut after its first line looks like a valid one without
+            // incremental files. As in Redis, only the base file is loaded.
             assert_eq!(keys(&mut restarted), ":8\r\n", "{cut_to}");
         } else {
             assert_refused(&restarted, MANIFEST, cut_to);

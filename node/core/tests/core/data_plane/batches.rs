@@ -1,5 +1,6 @@
-//! Pipeline lookahead, multi-client batches and inline execution on I/O threads must produce the
-//! same replies as executing the requests one at a time.
+//! Optimizations of command execution must not change any reply. These tests compare reading ahead
+//! in a pipeline, executing the input of several clients in one batch, and executing inline on an
+//! I/O thread with executing one request at a time.
 
 use std::collections::BTreeSet;
 
@@ -66,7 +67,8 @@ const RAW: [&[u8]; 6] = [
 
 fn piece() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
-        // Favor ordinary commands, so that few pipelines are cut short.
+        // Favor the first 22 commands, which do not change the connection's state, so that few
+        // pipelines end early.
         6 => (0..22usize).prop_map(|n| encode(PIECES[n])),
         3 => (22..PIECES.len()).prop_map(|n| encode(PIECES[n])),
         1 => (0..RAW.len()).prop_map(|n| RAW[n].to_vec()),
@@ -100,8 +102,9 @@ fn outcome(rig: &mut Rig, client: ClientId) -> (String, bool) {
     (rig.read(client), rig.closed.contains(&client))
 }
 
-/// Sends `reads` from one client and returns the outcome. Replies are read only at the end, because
-/// unread output counts toward the limit of an unauthenticated client.
+/// Sends each element of `reads` as one input from a single client. Returns the replies and whether
+/// the client was disconnected. Replies are read only at the end, because unread output counts
+/// toward the limit of an unauthenticated client.
 fn run<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
     let client = rig.client();
     for bytes in reads {
@@ -273,7 +276,8 @@ fn work_deferred_by_inline_execution_runs_before_later_input() {
     let (mut rig, [worker, one, other]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
     execute_inline(&mut rig, &[(one, "RPUSH jobs x")]);
-    // The data thread receives a batch before it is woken to run the deferred work.
+    // The I/O thread deferred serving the blocked client. Another client's `LPOP` reaches the data
+    // thread first, but must not take the element.
     assert_eq!(rig.ask(other, "LPOP jobs"), "$-1\r\n");
     assert_eq!(rig.read(worker), "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
 

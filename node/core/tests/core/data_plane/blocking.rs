@@ -206,7 +206,8 @@ fn key_wakes_only_clients_blocked_on_its_type() {
         (rig.read(list), rig.read(zset)),
         (String::new(), popped.to_owned())
     );
-    // `BZMPOP` pops only `COUNT` members, and the remainder does not wake the list client.
+    // `BZMPOP` pops only `COUNT` members. The sorted set that remains must not wake the client that
+    // is waiting for a list under the same key.
     rig.block(zset, "BZMPOP 0 1 k MAX COUNT 2");
     for command in ["MULTI", "ZADD k 1 a 2 b 3 c", "EXEC"] {
         rig.ask(other, command);

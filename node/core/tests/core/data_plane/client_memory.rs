@@ -120,7 +120,8 @@ fn unreceived_argument_bytes_do_not_count_toward_used_memory() {
     let sender = rig.client();
     rig.write(sender, b"*2\r\n$100000000\r\nx");
     assert!(rig.stat(client, "used_memory") < 4_001_000);
-    // The second byte reserves the whole buffer, which the allocator then reports.
+    // When the second byte of the 100 MB argument arrives, the server allocates a buffer for all of
+    // it. Simulate the allocator reporting that buffer, which `used_memory` must exclude.
     rig.write(sender, b"x");
     let stats = MemoryStats {
         allocated: 104_000_000,

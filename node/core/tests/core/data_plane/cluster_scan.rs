@@ -50,7 +50,8 @@ fn clusterscan_with_hash_tag_pattern_skips_to_its_slot() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET {foo}1 x");
     rig.ask(client, "SET {bar}1 x");
-    // bar is slot 5061, foo 12182.
+    // The cursor is in the slot of `bar` (5061), but the pattern can match only in the slot of
+    // `foo` (12182).
     let command = "CLUSTERSCAN 0-{bar}-0 MATCH {foo}*";
     let (next, keys) = page(&mut rig, client, command);
     assert!(keys.is_empty());

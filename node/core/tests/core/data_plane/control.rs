@@ -181,7 +181,8 @@ fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
     assert_eq!(rig.read(client), "-MOVED 12182 127.0.0.1:21301\r\n");
 }
 
-/// Offset 0 would make a replica without any data appear to have caught up.
+/// In a manual failover, the replica waits until it reaches the offset at which the primary paused
+/// writes. If that offset were 0, a replica without any data would appear to have caught up.
 #[test]
 fn manual_failover_never_pauses_at_offset_zero() {
     for with_replica in [false, true] {

@@ -106,7 +106,8 @@ fn debug_reload_preserves_dataset_digest() {
         rig.ask(client, "DEBUG RELOAD NOW"),
         "-ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.\r\n"
     );
-    // Without `MERGE`, every loaded key is a duplicate.
+    // `NOFLUSH` keeps the existing keys, so every key in the RDB file is a duplicate. Without
+    // `MERGE`, that fails the load.
     assert_eq!(rig.ask(client, "DEBUG RELOAD NOFLUSH"), "");
     rig.run_pending();
     assert_eq!(

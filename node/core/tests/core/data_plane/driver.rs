@@ -1,4 +1,5 @@
-//! Requests from the data plane to its driver, and miscellaneous server commands.
+//! Commands that need the driver (the I/O layer around the data plane), such as `CONFIG REWRITE`,
+//! and miscellaneous server commands.
 
 use core::time::Duration;
 

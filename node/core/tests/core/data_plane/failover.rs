@@ -5,7 +5,7 @@ use crate::support::net::Net;
 
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.\r\n";
 
-/// Returns `count` servers, in which rig 0 is the primary of the others.
+/// Returns `count` servers, of which server 0 is the primary and the others are its replicas.
 fn servers(count: u64) -> Net {
     let mut net = Net::start(count, "");
     for n in 1..net.rigs.len() {
@@ -28,7 +28,8 @@ fn failover_promotes_replica_without_full_resync() {
     for args in ["", " TO 127.0.0.1 7001", " TO 127.0.0.1 7001 TIMEOUT 5000"] {
         let mut net = servers(3);
         if args.is_empty() {
-            // No target is named. Interrupt replication so that the replicas have to catch up.
+            // For `FAILOVER` without a target, interrupt replication first, so that the primary has
+            // to wait for a replica to catch up.
             net.cut(2);
             net.unreachable.push(0);
             net.ask_locally(0, "SET last 1");
@@ -172,7 +173,8 @@ fn write_paused_during_failover_fails_with_readonly_afterward() {
 #[test]
 fn failover_rejected_by_target_restores_primary_role() {
     let mut net = servers(2);
-    // The primary does not learn that the replica was promoted, because the link is not pumped.
+    // No replication traffic is delivered here, so the primary does not learn that its replica was
+    // promoted.
     net.ask_locally(1, "REPLICAOF NO ONE");
     let writer = net.rigs[0].client();
     assert_eq!(net.ask_locally(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");

@@ -70,7 +70,8 @@ fn hotkeys_session_reports_top_keys_until_duration_ends() {
     let (_, by_net) = found
         .split_once("by-net-bytes\r\n*4\r\n")
         .expect("two keys");
-    // Each `GET` has 20 request bytes and 5 reply bytes. The transaction adds a share.
+    // Key `a` is charged 20 request bytes and 5 reply bytes for each `GET`, plus up to 100 bytes
+    // for its part in the transaction.
     let a = 200 * (20 + 5);
     assert!(
         (a..a + 100).contains(&number(&format!("\r\n{by_net}"), "a")),

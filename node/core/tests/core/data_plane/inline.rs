@@ -1,4 +1,5 @@
-//! Inline execution on I/O threads: replies wait for the AOF and the replicas.
+//! Inline execution, in which an I/O thread runs a command itself instead of passing it to the data
+//! thread. The reply must still wait until the write has reached the AOF and the replicas' sockets.
 
 use shoal_core::{ClientId, ClientInput, MemoryDisk};
 
@@ -41,7 +42,8 @@ fn inline_write_is_not_answered_before_the_aof_is_written() {
         let aof = rig.disk.file("appendonlydir/appendonly.aof.1.incr.aof");
         assert!(aof.unwrap().ends_with(&encode("SET a 1")));
 
-        // Reads need not wait for the fsync.
+        // The AOF has been written, so an I/O thread may reply to a read without waiting for the
+        // fsync.
         assert!(!execute_inline(&mut rig, client, "GET a"));
         assert!(rig.plane.may_reply_inline());
     }
@@ -62,7 +64,8 @@ fn inline_write_is_not_answered_before_the_replica_stream_is_sent() {
     assert!(!rig.plane.may_reply_inline());
     catch_up(&mut rig);
 
-    // The data thread has released the lock, but has not written to the replica yet.
+    // The data thread has processed the `SET`, but has not yet sent it to the replica. Until it
+    // has, an I/O thread must not reply to a read that could reveal the write.
     execute_inline(&mut rig, client, "GET a");
     assert!(!rig.plane.may_reply_inline());
     assert!(rig.read_bytes(replica).ends_with(&encode("SET a 1")));

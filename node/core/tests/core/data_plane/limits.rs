@@ -37,7 +37,8 @@ fn row_13_large_headers_are_refused_before_auth() {
 fn row_13_oversized_input_before_auth_disconnects_client() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     rig.send(client, b"*10\r\n$4\r\nECHO\r\n");
-    // Ten arguments of 16384 bytes stay below the 1 MiB limit, but pipelined input may not.
+    // One request before `AUTH` (at most ten arguments of 16384 bytes) cannot reach the 1 MiB input
+    // limit, but the input pipelined after it can.
     rig.ask(client, "AUTH wrong");
     let junk = vec![b'x'; 64 * 1024];
     for _ in 0..40 {
@@ -79,7 +80,8 @@ fn row_15_pipeline_stops_soon_after_output_limit() {
     rig.drain();
     assert!(rig.closed.contains(&client));
     assert!(rig.logged("closed for overcoming of output buffer limits"));
-    // Only the first batch of requests was executed.
+    // Only the first few pipelined requests were executed before the output limit stopped the
+    // client.
     assert!(rig.plane.keyspace().stats().hits < 100);
 }
 

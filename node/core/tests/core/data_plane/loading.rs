@@ -103,7 +103,8 @@ fn rdb_checksum_mismatch_is_fatal_unless_rdbchecksum_is_off() {
 
 #[test]
 fn rdb_read_error_is_fatal() {
-    // Step 0 checks for an AOF manifest.
+    // Fail each disk operation that reads the RDB file. Operation 0 is skipped, because it only
+    // checks for an AOF manifest.
     for step in 1..3 {
         let mut disk = saved("", 20);
         disk.fail_after(step, io_error());
@@ -205,7 +206,8 @@ fn shutdown_before_first_view_does_not_overwrite_rdb() {
     assert_eq!(rig.disk.file("dump.rdb").unwrap(), file);
 }
 
-/// The disk reports the missing file before the first view shows that this node has a replica.
+/// The node finds that its data file is missing before it learns from the cluster topology that it
+/// has a replica. It must still report the data loss to the control plane.
 #[test]
 fn primary_with_replica_and_no_data_file_reports_data_loss() {
     for log in ["no", "yes"] {

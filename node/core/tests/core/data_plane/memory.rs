@@ -36,7 +36,9 @@ fn used_memory_is_last_allocator_sample_plus_later_changes() {
     assert_eq!(startup, 4_000_000, "never more than is used now");
 }
 
-/// Otherwise the next allocator sample could exceed a limit set just above `used_memory`.
+/// A command's latency histogram is allocated on its first call. If `used_memory` did not include
+/// it at once, the value would jump at the next reading of the allocator's statistics, and could
+/// exceed a `maxmemory` set just above it.
 #[test]
 fn latency_histogram_counts_toward_used_memory_immediately() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
@@ -72,7 +74,8 @@ fn noeviction_over_maxmemory_rejects_commands_that_allocate() {
     assert_eq!(rig.ask(client, "SET a 2"), "+OK\r\n");
 }
 
-/// Otherwise a large write would evict keys only because it is still in the AOF buffer.
+/// If the AOF buffer counted toward `maxmemory`, a large write would evict keys only because it has
+/// not reached the disk yet.
 #[test]
 fn aof_buffer_counts_toward_used_memory_but_not_maxmemory() {
     let text = "appendonly yes\nlatency-tracking no\nmaxmemory 10150000";
@@ -86,7 +89,8 @@ fn aof_buffer_counts_toward_used_memory_but_not_maxmemory() {
     assert_eq!(rig.ask(client, "SET b 1"), "+OK\r\n");
 }
 
-/// The backlog keeps whole chunks, so it can exceed its configured size by two chunks.
+/// The replication backlog is freed in whole chunks, so it can stay up to two chunks above its
+/// configured size after the last replica disconnects. That excess must not evict keys.
 #[test]
 fn replica_disconnect_does_not_cause_eviction() {
     let options = "repl-backlog-size 16kb\nmaxmemory-policy allkeys-random\nlatency-tracking no";
@@ -169,7 +173,8 @@ fn invalidation_messages_for_evicted_keys_do_not_cause_more_eviction() {
     assert!((10..100).contains(&evicted), "{evicted}");
 }
 
-/// Covers both unread messages and the buffers that remain pooled after the messages are read.
+/// Keyspace notifications about evicted keys use memory, both while they are unread and afterward,
+/// when their buffers are kept for reuse. Neither may evict further keys.
 #[test]
 fn eviction_notifications_do_not_cause_more_eviction() {
     let options = "maxmemory-policy allkeys-lru\nlatency-tracking no\nnotify-keyspace-events Ee";
@@ -199,7 +204,8 @@ fn eviction_notifications_do_not_cause_more_eviction() {
     for listener in &listeners {
         assert!(rig.read(*listener).contains("xxx"));
     }
-    // The allocator reports the buffers that the messages left in the pool.
+    // The buffers of the delivered messages are kept for reuse, so the allocator still reports them
+    // as used. They must not evict further keys.
     rig.plane.set_memory_stats(allocated(limit + 200_000));
     rig.advance(Duration::from_secs(5));
     assert_eq!(rig.stat(client, "evicted_keys"), evicted);

@@ -95,7 +95,8 @@ fn migrate_without(versions: &[u16], keys: &str) -> (String, Pair) {
 
 #[test]
 fn migrate_of_hash_field_ttls_falls_back_to_format_of_target() {
-    // The targets are Valkey, Redis, and a server that supports neither format.
+    // Each target rejects the listed RDB versions: Valkey rejects 12, Redis rejects 80, and a
+    // server without hash field TTLs rejects both.
     for versions in [&[12][..], &[80], &[12, 80]] {
         let (answer, mut pair) = migrate_without(versions, "a plain b c");
         if versions.len() == 2 {
@@ -261,7 +262,7 @@ fn migrate_retries_once_on_closed_connection() {
     pair.link_input(*link, LinkInput::Closed);
     pair.pump();
     assert_eq!(pair.source.read(pair.client), OK);
-    // A second failure is returned to the client.
+    // `MIGRATE` retries only once. If the retry fails too, the client receives the error.
     assert_eq!(pair.ask("MIGRATE h 7001 c 0 1000"), "");
     for _ in 0..2 {
         let link = pair.connecting_link();
@@ -314,7 +315,8 @@ fn migrate_defers_deletion_while_writes_are_paused() {
     assert_eq!(pair.source.read(pair.client), "");
     assert_eq!(pair.source.ask(other, "EXISTS k"), ":1\r\n");
     assert!(!pair.source.read(replica).contains("DEL"));
-    // The target has replied, so the pause must not cause a timeout.
+    // The target has already replied and only the local deletion waits for the write pause, so
+    // `MIGRATE` must not time out.
     pair.source.advance_ms(4_000);
     assert_eq!(pair.source.read(pair.client), "");
     pair.source.advance_ms(1_000);
@@ -405,7 +407,7 @@ fn row_34_migrate_keeps_key_if_payload_is_corrupted() {
         let link = pair.connecting_link();
         pair.link_input(link, LinkInput::Connected);
         let target_client = pair.target.client();
-        // The first round carries `SELECT`, and the second `RESTORE`.
+        // `MIGRATE` needs two round trips: the first sends `SELECT`, and the second `RESTORE`.
         for _ in 0..2 {
             for event in pair.link_events() {
                 let DataEvent::LinkWrite { bytes, .. } = event else {

@@ -273,7 +273,8 @@ fn info_reports_field_expiry_under_redis_and_valkey_names() {
     }
 }
 
-/// Checks the pace of active expiry in virtual time: a million fields in two seconds.
+/// Checks the rate of active expiry in virtual time. The required rate corresponds to a million
+/// hash fields in two seconds.
 #[test]
 fn active_expiry_deletes_100k_hash_fields_within_200_ms() {
     for (hashes, fields) in [(20_000, 5), (10, 10_000)] {
@@ -313,7 +314,8 @@ fn errors_are_counted_once_on_fast_and_slow_path() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET k text");
     rig.ask(client, "INCR k");
-    // A write pause disables the fast path even for reads.
+    // During a write pause even reads take the slow path, which runs all checks. The `INCR` above
+    // failed on the fast path, which skips most of them.
     rig.ask(client, "CLIENT PAUSE 1000 WRITE");
     rig.ask(client, "HGET k f");
     rig.ask(client, "CLIENT UNPAUSE");

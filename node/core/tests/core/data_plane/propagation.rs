@@ -72,8 +72,9 @@ fn without_random_members(requests: &[Vec<String>], mut command: Vec<String>) ->
     command
 }
 
-/// Removes the `XGROUP SETID` that follows the claims of a read, which Redis 7.2 does not send, and
-/// the transaction around a claim that is then alone.
+/// Removes a known difference from Redis 7.2. Shoal propagates `XREADGROUP` as `XCLAIM` commands
+/// followed by an `XGROUP SETID`, which Redis 7.2 does not send. If only one `XCLAIM` remains, the
+/// `MULTI` and `EXEC` around it are removed too.
 fn without_group_position(mut stream: Vec<Vec<String>>) -> Vec<Vec<String>> {
     let is_position = |pair: &[Vec<String>]| {
         pair[0][0] == "XCLAIM" && pair[1].get(1).is_some_and(|word| word == "SETID")
@@ -88,7 +89,8 @@ fn without_group_position(mut stream: Vec<Vec<String>>) -> Vec<Vec<String>> {
     stream
 }
 
-/// Gives a captured `RESTORE` payload the RDB version that Shoal propagates.
+/// Rewrites a `RESTORE` payload captured from Redis to RDB version 10, the version that Shoal
+/// propagates, so that the two can be compared.
 fn with_portable_payload(mut command: Vec<String>) -> Vec<String> {
     for word in &mut command {
         if let Ok(body) = shoal_rdb::dump::open(&latin1(word)) {
@@ -146,7 +148,8 @@ fn replication_stream_matches_redis_capture() {
             continue;
         }
         if requests[0][0] == "XREADGROUP" && requests[0].contains(&"gg".to_owned()) {
-            // The capture omits the creation of this group.
+            // The commands captured from Redis use this consumer group but do not include its
+            // creation.
             rig.ask(client, "XGROUP CREATE sg gg $ MKSTREAM");
             rig.read_bytes(replica);
         }

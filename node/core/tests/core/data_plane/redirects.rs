@@ -177,7 +177,8 @@ fn replica_serves_reads_only_after_readonly() {
 #[test]
 fn migration_source_returns_ask_for_missing_keys() {
     let (mut rig, client) = rig(A, ViewOptions::default());
-    // This transaction creates a key that the captured server had at this point.
+    // Replay this transaction first, because it creates a key that existed on the Redis server when
+    // the following replies were captured.
     assert_eq!(replay(&mut rig, client, "transaction in one local slot"), 4);
     let options = ViewOptions {
         migrating: true,

@@ -15,7 +15,7 @@ fn cve_2021_32672_script_debug_is_rejected() {
     assert_eq!(rig.ask(client, "EVAL return(1) 0"), ":1\r\n");
 }
 
-/// Glob patterns with many `*` took exponential time to match.
+/// In Redis, glob patterns with many `*` took exponential time to match.
 #[test]
 fn cve_2022_36021_glob_with_many_stars_does_not_hang() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
@@ -26,7 +26,7 @@ fn cve_2022_36021_glob_with_many_stars_does_not_hang() {
     assert!(scan.ends_with("*0\r\n"), "{scan}");
 }
 
-/// Very long glob patterns overflowed the stack.
+/// In Redis, very long glob patterns overflowed the stack.
 #[test]
 fn cve_2024_31228_long_glob_does_not_overflow_stack() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
@@ -53,7 +53,8 @@ fn cve_2024_31228_long_glob_does_not_overflow_stack() {
     assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
 }
 
-/// Negating or doubling the count overflowed.
+/// In Redis, a huge count for `HRANDFIELD` and similar commands overflowed when it was negated or
+/// doubled.
 #[test]
 fn cve_2023_22458_and_25155_huge_random_member_count_is_rejected() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
@@ -75,7 +76,7 @@ fn cve_2023_22458_and_25155_huge_random_member_count_is_rejected() {
     }
 }
 
-/// `MSETNX` with a repeated key failed an assertion.
+/// In Redis, `MSETNX` with a repeated key crashed the server with a failed assertion.
 #[test]
 fn cve_2023_28425_msetnx_with_duplicate_key_succeeds() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
@@ -83,7 +84,8 @@ fn cve_2023_28425_msetnx_with_duplicate_key_succeeds() {
     assert_eq!(rig.ask(client, "GET k"), "$1\r\n2\r\n");
 }
 
-/// Key extraction returned positions outside of the argument list.
+/// In Redis, extracting the keys of a malformed command returned positions outside of the argument
+/// list.
 #[test]
 fn cve_2023_36824_key_extraction_from_malformed_command_does_not_panic() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
@@ -108,7 +110,7 @@ fn cve_2023_36824_key_extraction_from_malformed_command_does_not_panic() {
     }
 }
 
-/// `SORT_RO` revealed the values of keys that the user was not allowed to read.
+/// In Redis, `SORT_RO` revealed the values of keys that the user was not allowed to read.
 #[test]
 fn cve_2023_41053_sort_cannot_read_denied_keys() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
@@ -130,7 +132,7 @@ fn cve_2023_41053_sort_cannot_read_denied_keys() {
     }
 }
 
-/// A blocked client was evicted for its memory usage while it was being served.
+/// In Redis, a blocked client could be evicted for its memory usage while it was being unblocked.
 #[test]
 fn cve_2026_23479_evicting_client_while_unblocking_it_does_not_panic() {
     let (mut rig, [waiting]) = Rig::standalone("maxmemory-clients 200kb").with_clients();

@@ -232,7 +232,8 @@ fn failed_replicated_command_closes_link_and_forces_full_resync() {
         rig.ask(client, "MGET before own after"),
         "*3\r\n$1\r\n1\r\n$1\r\n1\r\n$-1\r\n"
     );
-    // The data has diverged, so the primary's replication ID must not allow a partial resync.
+    // The replica's data has diverged, so it must drop the primary's replication ID. Otherwise it
+    // could continue with a partial resync.
     assert_ne!(info(&mut rig, "master_replid"), ID);
     rig.advance(Duration::from_secs(1));
     full_resync(&mut rig, &snapshot(&[("own", b"3")]));

@@ -99,7 +99,8 @@ fn disk_error_at_any_bgsave_step_keeps_old_rdb_and_no_temp_file() {
         assert_ne!(rig.disk.file("dump.rdb").unwrap(), saved);
         steps += 1;
     }
-    // The steps are create, one or more writes, sync, close and rename.
+    // A save takes at least five disk operations: create, one or more writes, sync, close and
+    // rename.
     assert!(steps >= 5, "{steps}");
 }
 
@@ -262,7 +263,8 @@ fn shutdown_save_pauses_clients_and_writes_rdb_before_exit() {
     assert_eq!(rig.ask(client, "SHUTDOWN SAVE"), "");
     rig.run_pending();
     assert!(!has_exited(&rig));
-    // Commands are paused, because a later write would be missing from the file.
+    // Commands are paused during the save at shutdown, because a later write would be missing from
+    // the RDB file.
     let other = rig.client();
     assert_eq!(rig.ask(other, "SET too late"), "");
     assert_eq!(rig.ask(other, "GET nothing"), "");
@@ -323,7 +325,8 @@ fn shutdown_before_loading_starts_keeps_rdb() {
     rig.ask(client, "SAVE");
     rig.run_pending();
     let file = rig.disk.file("dump.rdb").map(<[u8]>::to_vec);
-    // A cluster node does not load its data before it receives its first view.
+    // A cluster node does not load its RDB file until the control plane has sent it the cluster
+    // topology, which never happens here.
     let text = "cluster-enabled yes\nsave 3600 1";
     let mut rig = Rig::from_disk(text, rig.disk);
     rig.plane
@@ -369,7 +372,8 @@ fn info_reports_copy_on_write_memory_of_bgsave() {
     assert_eq!(number(&mut rig, "current_save_keys_total"), 1002);
     let used = number(&mut rig, "used_memory");
     let overhead = number(&mut rig, "used_memory_overhead");
-    // Overwritten values are serialized immediately, whereas a flushed table is retained whole.
+    // `current_cow_size` counts what the running save has to retain. An overwritten value is
+    // serialized immediately, whereas `FLUSHDB` leaves the whole old table in memory.
     for key in 0..500 {
         rig.ask(client, &format!("SET key:{key} new"));
     }

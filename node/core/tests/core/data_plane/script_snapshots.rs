@@ -1,4 +1,5 @@
-//! A snapshot never starts between two slices of a script.
+//! A long script runs in several time slices. A snapshot must never start between two of them,
+//! because it would contain only some of the script's writes.
 
 use shoal_core::{ClientId, MemoryDisk, ShutdownRequest};
 
@@ -35,7 +36,8 @@ fn aof_rewrite_due_during_script_applies_its_writes_once() {
     let mut rig = start("appendonly yes\nsave \"\"", MemoryDisk::default());
     let operator = rig.client();
     rig.disk_stalls = true;
-    // The rewrite waits for the save, which ends during the script.
+    // The AOF rewrite is scheduled to start when the `BGSAVE` finishes, which happens while the
+    // script is running.
     rig.ask(operator, "BGSAVE");
     rig.ask(operator, "BGREWRITEAOF");
     let client = begin_script(&mut rig);

@@ -44,7 +44,8 @@ fn script_replies_match_redis_capture() {
                 .iter()
                 .map(|byte| char::from(*byte))
                 .collect();
-            // Redis 8.8 and Valkey 9.1 no longer refuse these scripts.
+            // The captured Redis 7.2.6 returns errors for these scripts. Shoal runs them, as Redis
+            // 8.8 and Valkey 9.1 do.
             let expected = match (script, version) {
                 ("return type(os)", _) => Some("$5\r\ntable\r\n"),
                 (XREAD_BLOCK, "2") => Some("$-1\r\n"),
@@ -141,7 +142,8 @@ fn library_code_cannot_access_globals_at_load_time() {
         let library = format!("#!lua name=lib\n{line}");
         call(&mut rig, client, &["FUNCTION", "LOAD", &library])
     };
-    // A Redis replica would reject such a library, so the primary must reject it too.
+    // A Redis replica would reject a function library that reads these globals while it loads, so a
+    // Shoal primary must reject it too.
     for name in ["math", "pairs", "cjson", "getmetatable", "_G", "KEYS"] {
         assert_eq!(
             load(&format!("local x = {name}")),
@@ -200,7 +202,7 @@ fn script_kill_after_write_returns_unkillable() {
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
     rig.advance_ms(11);
     assert!(rig.ask(other, "SCRIPT KILL").starts_with("-UNKILLABLE "));
-    // The intermediate value is never visible.
+    // Other clients cannot read the value that the unfinished script has written.
     assert!(rig.ask(other, "GET a").starts_with("-BUSY "));
     rig.advance_ms(200);
     assert_eq!(rig.read(client), ":2\r\n");
@@ -280,7 +282,8 @@ fn cluster_admin_commands_are_rejected_in_scripts() {
     }
 }
 
-/// The control plane's reply may be delayed by a slow disk.
+/// A script that calls `CLUSTER` waits for the control plane's reply, which a slow disk can delay.
+/// `SCRIPT KILL` must work during that wait.
 #[test]
 fn script_waiting_for_control_plane_can_be_killed() {
     let mut rig = Rig::cluster(whole_cluster(), "busy-reply-threshold 100");

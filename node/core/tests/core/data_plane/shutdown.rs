@@ -2,7 +2,8 @@
 
 use crate::support::{Rig, node, whole_cluster};
 
-/// A replica reports `master_link_status:up` before its primary receives the first acknowledgment.
+/// A replica reports `master_link_status:up` before its primary receives its first `REPLCONF ACK`.
+/// A `SHUTDOWN FAILOVER` in that interval must wait for the replica, not report that there is none.
 #[test]
 fn shutdown_failover_before_first_ack_waits_for_replica() {
     let mut rig = Rig::cluster(whole_cluster(), "repl-diskless-sync-delay 0\nsave \"\"");

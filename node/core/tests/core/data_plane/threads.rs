@@ -44,7 +44,8 @@ fn scripts_and_functions_after_moves_still_run() {
     let check = |rig: &mut Rig, round: u32| {
         assert_eq!(rig.ask(client, &evalsha), format!(":{round}\r\n"));
         assert_eq!(rig.call(client, &[b"EVAL", b"return 7", b"0"]), ":7\r\n");
-        // A move resets `count`, which the functions of the library still share.
+        // Moving to another thread reloads the function library, which resets its local variable
+        // `count`. Both functions must still share that variable.
         assert_eq!(rig.ask(client, "FCALL next 0"), ":1\r\n");
         assert_eq!(rig.ask(client, "FCALL peek 0"), ":1\r\n");
         assert!(rig.ask(client, "FUNCTION LIST").contains("counter"));
@@ -68,7 +69,8 @@ fn paused_script_continued_on_another_thread_is_aborted() {
     on_another_thread(|| rig.advance_ms(10));
     let aborted = "-ERR Script aborted because the server moved to another thread";
     assert!(rig.read(client).starts_with(aborted));
-    // The original Lua state is usable again, and the script did not get any further.
+    // Back on the original thread, scripts run again. The aborted script has set `k` but never
+    // reached its `DEL`.
     let get: [&[u8]; 3] = [b"EVAL", b"return redis.call('get', 'k')", b"0"];
     assert_eq!(rig.call(client, &get), "$1\r\n1\r\n");
 }

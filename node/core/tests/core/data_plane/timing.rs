@@ -157,7 +157,7 @@ fn commandstats_count_failed_auth_and_reset_with_resetstat() {
     assert!(stats.contains("cmdstat_config|resetstat:calls=1") && !stats.contains("auth"));
 }
 
-/// Sizes and replies are those of Valkey 9.1.2.
+/// The expected sizes and replies are those of Valkey 9.1.2.
 #[test]
 fn commandlog_records_large_requests_and_replies() {
     let mut rig = Rig::standalone(

@@ -199,7 +199,8 @@ fn expiry_of_watched_key_aborts_exec() {
     assert_eq!(exec(&mut rig, client), ABORTED);
 }
 
-/// Like `outcome`, but lets the keys of `setup` expire, without deleting them, before `WATCH`.
+/// Runs `setup` and lets its keys expire without being deleted. Then watches `k`, runs `commands`
+/// on another client, and returns the reply to `EXEC`.
 fn stale(setup: &[&str], commands: &[&str]) -> String {
     let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");

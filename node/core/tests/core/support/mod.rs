@@ -23,7 +23,8 @@ pub const START: Now = Now {
     unix_micros: 1_767_225_600_000_000,
 };
 
-/// A data plane with its emitted events, virtual clock and in-memory disk.
+/// A server under test: a data plane (the state machine for clients, keys, replication and
+/// persistence) with its emitted events, a virtual clock and an in-memory disk.
 pub struct Rig {
     pub plane: DataPlane,
     pub now: Now,
@@ -31,14 +32,15 @@ pub struct Rig {
     pub log: Vec<String>,
     pub closed: BTreeSet<ClientId>,
     pub disk: MemoryDisk,
-    /// While true, disk operations stay queued, except for the synchronous ones of `Lane::Now`.
+    /// While true, disk operations stay queued. Only synchronous operations (`Lane::Now`) still
+    /// run.
     pub disk_stalls: bool,
     /// While true, every write to a file fails.
     pub disk_is_full: bool,
     pub disk_queue: VecDeque<DiskRequest>,
     /// The duration reported for each disk operation.
     pub disk_latency: Duration,
-    /// If set, the error with which the driver rejects the next change of options.
+    /// If set, the next `CONFIG SET` that the I/O driver has to apply fails with this error.
     pub options_refused: Option<NotApplied>,
 }
 
@@ -94,7 +96,8 @@ impl Rig {
         rig
     }
 
-    /// Like [`Self::from_disk`], and lets the server finish loading.
+    /// Creates a server that starts from `disk`, and runs it until it has loaded its data. `text`
+    /// holds lines of redis.conf.
     pub fn boot(text: &str, disk: MemoryDisk) -> Self {
         let mut rig = Self::from_disk(text, disk);
         rig.run_pending();
@@ -356,7 +359,8 @@ pub fn half_a_cluster() -> ClusterView {
     split_cluster(&half("0-8191"), Some(&half("8192-16383")))
 }
 
-/// Returns a cluster that is up. It has a second node if there are slots for one.
+/// Returns the view of a healthy cluster in which this node owns the slots `mine`. If `theirs` is
+/// given, a second node owns those slots.
 pub fn split_cluster(mine: &SlotSet, theirs: Option<&SlotSet>) -> ClusterView {
     let mut builder = ClusterView::builder(node(0));
     let me = builder.myself();

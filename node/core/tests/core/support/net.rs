@@ -1,4 +1,5 @@
-//! Several servers connected by in-memory replication links. Rig `n` has port 7000 + `n`.
+//! Several servers connected by in-memory replication links. Server `n` is `rigs[n]` and has port
+//! 7000 + `n`.
 
 use shoal_core::{ClientId, DataEvent, PrimaryLinkInput};
 
@@ -7,11 +8,12 @@ use super::Rig;
 pub struct Net {
     pub rigs: Vec<Rig>,
     clients: Vec<ClientId>,
-    /// For each rig, the index of its primary and its client ID on that primary.
+    /// For each server that is connected to a primary, the index of that primary and the server's
+    /// client ID on it.
     links: Vec<Option<(usize, ClientId)>>,
-    /// For each rig, whether reading from its primary is paused.
+    /// For each server, whether reading from its primary is paused.
     paused: Vec<bool>,
-    /// Indices of the rigs whose incoming links fail.
+    /// Indices of the servers that replicas fail to connect to.
     pub unreachable: Vec<usize>,
     /// Maximum number of bytes delivered to a replica in one read.
     pub piece: usize,
@@ -45,7 +47,7 @@ impl Net {
         self.paused.push(false);
     }
 
-    /// Pauses or resumes delivery of the replication stream to rig `n`.
+    /// Pauses or resumes delivery of the replication stream to server `n`.
     pub fn hold(&mut self, n: usize, held: bool) {
         self.paused[n] = held;
     }
@@ -54,34 +56,38 @@ impl Net {
         self.paused[n]
     }
 
-    /// Delivers data on all links until none is pending.
+    /// Delivers data on all replication links until none is pending.
     pub fn pump(&mut self) {
         while (0..self.rigs.len()).fold(false, |moved, n| {
             self.move_events(n) | self.move_stream(n) | moved
         }) {}
     }
 
-    /// Sends a command to rig `n`, pumps the links and returns the reply.
+    /// Sends a command to server `n`, delivers all pending replication traffic and returns the
+    /// reply.
     pub fn ask(&mut self, n: usize, command: &str) -> String {
         self.ask_as(n, self.clients[n], command)
     }
 
-    /// Like [`Self::ask`], but does not pump the links.
+    /// Sends a command to server `n` and returns the reply, without delivering any replication
+    /// traffic.
     pub fn ask_locally(&mut self, n: usize, command: &str) -> String {
         self.rigs[n].ask(self.clients[n], command)
     }
 
-    /// Returns late replies to [`Self::ask`].
+    /// Returns the replies that server `n` has sent since [`Self::ask`] returned, such as the reply
+    /// to a command that blocked.
     pub fn read(&mut self, n: usize) -> String {
         self.rigs[n].read(self.clients[n])
     }
 
-    /// Returns a field of `INFO` without pumping the links.
+    /// Returns a field of `INFO` from server `n`, without delivering any replication traffic.
     pub fn info(&mut self, n: usize, name: &str) -> String {
         self.rigs[n].info(self.clients[n], name)
     }
 
-    /// Like [`Self::ask`], for another client.
+    /// Sends a command to server `n` as `client`, delivers all pending replication traffic and
+    /// returns the reply.
     pub fn ask_as(&mut self, n: usize, client: ClientId, command: &str) -> String {
         let mut answer = self.rigs[n].ask(client, command);
         self.pump();
@@ -98,7 +104,7 @@ impl Net {
         }
     }
 
-    /// Breaks the link of rig `n` to its primary.
+    /// Breaks the replication link from server `n` to its primary.
     pub fn cut(&mut self, n: usize) {
         if let Some((primary, session)) = self.links[n].take() {
             self.rigs[primary].disconnect(session);

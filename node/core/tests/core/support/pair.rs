@@ -4,7 +4,8 @@ use shoal_core::{ClientId, DataEvent, DataLinkId, LinkInput};
 
 use super::Rig;
 
-/// A source and a target. [`Pair::pump`] or the test itself delivers the data between them.
+/// The source and the target server of a `MIGRATE`. Data moves between them only when the test
+/// delivers it, usually with [`Pair::pump`].
 pub struct Pair {
     pub source: Rig,
     pub target: Rig,
@@ -39,7 +40,7 @@ impl Pair {
         answer
     }
 
-    /// Removes and returns the source's pending link events, in order.
+    /// Removes and returns the source's pending events for its connections to the target, in order.
     pub fn link_events(&mut self) -> Vec<DataEvent> {
         let is_link = |event: &DataEvent| {
             matches!(
@@ -55,7 +56,8 @@ impl Pair {
         links
     }
 
-    /// Returns the link that the source is trying to connect, and discards its link events.
+    /// Returns the ID of the connection that the source is opening to the target, and discards the
+    /// source's pending connection events.
     pub fn connecting_link(&mut self) -> DataLinkId {
         let connecting = |event: &DataEvent| match event {
             DataEvent::LinkConnect { link, .. } => Some(*link),

@@ -11,7 +11,8 @@ const ASK: &str = "-ASK 0 127.0.0.1:21301\r\n";
 const MOVED: &str = "-MOVED 0 127.0.0.1:21301\r\n";
 const TRYAGAIN: &str = "-TRYAGAIN Multiple keys request during rehashing of slot\r\n";
 
-/// The relation of the tested node to the other node of the cluster.
+/// The role of the tested node toward the other node of the cluster, such as its replica, or the
+/// source or target of a slot migration.
 #[derive(Clone, Copy)]
 enum Relation {
     Source,
