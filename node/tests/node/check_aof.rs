@@ -67,7 +67,7 @@ fn aofs_written_by_redis_are_valid() {
 }
 
 #[test]
-fn fix_truncates_incomplete_aof_only_after_confirmation() {
+fn fix_flag_truncates_incomplete_aof_only_after_confirmation() {
     for (before, after) in [
         ("10-truncated-before", "11-truncated-after"),
         ("12-incomplete-multi-before", "13-incomplete-multi-after"),
@@ -110,7 +110,7 @@ fn truncate_to_timestamp_removes_later_commands() {
 }
 
 #[test]
-fn fix_refuses_to_truncate_any_file_but_the_last() {
+fn fix_flag_refuses_to_truncate_any_aof_file_but_the_last() {
     let home = copy("09-rewrite-in-progress");
     let path = manifest(home.path());
     let file = home.path().join("appendonly.aof.1.incr.aof");
@@ -174,7 +174,7 @@ fn valid_length_of_damaged_aof_matches_redis_check_aof() {
 
 /// Newer snapshots, compressed files and unrelated files must not be mistaken for a corrupt AOF.
 #[test]
-fn fix_never_truncates_file_that_is_not_an_aof() {
+fn fix_flag_never_truncates_file_that_is_not_an_aof() {
     let home = tempfile::tempdir().unwrap();
     let (file, path) = (home.path().join("a.base.rdb"), manifest(home.path()));
     std::fs::write(&path, "file a.base.rdb seq 1 type b\n").unwrap();

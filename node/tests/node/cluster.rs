@@ -230,7 +230,7 @@ impl ThreadCounters {
 /// per second), and memory usage is not read on every tick. A slow machine only lowers these rates.
 #[test]
 #[cfg(target_os = "linux")]
-fn idle_node_rarely_wakes_or_reads() {
+fn idle_node_makes_few_wakeups_and_read_system_calls() {
     use std::time::Instant;
 
     use crate::harness::wait_for;

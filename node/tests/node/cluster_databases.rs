@@ -200,7 +200,7 @@ fn aof_with_more_databases_than_configured_fails_startup() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux enforces ulimit -v")]
-fn databases_beyond_address_space_are_refused_at_startup() {
+fn cluster_databases_too_large_for_address_space_fails_startup() {
     // Most machines have enough memory for 2,000 databases, so that case fails only because of the
     // address space limit set with `ulimit -v`.
     for databases in ["2000", "2000000000"] {

@@ -283,7 +283,7 @@ fn primary_replaced_by_standalone_server_fails_over_with_data() {
 }
 
 #[test]
-fn primary_replaced_by_empty_node_fails_over_with_minimal_masteruser() {
+fn primary_replaced_by_empty_node_fails_over_even_with_restricted_masteruser() {
     let lines = [
         "user repl on >secret +psync +replconf +ping",
         "masteruser repl",

@@ -21,7 +21,7 @@ fn mixed_cluster() -> Option<Cluster> {
     let cluster = create(&cli, alternating([shoal(), server], &CONF));
     cluster.wait_until_healthy();
     write_all(&cluster);
-    pair_crosswise(&cluster);
+    pair_with_other_implementation(&cluster);
     assert_replicas_match(&cluster);
     Some(cluster)
 }
@@ -58,7 +58,7 @@ fn contents(node: &Node) -> Vec<String> {
 }
 
 /// Gives every primary a replica of the other implementation, whichever one redis-cli assigned.
-fn pair_crosswise(cluster: &Cluster) {
+fn pair_with_other_implementation(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let id = cluster.nodes[primary].id();
         cluster.nodes[replica].ok(&["CLUSTER", "REPLICATE", &id]);

@@ -320,7 +320,7 @@ fn newline_in_script_log_message_is_escaped() {
 }
 
 #[test]
-fn config_file_with_every_option_of_a_peer_starts_a_node() {
+fn node_starts_with_config_file_listing_every_redis_or_valkey_option() {
     for peer in peers() {
         let server = Server::start_program(&peer.program, &["--save", ""]);
         let options = server.client().ask(&["CONFIG", "GET", "*"]);

@@ -109,7 +109,7 @@ fn cluster() -> Cluster {
 }
 
 #[test]
-fn page_has_security_headers_and_feed_reports_failover() {
+fn page_has_security_headers_and_event_stream_reports_failover() {
     let mut cluster = cluster();
     let dashboard = Dashboard::start(&[&cluster.nodes[1].address()]);
     let page = dashboard.ask("GET", "/", &[], "");
@@ -160,7 +160,7 @@ fn page_has_security_headers_and_feed_reports_failover() {
 }
 
 #[test]
-fn actions_fail_over_move_slots_and_add_replica() {
+fn dashboard_can_trigger_failover_move_slots_and_add_replica() {
     let cluster = cluster();
     let [first, second] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
     let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);

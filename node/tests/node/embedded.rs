@@ -7,7 +7,7 @@ use shoal_server::Builder;
 use crate::harness::{Client, Server, wait_for};
 
 #[test]
-fn shutdown_abort_fails_all_waiting_callers() {
+fn shutdown_abort_fails_all_pending_shutdown_async_calls() {
     let dir = tempfile::tempdir().unwrap();
     let options = "bind 127.0.0.1\nlogfile log\nshutdown-timeout 600\nrepl-diskless-sync-delay 0";
     let builder = Builder::parse(format!("dir {:?}\n{options}", dir.path())).unwrap();

@@ -88,7 +88,7 @@ fn node_flooded_on_bus_and_metrics_ports_keeps_working() {
 }
 
 #[test]
-fn maxclients_under_low_limit_leaves_room_for_pools() {
+fn low_open_file_limit_lowers_maxclients_to_reserve_descriptors() {
     for (options, reserved) in [("no", 32), ("yes", 32 + 3 * POOL)] {
         let server = start_limited(&["--cluster-enabled", options]);
         let maxclients = server.client().text(&["CONFIG", "GET", "maxclients"]);
@@ -98,7 +98,7 @@ fn maxclients_under_low_limit_leaves_room_for_pools() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn nodes_conf_without_free_descriptors_is_saved() {
+fn nodes_conf_is_saved_even_when_file_descriptors_are_exhausted() {
     use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
     let node = Server::start_node(&["--io-threads", "1"]);

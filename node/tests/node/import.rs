@@ -139,7 +139,7 @@ fn import_from_redis_and_valkey_copies_and_verifies_keys() {
 }
 
 #[test]
-fn import_reads_cluster_and_rdb_file_and_keep_preserves_existing_keys() {
+fn import_reads_cluster_or_rdb_file_and_keep_flag_preserves_existing_keys() {
     let source = Cluster::start();
     for node in &source.0 {
         let mut client = node.client();

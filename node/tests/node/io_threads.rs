@@ -111,7 +111,7 @@ fn changing_thread_count_keeps_old_and_new_connections_working() {
 /// Scripts run on the data thread and plain commands may run inline on the I/O thread, so each
 /// client's replies come from both.
 #[test]
-fn inline_replies_never_overtake_data_thread_replies() {
+fn replies_from_io_thread_never_overtake_replies_from_data_thread() {
     let server = Server::start(THREADS);
     std::thread::scope(|scope| {
         for number in 0..6 {
@@ -134,7 +134,7 @@ fn inline_replies_never_overtake_data_thread_replies() {
 
 /// Returns the largest number of descriptors registered with any one epoll instance of the server.
 #[cfg(target_os = "linux")]
-pub(crate) fn most_watched(server: &Server) -> usize {
+pub(crate) fn max_epoll_registrations(server: &Server) -> usize {
     let open = std::fs::read_dir(format!("/proc/{}/fdinfo", server.pid())).unwrap();
     let texts = open.filter_map(|entry| std::fs::read_to_string(entry.ok()?.path()).ok());
     texts
@@ -145,7 +145,7 @@ pub(crate) fn most_watched(server: &Server) -> usize {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn connection_migration_loses_no_requests_or_replies() {
+fn moving_connections_between_threads_loses_no_requests_or_replies() {
     const CLIENTS: usize = 24;
     let server = Server::start(THREADS);
     let mut operator = server.client();
@@ -173,7 +173,7 @@ fn connection_migration_loses_no_requests_or_replies() {
                 }
                 assert_eq!(client.receive().as_integer(), Some(count));
             }
-            (most_watched(&server) >= CLIENTS) == on_one_thread
+            (max_epoll_registrations(&server) >= CLIENTS) == on_one_thread
         });
     }
 }

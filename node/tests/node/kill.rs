@@ -193,7 +193,7 @@ fn kill_with_appendfsync_everysec_loses_at_most_one_second() {
     for round in 0..rounds(10) {
         let writers = Writers::start(&server, &counts);
         let enough = Duration::from_millis(1100 + round * 37 % 400);
-        let written = wait_for_last_second(&server, enough);
+        let written = wait_for_recent_aof_flush(&server, enough);
         assert!(writers.progress() > 0, "they write");
         kill(&mut server, writers);
         check(&server, &counts, written, &format!("round {round}"));
@@ -203,7 +203,7 @@ fn kill_with_appendfsync_everysec_loses_at_most_one_second() {
 /// Waits at least `enough`, and then until the AOF buffer is empty. Returns a time within the last
 /// second by which all writes had reached the kernel. As in Redis, a slow fsync can delay writes
 /// for more than a second.
-fn wait_for_last_second(server: &Server, enough: Duration) -> Instant {
+fn wait_for_recent_aof_flush(server: &Server, enough: Duration) -> Instant {
     let (mut client, begun) = (server.client(), Instant::now());
     wait_for("a log that keeps up", || {
         let asked = Instant::now();

@@ -38,9 +38,9 @@ impl Drop for Local {
 }
 
 /// A process that is killed on drop.
-struct Killed(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Killed {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -125,7 +125,7 @@ fn console_kills_and_restarts_nodes_and_reports_failovers() {
     assert_contains!(report, "; slots 0-5460 were unavailable for ");
 
     let conf = home.path().join(first.to_string()).join("redis.conf");
-    let _by_hand = Killed(Command::new(shoal()).arg(conf).spawn().unwrap());
+    let _by_hand = KillOnDrop(Command::new(shoal()).arg(conf).spawn().unwrap());
     let mut again = wait_for("the node", || Client::try_connect(first));
     again.wait_until(&["CLUSTER", "INFO"], |info| {
         info.contains("cluster_state:ok") && info.contains("cluster_known_nodes:6")

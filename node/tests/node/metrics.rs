@@ -52,7 +52,7 @@ fn generate_activity(client: &mut Client) {
 }
 
 #[test]
-fn metrics_include_every_series_derived_from_redis() {
+fn metrics_include_every_series_that_replies_of_real_redis_would_yield() {
     let Some(redis) = tool("redis-server") else {
         return skip("redis-server");
     };
@@ -255,7 +255,7 @@ fn metrics_after_failover_migration_and_script_error_are_valid() {
 }
 
 #[test]
-fn metrics_port_ignores_renames_pauses_and_busy_scripts() {
+fn metrics_are_served_despite_renamed_info_client_pause_or_busy_script() {
     let port = free_port();
     let server = Server::start(&[
         "--metrics-port",

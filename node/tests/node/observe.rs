@@ -22,7 +22,7 @@ fn doctor_reports_failed_replica_and_unprotected_primary() {
     assert_eq!(code, Some(0), "{output}");
     assert_contains!(output, "No problems found");
 
-    let bare = cluster.nodes[2].address();
+    let unreplicated = cluster.nodes[2].address();
     cluster.nodes[5].kill();
     let output = wait_for("a finding", || {
         let (code, output) = run(&["doctor", &first]);
@@ -31,7 +31,7 @@ fn doctor_reports_failed_replica_and_unprotected_primary() {
     assert_contains!(output, &address);
     assert_contains!(
         output,
-        &format!("No replica is available for failover of {bare}")
+        &format!("No replica is available for failover of {unreplicated}")
     );
 }
 

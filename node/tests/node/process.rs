@@ -122,7 +122,7 @@ fn cpulist_options_set_thread_affinity() {
 #[test]
 fn persistence_works_without_directory_fsync() {
     let args = ["--cluster-enabled yes --appendonly yes"];
-    let Some(mut server) = start_with("NO_SYNC_OF_DIRECTORIES", &args) else {
+    let Some(mut server) = start_with("NO_DIRECTORY_FSYNC", &args) else {
         return;
     };
     server.wait_until_ready();
@@ -165,7 +165,7 @@ fn bind_skips_ipv6_addresses_if_ipv6_is_unavailable() {
 #[test]
 fn sigterm_exits_during_slow_dns_lookup() {
     let args = ["--cluster-enabled yes"];
-    let Some(mut server) = start_with("NAMES_TAKE_LONG", &args) else {
+    let Some(mut server) = start_with("SLOW_DNS", &args) else {
         return;
     };
     server.wait_until_ready();
@@ -179,7 +179,7 @@ fn sigterm_exits_during_slow_dns_lookup() {
 }
 
 #[test]
-fn restart_right_after_final_log_line_succeeds() {
+fn restart_as_soon_as_old_process_logs_bye_bye_keeps_node_id() {
     let mut server = Server::start_node(&[]);
     let id = server.client().text(&["CLUSTER", "MYID"]);
     server.signal("TERM");

@@ -69,7 +69,7 @@ fn replica_writing_its_first_aof_is_not_ready() {
 }
 
 #[test]
-fn node_answering_clusterdown_passes_only_ping_before_creation() {
+fn node_in_down_cluster_is_not_ready_but_passes_plain_ping_without_slots() {
     let metrics = free_port();
     let node = Server::start_node(&["--metrics-port", &metrics.to_string()]);
     let check = || {
@@ -108,7 +108,7 @@ fn node_shutting_down_is_not_ready() {
 }
 
 #[test]
-fn ping_as_user_without_info_passes_with_warning() {
+fn shoal_ping_as_user_denied_info_command_succeeds_with_warning() {
     let server = Server::start(&[]);
     server
         .client()

@@ -215,7 +215,7 @@ fn pair(redis: PathBuf) -> [Server; 2] {
 }
 
 #[test]
-fn output_of_every_mode_matches_redis() {
+fn redis_cli_prints_same_output_for_shoal_and_redis_in_every_mode() {
     let (Some(program), Some(redis)) = (tool("redis-cli"), tool("redis-server")) else {
         return skip("redis-cli and redis-server");
     };
@@ -319,7 +319,7 @@ fn redis_benchmark_finishes_all_its_tests() {
 }
 
 #[test]
-fn ldb_mode_exits_with_message_about_debugging() {
+fn redis_cli_ldb_exits_with_message_about_lua_debugging() {
     let Some(program) = tool("redis-cli") else {
         return skip("redis-cli");
     };

@@ -15,7 +15,7 @@ const RELEASES: [(&str, &str); 2] = [
 ];
 
 #[test]
-fn files_of_each_release_load_completely() {
+fn data_and_config_files_written_by_earlier_releases_load_completely() {
     let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/releases");
     for (release, digest) in RELEASES {
         let files = releases.join(release);

@@ -75,11 +75,11 @@ fn restore_in_both_orders(appendonly: bool) {
 }
 
 #[test]
-fn restore_in_place_with_aof_works_in_any_stop_order() {
+fn restoring_shard_from_backup_with_aof_works_whichever_node_stops_first() {
     restore_in_both_orders(true);
 }
 
 #[test]
-fn restore_in_place_without_aof_works_in_any_stop_order() {
+fn restoring_shard_from_backup_without_aof_works_whichever_node_stops_first() {
     restore_in_both_orders(false);
 }

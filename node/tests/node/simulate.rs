@@ -98,7 +98,7 @@ fn phrase(event: &Value) -> String {
 }
 
 #[test]
-fn page_events_match_text_output() {
+fn simulation_html_page_has_same_events_as_text_output() {
     let run = Run::new();
     let messages = run.messages();
     let of = |what: &'static str| {
@@ -152,7 +152,7 @@ fn page_events_match_text_output() {
 }
 
 #[test]
-fn page_plays_recording_in_browser() {
+fn simulation_html_page_plays_in_browser() {
     let Some(browser) = tool("chromium") else {
         return;
     };

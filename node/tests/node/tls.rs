@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::harness::{Server, WAIT_TIMEOUT, free_port, redis_cli, shoal, tool, wait_for};
 #[cfg(target_os = "linux")]
-use crate::io_threads::most_watched;
+use crate::io_threads::max_epoll_registrations;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
 };
@@ -183,7 +183,7 @@ fn tls_connections_migrate_between_threads() {
                 stream.read_exact(&mut answer).unwrap();
                 assert_eq!(&answer, b"+PONG\r\n");
             }
-            (most_watched(&server) >= streams.len()) == on_one_thread
+            (max_epoll_registrations(&server) >= streams.len()) == on_one_thread
         });
     }
 }

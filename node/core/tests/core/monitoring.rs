@@ -20,7 +20,7 @@ fn errorstats_with_script_error_codes_match_redis() {
 }
 
 #[test]
-fn info_with_line_breaks_in_addresses_gains_no_fields() {
+fn line_breaks_in_addresses_cannot_inject_info_fields() {
     let (mut rig, [client, replica]) = Rig::standalone("").with_clients();
     let reply = rig.ask(replica, "REPLCONF ip-address a,port=1\r\nforged:1");
     assert_eq!(reply, "+OK\r\n");
@@ -37,7 +37,7 @@ fn info_with_line_breaks_in_addresses_gains_no_fields() {
 }
 
 #[test]
-fn internal_queries_bypass_renames_stats_and_monitor() {
+fn internal_client_bypasses_rename_command_stats_and_monitor() {
     let mut rig = Rig::standalone("rename-command PING \"\"\nslowlog-log-slower-than 0");
     let peer = PeerInfo {
         addr: "127.0.0.1:50000".into(),

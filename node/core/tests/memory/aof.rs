@@ -22,7 +22,7 @@ fn servers() -> Net {
         primary,
         start_replica(shoal_core::MemoryDisk::default()),
     ]);
-    net.piece = 64 * 1024;
+    net.max_read_len = 64 * 1024;
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
     net.ask(0, "INCR n");
@@ -52,7 +52,7 @@ fn is_synced(net: &mut Net) -> bool {
 }
 
 #[test]
-fn replica_with_full_disk_discards_buffer_and_rewrites_later() {
+fn replica_with_full_disk_discards_aof_buffer_and_rewrites_aof_later() {
     let mut net = servers();
     assert!(is_synced(&mut net));
     let before = digest(&mut net.rigs[1]);
@@ -87,7 +87,7 @@ fn replica_with_full_disk_discards_buffer_and_rewrites_later() {
 }
 
 #[test]
-fn promoted_replica_with_discarded_aof_refuses_writes_until_rewritten() {
+fn replica_promoted_with_incomplete_aof_refuses_writes_until_aof_rewrite() {
     let mut net = servers();
     net.rigs[1].disk_is_full = true;
     write_mebibytes(&mut net, 20);
@@ -107,7 +107,7 @@ fn promoted_replica_with_discarded_aof_refuses_writes_until_rewritten() {
 }
 
 #[test]
-fn shutdown_with_discarded_aof_is_refused_only_on_a_primary() {
+fn shutdown_with_incomplete_aof_after_full_disk_is_refused_only_on_primary() {
     for (role, shutdown, exits) in [
         ("REPLICAOF NO ONE", "SHUTDOWN", false),
         ("REPLICAOF NO ONE", "SHUTDOWN FORCE", true),
@@ -128,7 +128,7 @@ fn shutdown_with_discarded_aof_is_refused_only_on_a_primary() {
 }
 
 #[test]
-fn replica_with_stalled_disk_pauses_stream() {
+fn replica_with_stalled_disk_pauses_replication_stream() {
     let mut net = servers();
     net.rigs[1].disk_stalls = true;
     write_mebibytes(&mut net, 80);

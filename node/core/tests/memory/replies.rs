@@ -76,7 +76,7 @@ fn assert_disconnected(rig: &mut Rig, case: &str, request: &[u8]) {
 }
 
 #[test]
-fn reply_over_either_limit_disconnects_client_early() {
+fn reply_over_output_or_client_memory_limit_disconnects_before_it_is_built() {
     for (options, counter) in [
         (OUTPUT_LIMIT, "client_output_buffer_limit_disconnections"),
         ("maxmemory-clients 1mb", "evicted_clients"),
@@ -158,7 +158,7 @@ fn client_exempt_from_limit_receives_complete_reply() {
 }
 
 #[test]
-fn sort_by_repeated_large_weight_stores_it_once() {
+fn sort_by_same_large_value_for_all_elements_does_not_copy_it_for_each() {
     let (mut rig, client) = server("");
     let sort = "SORT l BY * ALPHA LIMIT 0 1";
     let reply = assert_growth_below(MIB, sort, || rig.ask(client, sort));

@@ -118,7 +118,7 @@ fn slow_replica_throttles_writes_and_stays_connected() {
 }
 
 #[test]
-fn trickling_replica_is_disconnected() {
+fn replica_that_reads_snapshot_too_slowly_is_disconnected() {
     let (mut rig, client) = server("");
     let replica = attach_replica(&mut rig);
     let early = rig.send(client, &expire_all());
@@ -134,7 +134,7 @@ fn trickling_replica_is_disconnected() {
 fn stalled_replica_does_not_abort_resync_of_another() {
     let (primary, client) = server("repl-diskless-sync-delay 1\n");
     let mut net = Net::new(vec![primary, Rig::seeded(OPTIONS, 2)]);
-    net.piece = 64 * 1024;
+    net.max_read_len = 64 * 1024;
     let stalled = attach_replica(&mut net.rigs[0]);
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -180,7 +180,7 @@ fn stalled_disk_fails_aof_rewrite() {
 }
 
 #[test]
-fn throttled_bgsave_saves_original_data() {
+fn bgsave_that_throttles_writes_saves_data_from_before_them() {
     let (mut rig, client) = server("");
     let before = digest(&mut rig);
     rig.ask(client, "BGSAVE");
@@ -192,7 +192,7 @@ fn throttled_bgsave_saves_original_data() {
 }
 
 #[test]
-fn oversized_transaction_or_script_restarts_bgsave() {
+fn transaction_or_script_over_copy_on_write_limit_restarts_bgsave() {
     let script = format!(
         "for\ti=0,{}\tdo\tredis.call('EXPIRE','k'..i,1000)end",
         KEYS - 1
@@ -212,7 +212,7 @@ fn oversized_transaction_or_script_restarts_bgsave() {
 }
 
 #[test]
-fn recurring_oversized_transaction_does_not_prevent_bgsave() {
+fn repeated_transactions_over_copy_on_write_limit_abort_bgsave_only_once() {
     let (mut rig, client) = server("");
     rig.ask(client, "BGSAVE");
     for _ in 0..3 {
@@ -227,7 +227,7 @@ fn recurring_oversized_transaction_does_not_prevent_bgsave() {
 }
 
 #[test]
-fn value_larger_than_limit_does_not_abort_bgsave() {
+fn write_to_value_larger_than_copy_on_write_limit_does_not_abort_bgsave() {
     let (mut rig, client) = server("");
     rig.ask(client, &format!("SETRANGE huge {} v", 40 * MIB));
     rig.ask(client, "BGSAVE");
@@ -238,7 +238,7 @@ fn value_larger_than_limit_does_not_abort_bgsave() {
 }
 
 #[test]
-fn expiry_and_eviction_wait_for_snapshot() {
+fn expiry_and_eviction_pause_to_bound_memory_of_stalled_snapshot() {
     for (setup, trigger) in [
         (for_each_key("PEXPIRE # 50"), "PING"),
         (
@@ -262,7 +262,7 @@ fn expiry_and_eviction_wait_for_snapshot() {
 }
 
 #[test]
-fn refill_after_flush_beyond_maxmemory_waits_for_snapshot() {
+fn writes_after_flushdb_wait_while_snapshot_holds_old_keys_near_maxmemory() {
     let (mut rig, client) = server("maxmemory 72mb\n");
     attach_replica(&mut rig);
     assert_eq!(rig.ask(client, "FLUSHDB ASYNC"), "+OK\r\n");
@@ -274,11 +274,11 @@ fn refill_after_flush_beyond_maxmemory_waits_for_snapshot() {
 }
 
 #[test]
-fn snapshot_on_replica_pauses_stream_between_transactions() {
+fn stalled_bgsave_on_replica_pauses_replication_between_transactions() {
     let rigs = [1, 2].map(|seed| Rig::seeded(OPTIONS, seed));
     let mut net = Net::new(rigs.into());
     let client = net.rigs[0].client();
-    net.piece = 64 * 1024;
+    net.max_read_len = 64 * 1024;
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
     fill(&mut net.rigs[0], client);

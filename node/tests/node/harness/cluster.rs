@@ -304,7 +304,7 @@ impl Cluster {
             nodes[0].ok(&["CLUSTER", "MEET", &ip, &port]);
         }
         let cluster = Self { nodes };
-        cluster.wait_until_all_know_all();
+        cluster.wait_for_full_mesh();
         for index in primaries..cluster.nodes.len() {
             let primary = cluster.nodes[index - primaries].id();
             let replica = &cluster.nodes[index];
@@ -332,7 +332,7 @@ impl Cluster {
         ClusterClient::new(self.addresses())
     }
 
-    fn wait_until_all_know_all(&self) {
+    fn wait_for_full_mesh(&self) {
         let count = self.nodes.len();
         wait_long("all nodes to know each other", || {
             let knows = |node: &Node| {

@@ -58,11 +58,19 @@ pub(crate) fn change(client: &mut Client, name: &str) {
     }
 }
 
-const FAR: &str = "4102444800000";
+const YEAR_2100_MS: &str = "4102444800000";
 
 /// Adds hashes with field TTLs, if the server supports them.
 pub(crate) fn fill_field_ttls(client: &mut Client) {
-    let args = ["HPEXPIREAT", "hash:many", FAR, "FIELDS", "2", "1", "2999"];
+    let args = [
+        "HPEXPIREAT",
+        "hash:many",
+        YEAR_2100_MS,
+        "FIELDS",
+        "2",
+        "1",
+        "2999",
+    ];
     if client.ask(&args).as_error().is_some() {
         return;
     }
@@ -70,7 +78,7 @@ pub(crate) fn fill_field_ttls(client: &mut Client) {
     for key in ["timed", "timed:emptied"] {
         ok(
             client,
-            &[&["HSETEX", key, "PXAT", FAR][..], &fields].concat(),
+            &[&["HSETEX", key, "PXAT", YEAR_2100_MS][..], &fields].concat(),
         );
     }
     ok(client, &["HSET", "timed", "lasting", "1"]);
@@ -149,7 +157,7 @@ pub(crate) fn change_field_ttls(client: &mut Client, name: &str) {
             "HSETEX",
             "timed:emptied",
             "PXAT",
-            FAR,
+            YEAR_2100_MS,
             "FIELDS",
             "1",
             name,

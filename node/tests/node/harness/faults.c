@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#ifdef NO_SYNC_OF_DIRECTORIES
+#ifdef NO_DIRECTORY_FSYNC
 static int sync_unless_directory(const char *name, int fd) {
     struct stat found;
     int (*next)(int) = dlsym(RTLD_NEXT, name);
@@ -37,7 +37,7 @@ int socket(int domain, int type, int protocol) {
 }
 #endif
 
-#ifdef NAMES_TAKE_LONG
+#ifdef SLOW_DNS
 /*
  * Hangs on names that contain ".test". Creates the file "looking-up" first, so that a test can wait
  * until the lookup has started.

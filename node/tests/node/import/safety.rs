@@ -75,7 +75,7 @@ fn limit_memory(client: &mut Client, headroom: u64) {
 }
 
 #[test]
-fn source_near_maxmemory_evicts_nothing() {
+fn import_from_source_near_maxmemory_evicts_no_keys() {
     for peer in peers() {
         let options = ["--save", "", "--rdbcompression", "no"];
         let setup = Setup::of(
@@ -105,7 +105,7 @@ fn source_near_maxmemory_evicts_nothing() {
 }
 
 #[test]
-fn comparison_with_large_kept_values_evicts_nothing() {
+fn import_with_keep_flag_evicts_no_large_values_from_target_near_maxmemory() {
     let Some(peer) = peers().first() else {
         return;
     };
@@ -125,7 +125,7 @@ fn comparison_with_large_kept_values_evicts_nothing() {
 }
 
 #[test]
-fn state_file_never_permits_overwriting() {
+fn resumed_import_overwrites_existing_keys_only_with_replace_flag() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "source"]);
     succeeded(&setup.import(&[]));
@@ -145,7 +145,7 @@ fn state_file_never_permits_overwriting() {
 }
 
 #[test]
-fn databases_option_overrules_state_file_and_new_database_needs_a_choice() {
+fn new_source_database_requires_databases_flag_which_overrides_saved_state() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "0"]);
     succeeded(&setup.import(&[]));
@@ -160,7 +160,7 @@ fn databases_option_overrules_state_file_and_new_database_needs_a_choice() {
 }
 
 #[test]
-fn libraries_are_updated_only_with_replace() {
+fn import_updates_function_libraries_only_with_replace_flag() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "1"]);
     setup.run(&["FUNCTION", "LOAD", &library("one", "f", 1)]);
@@ -185,7 +185,7 @@ fn libraries_are_updated_only_with_replace() {
 }
 
 #[test]
-fn replace_updates_merged_keys_unless_a_lower_database_has_the_name() {
+fn reimport_of_merged_databases_updates_keys_and_prefers_lowest_database() {
     let setup = Setup::new();
     let mut client = setup.source.client();
     let mut set = |database, key, value| {
@@ -204,7 +204,7 @@ fn replace_updates_merged_keys_unless_a_lower_database_has_the_name() {
 }
 
 #[test]
-fn evicting_target_fails_import_until_it_has_room() {
+fn import_fails_if_target_evicts_keys_and_succeeds_with_more_memory() {
     let setup = Setup::new();
     add_values(&mut setup.source.client(), 400, 20_000);
     for node in &setup.cluster.0 {
@@ -219,7 +219,7 @@ fn evicting_target_fails_import_until_it_has_room() {
 }
 
 #[test]
-fn comparison_that_never_converges_fails_import() {
+fn import_fails_if_source_and_target_keep_differing_on_verification() {
     // `--databases prefix` renames `key` of database 3 to `db3:key`, which also exists in database
     // 0. Each verification pass overwrites one with the other.
     let setup = Setup::new();
@@ -238,7 +238,7 @@ fn unsynced_replica_as_source_fails_import() {
 }
 
 #[test]
-fn source_cluster_without_slots_or_with_open_slot_fails_import() {
+fn source_cluster_without_slots_or_with_migrating_slot_fails_import() {
     let setup = Setup::of(Server::start_node(&["--save", ""]), Cluster::start());
     assert_fails(&setup.import(&[]), "serves no slots");
 
@@ -252,7 +252,7 @@ fn source_cluster_without_slots_or_with_open_slot_fails_import() {
 }
 
 #[test]
-fn unreadable_functions_fail_import_and_leave_nothing_to_resume() {
+fn import_denied_the_function_command_fails_and_is_not_resumable() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "1"]);
     setup.run(&["ACL", "SETUSER", "default", "-function"]);
@@ -262,12 +262,12 @@ fn unreadable_functions_fail_import_and_leave_nothing_to_resume() {
 }
 
 #[test]
-fn field_ttls_arrive_from_file_and_server_in_every_target_that_supports_them() {
-    const FAR: i64 = 4_102_444_800_000;
+fn import_from_rdb_or_server_keeps_hash_field_ttls_if_target_supports_them() {
+    const YEAR_2100_MS: i64 = 4_102_444_800_000;
     let mut writer = Writer::new(WriterConfig::default());
     let attributes = Attributes::default();
     let mut hash = writer.entry(&attributes, b"file").timed_hash(3);
-    hash.timed(b"timed", b"1", Some(FAR));
+    hash.timed(b"timed", b"1", Some(YEAR_2100_MS));
     hash.timed(b"expired", b"2", Some(1));
     hash.timed(b"lasting", b"3", None);
     let mut hash = writer.entry(&attributes, b"gone").timed_hash(1);
@@ -275,7 +275,7 @@ fn field_ttls_arrive_from_file_and_server_in_every_target_that_supports_them() {
     let files = tempfile::tempdir().unwrap();
     let file = files.path().join("backup.rdb");
     std::fs::write(&file, writer.finish()).unwrap();
-    let far = FAR.to_string();
+    let far = YEAR_2100_MS.to_string();
 
     let others = peers().iter().map(|peer| (peer.name, peer.program.clone()));
     for (name, program) in [("Shoal", shoal())].into_iter().chain(others) {

@@ -241,7 +241,7 @@ impl Deployment {
 }
 
 #[test]
-fn newer_commands_leave_same_data_on_all_servers() {
+fn commands_newer_than_redis_7_0_replicate_correctly_to_redis_and_valkey() {
     Deployment::start(false).run_cases(&cases(WITHOUT_FIELD_TTLS));
 }
 
@@ -257,7 +257,7 @@ fn tokens(arguments: &'static [ArgSpec]) -> Vec<&'static str> {
 
 /// Fails when a write command or option that Redis 7.0 lacks is added without a case above.
 #[test]
-fn command_table_newer_writes_all_have_cases() {
+fn every_write_command_newer_than_redis_7_0_has_a_propagation_test_case() {
     let Some(program) = tool("redis-server") else {
         return;
     };
@@ -327,7 +327,7 @@ fn restore_payloads(field_ttls: bool, script: &str) -> Deployment {
 }
 
 #[test]
-fn restore_of_newer_payloads_leaves_same_data_on_all_servers() {
+fn restore_of_newer_dump_payloads_replicates_correctly_to_redis_and_valkey() {
     let deployment = restore_payloads(false, &format!("{FIXTURE}; SADD set x y"));
     for (peer, replica) in &deployment.replicas {
         let libraries = items(&mut replica.client(), "FUNCTION LIST");

@@ -39,7 +39,7 @@ fn denied_command_key_or_channel_returns_redis_noperm_error() {
 }
 
 #[test]
-fn noperm_errors_with_version_7_0_use_old_wording() {
+fn noperm_errors_use_old_wording_when_emulating_redis_7_0() {
     let (mut rig, [client]) = Rig::standalone("encoding-version 7.0\n").with_clients();
     rig.ask(client, "ACL SETUSER alice on nopass +get +acl|whoami ~a");
     rig.ask(client, "AUTH alice x");
@@ -388,7 +388,7 @@ fn users_in_config_are_loaded_and_validated_at_startup() {
 }
 
 #[test]
-fn fast_path_enforces_key_permissions_in_pipeline() {
+fn pipelined_get_of_denied_key_fails_between_allowed_commands() {
     let (mut rig, _, alice) = with_alice("+get +set ~a*");
     let pipeline = ["SET a 1", "GET a", "GET b", "GET a"].map(encode).concat();
     assert_eq!(

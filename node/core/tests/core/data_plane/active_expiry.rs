@@ -19,7 +19,7 @@ fn assert_expired(rig: &mut Rig, client: ClientId, keys: usize, fields: usize) {
 }
 
 #[test]
-fn few_ttls_among_many_keys_expire_promptly() {
+fn active_expiry_finds_few_expired_keys_among_many_within_two_ticks() {
     let rigs = [
         (Rig::standalone(OPTIONS), false),
         (Rig::standalone(OPTIONS), true),
@@ -45,7 +45,7 @@ fn few_ttls_among_many_keys_expire_promptly() {
 }
 
 #[test]
-fn ttls_in_many_databases_expire_promptly() {
+fn active_expiry_reaches_each_of_16_databases_within_two_ticks() {
     let (mut rig, [client]) = Rig::standalone(OPTIONS).with_clients();
     for db in 0..16 {
         rig.ask(client, &format!("SELECT {db}"));

@@ -475,7 +475,7 @@ fn disk_error_during_first_start_does_not_prevent_next_start() {
 }
 
 #[test]
-fn message_that_reveals_a_write_waits_for_its_sync() {
+fn appendfsync_always_withholds_pubsub_message_about_write_until_fsync() {
     let script = "EVAL redis.call('SET','k',1);redis.call('PUBLISH','c','k') 0";
     for commands in [
         &["CONFIG SET notify-keyspace-events E$", "SET k 1"][..],
@@ -495,7 +495,7 @@ fn message_that_reveals_a_write_waits_for_its_sync() {
 }
 
 #[test]
-fn transaction_abandoned_during_a_script_does_not_stop_the_aof() {
+fn disconnect_during_script_in_transaction_does_not_stall_aof_writes() {
     let (mut rig, [gone, writer]) = fresh("appendfsync always").with_clients();
     for command in ["MULTI", "SET a 1", "EVAL for\ti=1,3e6\tdo\tend 0", "EXEC"] {
         rig.ask(gone, command);

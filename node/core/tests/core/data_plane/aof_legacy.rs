@@ -5,7 +5,7 @@ use shoal_core::{DataPlane, MemoryDisk};
 use crate::support::files::fatal;
 use crate::support::{Rig, config, encode_args};
 
-fn log(commands: &[&[&str]]) -> MemoryDisk {
+fn disk_with_aof(commands: &[&[&str]]) -> MemoryDisk {
     let bytes: Vec<u8> = commands.iter().copied().flat_map(encode_args).collect();
     let mut disk = MemoryDisk::default();
     disk.put("appendonly.aof", &bytes);
@@ -22,7 +22,7 @@ fn start(text: &str, disk: MemoryDisk) -> Rig {
 #[test]
 fn scripts_in_aof_are_executed_on_load() {
     const INCR: &str = "return redis.call('incr', KEYS[1])";
-    let disk = log(&[
+    let disk = disk_with_aof(&[
         &["SELECT", "3"],
         &["SCRIPT", "LOAD", INCR],
         &[
@@ -61,7 +61,7 @@ fn scripts_in_aof_are_executed_on_load() {
 
 #[test]
 fn script_in_aof_can_write_on_read_only_replica() {
-    let disk = log(&[&["EVAL", "return redis.call('set', KEYS[1], '100')", "1", "a"]]);
+    let disk = disk_with_aof(&[&["EVAL", "return redis.call('set', KEYS[1], '100')", "1", "a"]]);
     let mut rig = start("replicaof 127.0.0.1 1\nreplica-read-only yes", disk);
     let client = rig.client();
     assert_eq!(rig.ask(client, "GET a"), "$3\r\n100\r\n");
@@ -73,7 +73,7 @@ fn slow_script_in_aof_returns_loading_to_clients() {
     let padding = "x".repeat(1 << 20);
     let slow =
         "redis.call('set', KEYS[1], 'y') local n = 0 while n < 3000000 do n = n + 1 end return n";
-    let disk = log(&[
+    let disk = disk_with_aof(&[
         &["SET", "padding", &padding],
         &["MULTI"],
         &["EVAL", slow, "1", "a"],
@@ -105,15 +105,15 @@ fn evalsha_in_aof_finds_script_after_many_other_scripts() {
     commands.extend(others.iter().map(|script| ["EVAL", script, "0"]));
     commands.push(["EVALSHA", &sha, "0"]);
     let commands: Vec<&[&str]> = commands.iter().map(|words| &words[..]).collect();
-    let (mut rig, [client]) = start("", log(&commands)).with_clients();
+    let (mut rig, [client]) = start("", disk_with_aof(&commands)).with_clients();
     assert_eq!(rig.ask(client, "GET n"), "$1\r\n2\r\n");
 }
 
 #[test]
-fn eval_in_aof_after_refused_eval_is_cached_under_its_own_sha() {
+fn eval_rejected_during_loading_does_not_share_sha_with_script_in_aof() {
     let mut rig = Rig::standalone("");
     rig.plane = DataPlane::from_disk(config("appendonly yes"), 2, rig.now);
-    rig.disk = log(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);
+    rig.disk = disk_with_aof(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);
     rig.disk_stalls = true;
     let client = rig.client();
     assert!(rig.ask(client, "EVAL return(7) 0").starts_with("-LOADING "));

@@ -157,7 +157,7 @@ proptest! {
     }
 
     #[test]
-    fn inline_execution_replies_match_data_thread_execution(
+    fn commands_on_io_thread_get_same_replies_as_on_data_thread(
         reads in prop::collection::vec(prop::collection::vec(piece(), 1..6), 0..20),
         locked in any::<bool>(),
         clustered in any::<bool>(),
@@ -209,7 +209,7 @@ proptest! {
 }
 
 #[test]
-fn inline_execution_defers_server_commands_to_data_thread() {
+fn io_thread_defers_server_commands_to_data_thread() {
     let (mut rig, [client]) = Rig::standalone("save 1 1").with_clients();
     let requests = ["SET a 1", "FLUSHALL", "EVAL return{1} 0", "GET a"].map(encode);
     for bytes in &requests {
@@ -226,7 +226,7 @@ fn inline_execution_defers_server_commands_to_data_thread() {
 }
 
 #[test]
-fn inline_push_serves_blocked_client_before_rest_of_pipeline() {
+fn list_push_on_io_thread_serves_blocked_client_before_rest_of_pipeline() {
     let (mut rig, [worker, client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
     assert!(rig.plane.can_execute_inline());
@@ -245,7 +245,7 @@ fn inline_push_serves_blocked_client_before_rest_of_pipeline() {
 }
 
 #[test]
-fn input_deferred_by_inline_execution_does_not_cause_client_eviction() {
+fn input_deferred_to_data_thread_does_not_cause_client_eviction() {
     for (rest, is_evicted) in [("", false), ("*2\r\n$4\r\nECHO\r\n$300000\r\n", true)] {
         let (mut rig, [client]) = Rig::standalone("maxmemory-clients 200000").with_clients();
         assert_eq!(rig.ask(client, "CLIENT REPLY OFF"), "");
@@ -262,7 +262,7 @@ fn input_deferred_by_inline_execution_does_not_cause_client_eviction() {
 }
 
 #[test]
-fn work_deferred_by_inline_execution_runs_before_later_input() {
+fn work_deferred_by_io_thread_runs_before_later_commands() {
     let execute_inline = |rig: &mut Rig, requests: &[(ClientId, &str)]| {
         let (mut buffer, mut inputs) = (Vec::new(), Vec::new());
         for &(client, text) in requests {

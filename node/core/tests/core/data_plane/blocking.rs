@@ -388,7 +388,7 @@ fn write_pause_delays_serving_blocked_client() {
 }
 
 #[test]
-fn client_left_unserved_after_pause_keeps_original_timeout() {
+fn client_still_blocked_after_write_pause_keeps_original_timeout() {
     let (mut rig, [a, b, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.block(b, "BLPOP k 5");
@@ -541,6 +541,6 @@ fn swapdb_of_expired_key_neither_serves_blocked_client_nor_deletes_key() {
 }
 
 #[test]
-fn swapdb_of_expired_key_with_blocked_client_deletes_key_in_7_0() {
+fn swapdb_deletes_expired_key_of_blocked_client_when_emulating_redis_7_0() {
     assert_eq!(dbsize_after_swapping_in_expired_key("7.0"), ":0\r\n");
 }

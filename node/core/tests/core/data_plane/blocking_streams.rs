@@ -154,7 +154,7 @@ fn blocked_xread_on_replica_is_woken_by_replicated_entries() {
 }
 
 #[test]
-fn blocked_xreadgroup_on_deleted_stream_returns_unblocked_error_in_7_0() {
+fn blocked_xreadgroup_on_deleted_stream_gets_unblocked_when_emulating_redis_7_0() {
     let (mut rig, [a, other]) = Rig::standalone("encoding-version 7.0").with_clients();
     for gone in ["DEL s", "SET s text", "FLUSHALL"] {
         rig.ask(other, "DEL s");

@@ -72,7 +72,7 @@ fn cluster_command_blocks_its_client_and_preserves_reply_order() {
 }
 
 #[test]
-fn command_pipelined_after_delslots_uses_updated_view() {
+fn command_pipelined_after_delslots_uses_updated_slot_map() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.send(
         client,
@@ -184,7 +184,7 @@ fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
 /// In a manual failover, the replica waits until it reaches the offset at which the primary paused
 /// writes. If that offset were 0, a replica without any data would appear to have caught up.
 #[test]
-fn manual_failover_never_pauses_at_offset_zero() {
+fn manual_failover_write_pause_reports_nonzero_replication_offset() {
     for with_replica in [false, true] {
         let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         rig.ask(client, "SET foo 1");
@@ -220,7 +220,7 @@ fn expired_keys_are_not_deleted_while_writes_are_paused() {
 }
 
 #[test]
-fn drop_slots_deletes_keys_of_those_slots() {
+fn losing_slots_deletes_only_the_keys_in_those_slots() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for command in ["SET foo 1", "SET {foo}2 1", "SET bar 1"] {
         rig.ask(client, command);

@@ -46,7 +46,7 @@ fn every_diskless_load_mode_yields_primary_dataset() {
         for diskless in ["yes", "no"] {
             for piece in [1, 100, 100_000] {
                 let mut net = servers(load);
-                net.piece = piece;
+                net.max_read_len = piece;
                 net.ask(0, &format!("CONFIG SET repl-diskless-sync {diskless}"));
                 net.ask(0, "SET their 1");
                 net.ask(0, "RPUSH list a b c");

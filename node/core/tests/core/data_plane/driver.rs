@@ -16,7 +16,7 @@ fn process_info() -> ProcessInfo {
 }
 
 #[test]
-fn info_reports_process_and_memory_data_from_driver() {
+fn info_reports_process_and_memory_stats_supplied_by_io_layer() {
     let mut rig = Rig::standalone("");
     rig.plane.set_process_info(process_info());
     rig.plane.set_memory_stats(MemoryStats {
@@ -36,7 +36,7 @@ fn info_reports_process_and_memory_data_from_driver() {
 }
 
 #[test]
-fn config_rewrite_blocks_until_driver_reports_result() {
+fn config_rewrite_blocks_until_io_layer_reports_result() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "CONFIG REWRITE"),
@@ -71,7 +71,7 @@ fn config_rewrite_blocks_until_driver_reports_result() {
 }
 
 #[test]
-fn config_set_rejected_by_driver_is_rolled_back() {
+fn config_set_rejected_by_io_layer_is_rolled_back() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = "CONFIG SET maxclients 77 port 7777";
     rig.options_refused = Some(NotApplied {
@@ -194,7 +194,7 @@ fn command_count_getkeys_and_info_return_metadata() {
 }
 
 #[test]
-fn double_format_follows_encoding_version() {
+fn float_formatting_follows_encoding_version_option() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "ZADD z INCR 0.1 m"), "$3\r\n0.1\r\n");
     assert_eq!(

@@ -87,7 +87,7 @@ fn large_restore_in_transaction_completes_immediately() {
 }
 
 /// Returns a server with a 2 MB string `a`, a client blocked in `DUMP a`, and another client.
-fn dumping() -> (Rig, ClientId, ClientId) {
+fn with_dump_in_progress() -> (Rig, ClientId, ClientId) {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "SETRANGE a 2000000 end");
     assert_eq!(rig.ask(client, "DUMP a"), "");
@@ -95,7 +95,7 @@ fn dumping() -> (Rig, ClientId, ClientId) {
 }
 
 /// Returns the reply to `DUMP a` in a transaction, where it is not incremental.
-fn dumped_at_once(rig: &mut Rig, client: ClientId) -> String {
+fn dump_in_transaction(rig: &mut Rig, client: ClientId) -> String {
     rig.ask(client, "MULTI");
     rig.ask(client, "DUMP a");
     rig.ask(client, "EXEC").replacen("*1\r\n", "", 1)
@@ -103,14 +103,14 @@ fn dumped_at_once(rig: &mut Rig, client: ClientId) -> String {
 
 #[test]
 fn large_dump_does_not_block_other_clients() {
-    let (mut rig, client, other) = dumping();
+    let (mut rig, client, other) = with_dump_in_progress();
     let (second, watcher) = (rig.client(), rig.client());
     rig.ask(watcher, "WATCH a");
     assert_eq!(rig.ask(second, "DUMP a"), "");
     rig.ask(other, "SET b short");
     assert!(rig.ask(other, "DUMP b").contains("short"));
     rig.advance_ms(100);
-    let payload = dumped_at_once(&mut rig, other);
+    let payload = dump_in_transaction(&mut rig, other);
     assert!(payload.starts_with('$'));
     assert_eq!([rig.read(client), rig.read(second)], [&*payload; 2]);
     rig.ask(watcher, "MULTI");
@@ -124,10 +124,10 @@ fn large_dump_does_not_block_other_clients() {
 #[test]
 fn large_dump_of_modified_key_returns_latest_value() {
     for change in ["SETRANGE a 5 changed", "APPEND a more", "SET a 1", "DEL a"] {
-        let (mut rig, client, other) = dumping();
+        let (mut rig, client, other) = with_dump_in_progress();
         rig.ask(other, change);
         rig.advance_ms(100);
-        let payload = dumped_at_once(&mut rig, other);
+        let payload = dump_in_transaction(&mut rig, other);
         assert_eq!(rig.read(client), payload, "{change}");
     }
 }

@@ -4,7 +4,7 @@ use crate::support::Rig;
 
 /// CVE-2022-35977 and CVE-2021-41099: integer overflow of offset plus length.
 #[test]
-fn row_31_huge_offsets_do_not_overflow() {
+fn row_31_huge_setrange_setbit_and_sort_offsets_do_not_overflow() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "RPUSH l 3 1 2");
     let too_long = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n";

@@ -23,14 +23,14 @@ fn catch_up(rig: &mut Rig) {
 }
 
 #[test]
-fn inline_write_without_aof_or_replicas_is_answered_inline() {
+fn io_thread_may_reply_to_write_at_once_without_aof_or_replicas() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(!execute_inline(&mut rig, client, "SET a 1"));
     assert!(rig.plane.may_reply_inline());
 }
 
 #[test]
-fn inline_write_is_not_answered_before_the_aof_is_written() {
+fn io_thread_may_not_reply_to_write_before_the_aof_is_written() {
     for fsync in ["no", "everysec"] {
         let config = format!("appendonly yes\nappendfsync {fsync}");
         let (mut rig, [client]) = Rig::boot(&config, MemoryDisk::default()).with_clients();
@@ -50,7 +50,7 @@ fn inline_write_is_not_answered_before_the_aof_is_written() {
 }
 
 #[test]
-fn inline_write_is_not_answered_before_the_replica_stream_is_sent() {
+fn io_thread_may_not_reply_to_write_before_it_is_sent_to_replicas() {
     let (mut rig, [replica, client]) = Rig::standalone("repl-diskless-sync-delay 0").with_clients();
     rig.ask(replica, "PSYNC ? -1");
     for _ in 0..5 {
@@ -73,7 +73,7 @@ fn inline_write_is_not_answered_before_the_replica_stream_is_sent() {
 }
 
 #[test]
-fn inline_write_defers_broadcast_invalidations() {
+fn write_on_io_thread_leaves_bcast_invalidations_to_data_thread() {
     let (mut rig, [cache, client]) = Rig::standalone("").with_clients();
     rig.ask(cache, "HELLO 3");
     rig.ask(cache, "CLIENT TRACKING ON BCAST");

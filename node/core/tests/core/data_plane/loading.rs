@@ -173,7 +173,7 @@ fn first_view() -> ToData {
 }
 
 #[test]
-fn cluster_node_reports_loaded_slots_only_after_first_view() {
+fn cluster_node_reports_slots_of_loaded_keys_only_after_receiving_topology() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo bar");
     rig.ask(client, "SAVE");
@@ -194,7 +194,7 @@ fn cluster_node_reports_loaded_slots_only_after_first_view() {
 }
 
 #[test]
-fn shutdown_before_first_view_does_not_overwrite_rdb() {
+fn shutdown_before_cluster_topology_is_known_does_not_overwrite_rdb() {
     let disk = saved("", 20);
     let file = disk.file("dump.rdb").unwrap().to_vec();
     let mut rig = Rig::from_disk("cluster-enabled yes\nsave 3600 1", disk);
@@ -210,8 +210,8 @@ fn shutdown_before_first_view_does_not_overwrite_rdb() {
 /// has a replica. It must still report the data loss to the control plane.
 #[test]
 fn primary_with_replica_and_no_data_file_reports_data_loss() {
-    for log in ["no", "yes"] {
-        let text = format!("cluster-enabled yes\nappendonly {log}");
+    for appendonly in ["no", "yes"] {
+        let text = format!("cluster-enabled yes\nappendonly {appendonly}");
         let mut rig = Rig::boot(&text, MemoryDisk::default());
         let mut view = ClusterView::builder(node(0));
         let me = view.myself();
@@ -228,7 +228,7 @@ fn primary_with_replica_and_no_data_file_reports_data_loss() {
             messages
                 .iter()
                 .any(|it| matches!(it, ToControl::DataLost(true))),
-            "{log}"
+            "{appendonly}"
         );
     }
 }

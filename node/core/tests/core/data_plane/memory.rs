@@ -276,7 +276,7 @@ fn unlink_of_large_hash_frees_it_lazily() {
 }
 
 #[test]
-fn memory_purge_blocks_until_driver_replies() {
+fn memory_purge_blocks_client_until_allocator_has_purged() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = [encode("MEMORY PURGE"), encode("PING")].concat();
     assert_eq!(rig.send(client, &both), "");

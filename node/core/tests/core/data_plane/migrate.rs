@@ -57,7 +57,7 @@ fn migrate_of_several_keys_keeps_those_rejected_by_target() {
 }
 
 /// Migrates `keys` to a target that rejects payloads with the given RDB versions.
-fn migrate_without(versions: &[u16], keys: &str) -> (String, Pair) {
+fn migrate_to_target_rejecting(versions: &[u16], keys: &str) -> (String, Pair) {
     let mut pair = pair();
     for key in ["a", "b", "c"] {
         pair.ask(&format!("HSETEX {key} PX 60000 FIELDS 1 f {key}"));
@@ -98,7 +98,7 @@ fn migrate_of_hash_field_ttls_falls_back_to_format_of_target() {
     // Each target rejects the listed RDB versions: Valkey rejects 12, Redis rejects 80, and a
     // server without hash field TTLs rejects both.
     for versions in [&[12][..], &[80], &[12, 80]] {
-        let (answer, mut pair) = migrate_without(versions, "a plain b c");
+        let (answer, mut pair) = migrate_to_target_rejecting(versions, "a plain b c");
         if versions.len() == 2 {
             assert!(answer.contains("not support hash field TTLs"), "{answer}");
             assert_eq!(pair.ask("DBSIZE"), ":3\r\n");

@@ -310,7 +310,7 @@ fn config_get_returns_value_and_config_set_takes_effect() {
 }
 
 #[test]
-fn errors_are_counted_once_on_fast_and_slow_path() {
+fn errorstats_count_each_error_once_with_or_without_client_pause() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET k text");
     rig.ask(client, "INCR k");

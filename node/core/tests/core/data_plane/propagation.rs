@@ -33,7 +33,7 @@ fn commands(bytes: &[u8]) -> Vec<Vec<String>> {
 }
 
 /// Masks timestamps that depend on the clock, but not the capture's fixed one in the year 2100.
-fn without_clock(mut command: Vec<String>) -> Vec<String> {
+fn mask_timestamps(mut command: Vec<String>) -> Vec<String> {
     for word in &mut command {
         // A stream ID has its timestamp before the `-`.
         let (time, rest) = word.split_at(word.find('-').unwrap_or(word.len()));
@@ -75,7 +75,7 @@ fn without_random_members(requests: &[Vec<String>], mut command: Vec<String>) ->
 /// Removes a known difference from Redis 7.2. Shoal propagates `XREADGROUP` as `XCLAIM` commands
 /// followed by an `XGROUP SETID`, which Redis 7.2 does not send. If only one `XCLAIM` remains, the
 /// `MULTI` and `EXEC` around it are removed too.
-fn without_group_position(mut stream: Vec<Vec<String>>) -> Vec<Vec<String>> {
+fn without_xgroup_setid(mut stream: Vec<Vec<String>>) -> Vec<Vec<String>> {
     let is_position = |pair: &[Vec<String>]| {
         pair[0][0] == "XCLAIM" && pair[1].get(1).is_some_and(|word| word == "SETID")
     };
@@ -107,7 +107,7 @@ fn is_blocking(command: &[String]) -> bool {
 }
 
 /// Returns `true` for capture entries that depend on expiry or eviction.
-fn is_about_time(client: &[Vec<String>]) -> bool {
+fn depends_on_expiry_or_eviction(client: &[Vec<String>]) -> bool {
     client.iter().any(|command| {
         command
             .iter()
@@ -143,7 +143,7 @@ fn replication_stream_matches_redis_capture() {
     for entry in captures.as_array().expect("a list") {
         let requests = captured_commands(&entry["client"]);
         let known = |command: &Vec<String>| lookup(command[0].as_bytes()).is_some();
-        if !requests.iter().all(known) || is_about_time(&requests) {
+        if !requests.iter().all(known) || depends_on_expiry_or_eviction(&requests) {
             skipped = true;
             continue;
         }
@@ -172,14 +172,14 @@ fn replication_stream_matches_redis_capture() {
                 rig.advance_ms(60);
             }
         }
-        let stream: Vec<_> = without_group_position(commands(&rig.read_bytes(replica)))
+        let stream: Vec<_> = without_xgroup_setid(commands(&rig.read_bytes(replica)))
             .into_iter()
-            .map(|command| without_random_members(&requests, without_clock(command)))
+            .map(|command| without_random_members(&requests, mask_timestamps(command)))
             .collect();
         let expected = captured_commands(&entry["stream"])
             .into_iter()
             .map(with_portable_payload)
-            .map(|command| without_random_members(&requests, without_clock(command)));
+            .map(|command| without_random_members(&requests, mask_timestamps(command)));
         // Ignore known differences:
         // - `gone` had a TTL in the past and expired on a cron tick of the captured server.
         // - `bl` was deleted between two entries of the capture.

@@ -55,7 +55,7 @@ fn subscriber_with_client_reply_off_receives_messages() {
 }
 
 #[test]
-fn deferred_messages_count_toward_output_buffer_limit() {
+fn messages_published_to_self_in_script_count_toward_output_buffer_limit() {
     // The client cannot read until the script ends, so the messages could exhaust memory.
     let mut rig = Rig::standalone("client-output-buffer-limit pubsub 1mb 0 0");
     let (client, other) = (subscriber(&mut rig), rig.client());

@@ -13,7 +13,7 @@ fn offset(net: &mut Net, n: usize) -> u64 {
 fn replica_loads_full_resync_then_applies_stream() {
     for (piece, diskless) in [(1, "yes"), (7, "no"), (100_000, "yes"), (100_000, "no")] {
         let mut net = Net::start(2, &format!("repl-diskless-sync {diskless}"));
-        net.piece = piece;
+        net.max_read_len = piece;
         net.ask(0, "SET before sync");
         net.ask(0, "HSET hash field value");
         net.ask(0, "SET expiring x PX 100000");
@@ -332,7 +332,7 @@ fn min_replicas_max_lag_zero_disables_replica_requirement() {
 }
 
 #[test]
-fn repl_disable_tcp_nodelay_emits_merge_writes_event() {
+fn repl_disable_tcp_nodelay_requests_write_coalescing_on_replica_socket() {
     for (option, merged) in [("yes", true), ("no", false)] {
         let mut rig = Rig::standalone(&format!("repl-disable-tcp-nodelay {option}"));
         let replica = rig.client();
@@ -406,7 +406,7 @@ fn rejected_partial_resync_is_counted_in_stats() {
 }
 
 #[test]
-fn replica_whose_command_generates_reply_is_disconnected() {
+fn primary_disconnects_replica_that_sends_a_command_needing_a_reply() {
     for (command, error) in [
         ("PING", None),
         (

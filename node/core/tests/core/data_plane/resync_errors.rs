@@ -176,7 +176,7 @@ fn resync_retries_after_corrupt_rdb_back_off_exponentially() {
 }
 
 #[test]
-fn small_rdb_replaces_dataset_without_loading_error() {
+fn full_resync_with_small_rdb_never_returns_loading_to_clients() {
     for load in ["disabled", "on-empty-db", "swapdb"] {
         let (mut rig, client) = replica(&format!("repl-diskless-load {load}"));
         let payload = snapshot(&[("own", b"2"), ("long", &noise(500_000))]);
@@ -289,7 +289,7 @@ fn failed_replicated_command_keeps_link_up_only_on_writable_replica() {
 }
 
 #[test]
-fn diverged_replica_reports_no_data_for_failover() {
+fn replica_that_fails_a_replicated_command_reports_it_has_no_valid_data() {
     let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
     let mut rig = Rig::cluster(view.build(), "");
@@ -321,13 +321,13 @@ fn diverged_replica_reports_no_data_for_failover() {
 }
 
 /// An RDB file with an array, a type added in Redis 8.8, and a string.
-const FOREIGN: &[u8] = b"REDIS0014\xfa\x09redis-ver\x058.8.0\xfe\0\x1c\x03arr\x01\0\0\0\x01a\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
+const RDB_WITH_UNKNOWN_TYPE: &[u8] = b"REDIS0014\xfa\x09redis-ver\x058.8.0\xfe\0\x1c\x03arr\x01\0\0\0\x01a\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
 
 #[test]
 fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
     let what = "unknown opcode or value type 28 (written by Redis 8.8.0)";
     let (mut rig, _) = replica("");
-    full_resync(&mut rig, FOREIGN);
+    full_resync(&mut rig, RDB_WITH_UNKNOWN_TYPE);
     let reason = info(&mut rig, "master_link_down_reason");
     assert!(
         reason.contains("'arr'") && reason.contains(what),
@@ -342,7 +342,7 @@ fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
         host: "127.0.0.1".into(),
         port: 7000,
     });
-    full_resync(&mut rig, FOREIGN);
+    full_resync(&mut rig, RDB_WITH_UNKNOWN_TYPE);
     rig.run_pending();
     assert_eq!(info(&mut rig, "master_link_status"), "up");
     assert_eq!(info(&mut rig, "rdb_last_load_keys_loaded"), "1");

@@ -242,7 +242,7 @@ fn answer_cluster(rig: &mut Rig, request: &str, reply: &str) {
 }
 
 #[test]
-fn cluster_query_in_script_waits_for_control_plane_atomically() {
+fn script_stays_atomic_while_waiting_for_reply_to_cluster_command() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     let script = "local id = redis.call('CLUSTER', 'MYID') redis.call('SET', KEYS[1], id)
         return {id, redis.pcall('CLUSTER', 'SLOTS')}";
@@ -258,7 +258,7 @@ fn cluster_query_in_script_waits_for_control_plane_atomically() {
 }
 
 #[test]
-fn transaction_waits_for_cluster_query_in_script() {
+fn transaction_waits_for_reply_to_cluster_command_in_its_script() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "MULTI");
     call(
@@ -285,7 +285,7 @@ fn cluster_admin_commands_are_rejected_in_scripts() {
 /// A script that calls `CLUSTER` waits for the control plane's reply, which a slow disk can delay.
 /// `SCRIPT KILL` must work during that wait.
 #[test]
-fn script_waiting_for_control_plane_can_be_killed() {
+fn script_waiting_for_reply_to_cluster_command_can_be_killed() {
     let mut rig = Rig::cluster(whole_cluster(), "busy-reply-threshold 100");
     let (client, other) = (rig.client(), rig.client());
     let script = "return redis.call('CLUSTER', 'NODES')";
@@ -360,7 +360,7 @@ fn server_is_alias_of_redis_in_scripts_and_functions() {
 }
 
 #[test]
-fn os_clock_follows_stopwatch_in_scripts_and_functions() {
+fn lua_os_clock_reads_injected_stopwatch_in_scripts_and_functions() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut nanos = 0;
     rig.plane.set_stopwatch(Box::new(move || {
@@ -373,7 +373,7 @@ fn os_clock_follows_stopwatch_in_scripts_and_functions() {
 }
 
 #[test]
-fn os_clock_without_stopwatch_follows_virtual_time() {
+fn lua_os_clock_without_injected_stopwatch_follows_server_clock() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let script = "local start = os.clock() while os.clock() == start do end return 1";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");

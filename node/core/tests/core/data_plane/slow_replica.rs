@@ -40,7 +40,7 @@ fn writes_pause_until_lagging_replica_catches_up() {
 }
 
 #[test]
-fn silent_replica_is_disconnected_after_repl_lag_patience() {
+fn silent_replica_is_disconnected_after_repl_lag_patience_timeout() {
     let mut net = servers("5000");
     net.hold(1, true);
     let answered = write(&mut net, 100);

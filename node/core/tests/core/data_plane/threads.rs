@@ -26,14 +26,14 @@ fn with_paused_script() -> (Rig, ClientId) {
 }
 
 #[test]
-fn plane_dropped_on_another_thread_does_not_panic() {
+fn dropping_data_plane_on_another_thread_does_not_panic() {
     for rig in [Rig::standalone(""), with_paused_script().0] {
         on_another_thread(move || assert!(format!("{:?}", rig.plane).contains("DataPlane")));
     }
 }
 
 #[test]
-fn scripts_and_functions_after_moves_still_run() {
+fn scripts_and_functions_still_run_after_server_moves_between_threads() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let loaded = rig.call(
         client,
@@ -76,7 +76,7 @@ fn paused_script_continued_on_another_thread_is_aborted() {
 }
 
 #[test]
-fn paused_script_back_on_its_thread_finishes() {
+fn paused_script_finishes_when_server_returns_to_original_thread() {
     let (mut rig, client) = with_paused_script();
     let other = on_another_thread(|| {
         let other = rig.client();

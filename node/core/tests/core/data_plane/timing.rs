@@ -7,7 +7,7 @@ use crate::support::{Rig, encode};
 
 /// Returns a server whose stopwatch advances by `nanos` on every read, a client, and a handle for
 /// changing that step.
-fn slow_by(nanos: u64, config: &str) -> (Rig, shoal_core::ClientId, Arc<AtomicU64>) {
+fn with_stopwatch_step(nanos: u64, config: &str) -> (Rig, shoal_core::ClientId, Arc<AtomicU64>) {
     let mut rig = Rig::standalone(config);
     let step = Arc::new(AtomicU64::new(nanos));
     let (mut time, pace) = (0, Arc::clone(&step));
@@ -21,7 +21,7 @@ fn slow_by(nanos: u64, config: &str) -> (Rig, shoal_core::ClientId, Arc<AtomicU6
 
 #[test]
 fn slowlog_records_only_commands_over_threshold() {
-    let (mut rig, client, step) = slow_by(1000, "slowlog-log-slower-than 20000\n");
+    let (mut rig, client, step) = with_stopwatch_step(1000, "slowlog-log-slower-than 20000\n");
     rig.ask(client, "CLIENT SETNAME me");
     rig.ask(client, "KEYS a*");
     assert_eq!(rig.ask(client, "SLOWLOG LEN"), ":0\r\n");
@@ -41,7 +41,8 @@ fn slowlog_records_only_commands_over_threshold() {
 
 #[test]
 fn slowlog_threshold_zero_records_all_commands_and_redacts_secrets() {
-    let (mut rig, client, _) = slow_by(1000, "slowlog-log-slower-than 0\nslowlog-max-len 3\n");
+    let (mut rig, client, _) =
+        with_stopwatch_step(1000, "slowlog-log-slower-than 0\nslowlog-max-len 3\n");
     for command in [
         "GET a",
         "SET a 1",
@@ -64,7 +65,7 @@ fn slowlog_threshold_zero_records_all_commands_and_redacts_secrets() {
 
 #[test]
 fn slowlog_records_blocked_command_once_on_completion() {
-    let (mut rig, client, _) = slow_by(1000, "slowlog-log-slower-than 0\n");
+    let (mut rig, client, _) = with_stopwatch_step(1000, "slowlog-log-slower-than 0\n");
     let waiting = rig.client();
     rig.ask(waiting, "BLPOP list 0");
     assert!(!rig.ask(client, "SLOWLOG GET").contains("BLPOP"));
@@ -73,8 +74,8 @@ fn slowlog_records_blocked_command_once_on_completion() {
 }
 
 #[test]
-fn fast_commands_in_pipeline_share_measured_time_equally() {
-    let (mut rig, client, _) = slow_by(8_000, "");
+fn commandstats_split_time_of_pipeline_equally_among_fast_commands() {
+    let (mut rig, client, _) = with_stopwatch_step(8_000, "");
     let pipeline = ["SET a 1", "GET a", "GET a", "GET a"].map(encode).concat();
     rig.send(client, &pipeline);
     let stats = rig.ask(client, "INFO commandstats");
@@ -96,8 +97,9 @@ fn fast_commands_in_pipeline_share_measured_time_equally() {
 }
 
 #[test]
-fn slow_batch_enables_per_command_timing_temporarily() {
-    let (mut rig, client, step) = slow_by(20_000_000, "slowlog-log-slower-than 10000\n");
+fn fast_commands_are_timed_individually_for_a_while_after_a_slow_batch() {
+    let (mut rig, client, step) =
+        with_stopwatch_step(20_000_000, "slowlog-log-slower-than 10000\n");
     rig.ask(client, "GET a");
     assert_eq!(
         rig.ask(client, "SLOWLOG LEN"),
@@ -121,7 +123,8 @@ fn slow_batch_enables_per_command_timing_temporarily() {
 
 #[test]
 fn latency_monitor_records_spikes_by_event() {
-    let (mut rig, client, step) = slow_by(300_000_000, "latency-monitor-threshold 100\n");
+    let (mut rig, client, step) =
+        with_stopwatch_step(300_000_000, "latency-monitor-threshold 100\n");
     rig.ask(client, "KEYS *");
     step.store(1, Ordering::Relaxed);
     let latest = rig.ask(client, "LATENCY LATEST");
@@ -148,7 +151,7 @@ fn latency_monitor_records_spikes_by_event() {
 
 #[test]
 fn commandstats_count_failed_auth_and_reset_with_resetstat() {
-    let (mut rig, client, _) = slow_by(1, "");
+    let (mut rig, client, _) = with_stopwatch_step(1, "");
     rig.ask(client, "AUTH x");
     let stats = rig.ask(client, "INFO commandstats");
     assert!(stats.contains("cmdstat_auth:calls=1,") && stats.contains("failed_calls=1"));
@@ -202,7 +205,7 @@ fn commandlog_records_large_requests_and_replies() {
 
 #[test]
 fn commandlog_selects_log_by_type_and_validates_arguments() {
-    let (mut rig, client, _) = slow_by(1000, "commandlog-execution-slower-than 0\n");
+    let (mut rig, client, _) = with_stopwatch_step(1000, "commandlog-execution-slower-than 0\n");
     rig.ask(client, "GET a");
     let (slow, old) = ("COMMANDLOG GET 1 slow", "SLOWLOG GET 1");
     assert!(rig.ask(client, slow).contains("GET\r\n$1\r\na\r\n"));

@@ -201,7 +201,7 @@ fn expiry_of_watched_key_aborts_exec() {
 
 /// Runs `setup` and lets its keys expire without being deleted. Then watches `k`, runs `commands`
 /// on another client, and returns the reply to `EXEC`.
-fn stale(setup: &[&str], commands: &[&str]) -> String {
+fn outcome_with_expired_keys(setup: &[&str], commands: &[&str]) -> String {
     let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");
     for command in setup {
@@ -226,13 +226,23 @@ fn watch_treats_already_expired_key_as_missing() {
         &["FLUSHDB"],
         &["SWAPDB 0 1"],
     ] {
-        assert_eq!(stale(&[gone], commands), DONE, "{commands:?}");
+        assert_eq!(
+            outcome_with_expired_keys(&[gone], commands),
+            DONE,
+            "{commands:?}"
+        );
     }
-    assert_eq!(stale(&[gone], &["SET k 2"]), ABORTED);
-    assert_eq!(stale(&[gone, "SELECT 1", gone], &["SWAPDB 0 1"]), DONE);
-    assert_eq!(stale(&["SELECT 1", gone], &["SWAPDB 0 1"]), DONE);
+    assert_eq!(outcome_with_expired_keys(&[gone], &["SET k 2"]), ABORTED);
     assert_eq!(
-        stale(&[gone, "SELECT 1", "SET k 2"], &["SWAPDB 0 1"]),
+        outcome_with_expired_keys(&[gone, "SELECT 1", gone], &["SWAPDB 0 1"]),
+        DONE
+    );
+    assert_eq!(
+        outcome_with_expired_keys(&["SELECT 1", gone], &["SWAPDB 0 1"]),
+        DONE
+    );
+    assert_eq!(
+        outcome_with_expired_keys(&[gone, "SELECT 1", "SET k 2"], &["SWAPDB 0 1"]),
         ABORTED
     );
 }

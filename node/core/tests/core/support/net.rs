@@ -16,7 +16,7 @@ pub struct Net {
     /// Indices of the servers that replicas fail to connect to.
     pub unreachable: Vec<usize>,
     /// Maximum number of bytes delivered to a replica in one read.
-    pub piece: usize,
+    pub max_read_len: usize,
 }
 
 impl Net {
@@ -36,7 +36,7 @@ impl Net {
             paused: rigs.iter().map(|_| false).collect(),
             rigs,
             unreachable: Vec::new(),
-            piece: 4096,
+            max_read_len: 4096,
         }
     }
 
@@ -161,7 +161,7 @@ impl Net {
         } else {
             self.rigs[primary].read_bytes(session)
         };
-        for piece in bytes.chunks(self.piece) {
+        for piece in bytes.chunks(self.max_read_len) {
             self.rigs[n].primary_link(PrimaryLinkInput::Bytes(piece));
         }
         self.rigs[primary].drain();

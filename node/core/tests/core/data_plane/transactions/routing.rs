@@ -74,7 +74,7 @@ fn assert_exec(rig: &mut Rig, asking: bool, cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn exec_on_source_routes_by_selected_database() {
+fn exec_on_migration_source_looks_for_keys_in_selected_database() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     let cases = [
@@ -92,7 +92,7 @@ fn exec_on_source_routes_by_selected_database() {
 }
 
 #[test]
-fn exec_on_target_routes_by_selected_database() {
+fn exec_on_migration_target_looks_for_keys_in_selected_database() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Target);
     let cases = [
@@ -112,7 +112,7 @@ fn exec_on_target_routes_by_selected_database() {
 }
 
 #[test]
-fn exec_after_invalid_select_routes_by_previous_database() {
+fn exec_after_invalid_select_looks_for_keys_in_previous_database() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     for index in ["4", "-1", "x", "00", "4294967296"] {
@@ -128,7 +128,7 @@ fn exec_after_invalid_select_routes_by_previous_database() {
 }
 
 #[test]
-fn exec_after_slot_opens_checks_queued_commands_again() {
+fn exec_after_slot_starts_migrating_returns_ask_or_tryagain() {
     for (commands, expected) in [
         ("SELECT 1, INCR #a", ASK),
         ("MOVE #a 1", TRYAGAIN),
@@ -159,7 +159,7 @@ fn exec_with_revoked_select_does_not_recreate_migrated_key() {
 }
 
 #[test]
-fn exec_with_only_shard_channels_runs_on_replica_and_in_open_slot() {
+fn exec_with_only_spublish_runs_on_replica_and_during_slot_migration() {
     for (relation, asking) in [
         (Relation::Replica, false),
         (Relation::Source, false),
