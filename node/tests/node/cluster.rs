@@ -135,7 +135,10 @@ fn local_cluster_keeps_node_id_across_restart() {
     };
     let id = first_id();
     local.interrupt();
-    assert!(Client::try_connect(base).is_none(), "a node stayed behind");
+    assert!(
+        Client::try_connect(base).is_none(),
+        "a node is still running"
+    );
     let (local, printed) = start();
     assert_contains!(printed, "was here before");
     assert_eq!(first_id(), id);
@@ -251,7 +254,7 @@ fn idle_node_makes_few_wakeups_and_read_system_calls() {
     let counters = |thread: u32| ThreadCounters::of(pid, thread).expect("it runs");
     let (data, control) = (pid, control.unwrap());
     let (before, began) = ((counters(data), counters(control)), Instant::now());
-    wait_for("turns of the cron", || {
+    wait_for("several cron ticks", || {
         let sleeps = counters(data).sleeps - before.0.sleeps;
         sleeps >= TICKS
     });

@@ -113,7 +113,7 @@ impl Fixture {
         let rebalance = ["rebalance", &first, "--cluster-threshold", "1"];
         let simulated = self.command(&[&rebalance[..], &["--cluster-simulate"]].concat());
         assert_contains!(simulated, "Moving ");
-        assert_eq!(self.slots_of(0), 5361, "it was a simulation");
+        assert_eq!(self.slots_of(0), 5361, "a simulation must not move slots");
         self.command(&rebalance);
         let counts: Vec<usize> = (0..3).map(|node| self.slots_of(node)).collect();
         assert!(
@@ -158,7 +158,7 @@ impl Fixture {
             if *id == replica {
                 continue;
             }
-            wait_long("everybody to have forgotten them", || {
+            wait_long("all nodes to forget the removed nodes", || {
                 let view = self.cluster.wait_until_healthy();
                 view.0.len() == 6
             });
@@ -172,7 +172,7 @@ impl Fixture {
         for node in &self.cluster.nodes {
             node.text(&["CLUSTER", "DELSLOTS", &slot]);
         }
-        wait_long("the slot to be nobody's", || {
+        wait_long("the slot to be unassigned", || {
             let assigned =
                 |node: &Node| node.info_field(&["CLUSTER", "INFO"], "cluster_slots_assigned");
             let all = self.cluster.nodes.iter();

@@ -188,7 +188,7 @@ fn cluster_errors_and_redirections_match_redis() {
     ] {
         assert!(
             ours.iter().any(|line| line.contains(word)),
-            "{word} was never said"
+            "no reply contains {word}"
         );
     }
 }

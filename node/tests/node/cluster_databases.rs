@@ -87,7 +87,7 @@ fn all_databases_survive_slot_migration_and_failover() {
         let writers: Vec<_> = writers.collect();
         let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
         assert_eq!(source.migrate_slots("0", &LAST.to_string(), target), "OK");
-        wait_long("the slots to be there", || {
+        wait_long("the slots to be migrated", || {
             let text = source.text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
             assert!(!text.contains("failed"), "{text}");
             text.contains("success")
@@ -111,7 +111,7 @@ fn all_databases_survive_slot_migration_and_failover() {
     let now: Vec<u64> = there.iter().map(|(_, count)| *count).collect();
     assert_eq!(now, [3001, 2501, 2001]);
 
-    wait_long("the replica to have everything", || {
+    wait_long("the replica to catch up", || {
         contents(&cluster.nodes[4]) == there
     });
     cluster.nodes[1].kill();

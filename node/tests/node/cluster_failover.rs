@@ -37,7 +37,9 @@ fn start_load(cluster: &Cluster, shard: usize, prefix: &str, kept: Kept) -> Load
     let keys = keys_in(prefix, slots_of(shard), KEYS);
     let load = Load::start(cluster.addresses(), keys, kept);
     let primary = cluster.nodes[cluster.shard_of(shard).0].address();
-    wait_long("the load to flow", || load.acknowledged_by(&primary) > 1000);
+    wait_long("writes to be acknowledged", || {
+        load.acknowledged_by(&primary) > 1000
+    });
     load
 }
 
@@ -61,7 +63,7 @@ fn contents(node: &Node, report: &Report) -> Vec<String> {
 }
 
 fn wait_for_equal_contents(primary: &Node, replica: &Node, report: &Report) {
-    wait_long("the replica to hold what its primary holds", || {
+    wait_long("the replica to match its primary", || {
         contents(primary, report) == contents(replica, report)
     });
 }

@@ -63,7 +63,7 @@ fn suspended_primary_fails_over_and_rejoins_as_replica() {
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
     let seeds = cluster.addresses();
     let load = Load::start(seeds, keys_in("k", 0..=5460, 100), Kept::Most);
-    wait_long("the load to flow", || {
+    wait_long("writes to be acknowledged", || {
         load.acknowledged_by(&primary.address()) > 500
     });
     primary.signal("-STOP");

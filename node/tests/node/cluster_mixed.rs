@@ -74,7 +74,7 @@ fn pair_with_other_implementation(cluster: &Cluster) {
 fn assert_replicas_match(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
-        wait_long("the copy to be equal", || {
+        wait_long("the replica to match its primary", || {
             contents(primary) == contents(replica)
         });
         assert!(contents(primary).len() > KEYS / 3);
@@ -143,7 +143,7 @@ fn fail_over(cluster: &mut Cluster, primary: usize, replica: usize) {
     cluster.nodes[primary].restart();
     let returned = &cluster.nodes[primary];
     returned.wait_until_synced();
-    wait_long("the copy to be equal", || {
+    wait_long("the replica to match its primary", || {
         (contents(returned) == before).then_some(())
     });
     cluster.wait_until_healthy();
@@ -204,7 +204,10 @@ fn fail_over_before_first_sync(primary: PathBuf, replica: PathBuf) {
     wait_long("both to have the keys", || {
         let synced = new.is_synced_replica() || old.is_synced_replica();
         let sizes = [&old, &new].map(|node| node.text(&["DBSIZE"]));
-        assert!(sizes[0] != "0" || sizes[1] != "0", "nobody has them");
+        assert!(
+            sizes[0] != "0" || sizes[1] != "0",
+            "both nodes have lost the keys"
+        );
         synced && sizes == ["3", "3"]
     });
 }

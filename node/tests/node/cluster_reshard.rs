@@ -140,7 +140,7 @@ fn atomic_migration_under_load_loses_no_writes() {
     for (from, to) in [(0, 1), (1, 2), (2, 0)] {
         let (source, target) = (&cluster.nodes[from], &cluster.nodes[to]);
         assert_eq!(source.migrate_slots("0", &last, target), "OK");
-        wait_long("the slots to be there", || {
+        wait_long("the slots to be migrated", || {
             let text = source.text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
             assert!(!text.contains("failed"), "{text}");
             let running = ["connecting", "snapshotting", "failover"];

@@ -27,7 +27,7 @@ fn node_without_secret_cannot_join_and_rotation_keeps_cluster_healthy() {
         cluster.nodes[0].port.to_string(),
     );
     outsider.ok(&["CLUSTER", "MEET", &ip, &port]);
-    wait_long("the log to tell of it", || {
+    wait_long("the authentication failure to be logged", || {
         let log = cluster.nodes[0].log();
         log.contains("failed cluster bus authentication")
     });
@@ -58,7 +58,7 @@ fn unauthenticated_links_over_buffer_limit_are_closed() {
     assert_eq!(
         oversized.read(&mut [0]).unwrap(),
         0,
-        "one that announces a gigabyte"
+        "a link that announces a 1 GiB packet should be closed"
     );
     // Each of these packets is within the limit for one link, but their total is too large.
     let mut packet = b"RCmb\x00\x0f\xff\xff".to_vec();
@@ -69,7 +69,7 @@ fn unauthenticated_links_over_buffer_limit_are_closed() {
         let _ = outsider.write_all(&packet);
         outsider.set_nonblocking(true).unwrap();
     }
-    wait_for("half of them to be sent away", || {
+    wait_for("half of the links to be closed", || {
         let is_open = |outsider: &mut TcpStream| {
             let read = outsider.read(&mut [0]);
             read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
@@ -87,7 +87,7 @@ fn inbound_bus_links_use_tcp_keepalive() {
     let bus = server.port + 10_000;
     let _peer = TcpStream::connect(("127.0.0.1", bus)).unwrap();
     let end = format!("0100007F:{bus:04X}");
-    wait_for("a timer of probes", || {
+    wait_for("a TCP keepalive timer", || {
         let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
         let mut links = table
             .lines()

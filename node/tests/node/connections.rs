@@ -101,7 +101,9 @@ fn toggling_io_uring_keeps_connections_open() {
     let mut clients: Vec<Client> = (0..8).map(|_| server.client()).collect();
     for (round, (value, wanted)) in (1..).zip([("yes", 3 * allowed), ("no", 0)].repeat(2)) {
         clients[0].ok(&["CONFIG", "SET", "io-uring", value]);
-        wait_for("every thread to follow", || rings(&server) == wanted);
+        wait_for("every thread to apply the io-uring setting", || {
+            rings(&server) == wanted
+        });
         for (number, client) in clients.iter_mut().enumerate() {
             assert_eq!(client.number(&["INCR", &number.to_string()]), round);
         }

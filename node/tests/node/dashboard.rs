@@ -94,7 +94,7 @@ impl Dashboard {
     /// Returns the messages of the server-sent event stream.
     fn feed(&self) -> impl Iterator<Item = String> {
         let lines = BufReader::new(self.send("GET", "/feed", &[], "")).lines();
-        let lines = lines.map(|line| line.expect("the stream goes on"));
+        let lines = lines.map(|line| line.expect("the event stream should stay open"));
         lines.filter_map(|line| Some(line.strip_prefix("data: ")?.to_owned()))
     }
 }

@@ -113,7 +113,7 @@ fn failed_bgsave_rejects_writes_until_next_successful_save() {
     assert_eq!(client.text(&["GET", "old"]), "value");
     // The old snapshot is unchanged, and the temporary file is removed.
     assert_eq!(fs::read(disk.path.join("dump.rdb")).unwrap(), file);
-    wait_for("the end of half a snapshot", || {
+    wait_for("the temporary RDB file to be removed", || {
         let mut names = fs::read_dir(&disk.path).unwrap();
         let is_left = |name: &str| name.starts_with("temp-");
         !names.any(|it| is_left(&it.unwrap().file_name().to_string_lossy()))
@@ -141,7 +141,7 @@ fn failed_aof_write_rejects_writes_until_space_is_freed() {
             break reply;
         }
         key += 1;
-        assert!(key < 1000, "it is noticed");
+        assert!(key < 1000, "writes were never rejected");
     };
     assert_eq!(
         refused,

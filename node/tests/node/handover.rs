@@ -40,7 +40,7 @@ fn failover_to_redis_and_back_needs_no_full_resync() {
     their_client.wait_for_reply(&["GET", "two"], "theirs ours");
     assert_eq!(their_client.text(&["DBSIZE"]), our_client.text(&["DBSIZE"]));
     let all = our_client.info_number("sync_full") + their_client.info_number("sync_full");
-    assert_eq!(all, 1, "only the first copy was a whole one");
+    assert_eq!(all, 1, "only the first sync should be a full resync");
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn publish_unblock_and_client_kill_work_across_threads() {
     assert_eq!(publisher.text(&["CLIENT", "KILL", "ID", &id]), "1");
     assert!(waiting.try_receive().is_none());
     drop(subscribers);
-    wait_for("the others to be gone", || {
+    wait_for("the other clients to disconnect", || {
         let text = publisher.text(&["INFO", "clients"]);
         text.contains("connected_clients:1\r\n")
     });

@@ -124,7 +124,7 @@ fn check(server: &Server, counts: &Mutex<Vec<Count>>, until: Instant, what: &str
     for (writer, count) in counts.lock().unwrap().iter_mut().enumerate() {
         let one = client.number(&["GET", &format!("one:{writer}")]);
         let other = client.number(&["GET", &format!("other:{writer}")]);
-        assert_eq!(one, other, "{what}: a transaction is whole");
+        assert_eq!(one, other, "{what}: a transaction was applied partially");
         let least = count.acknowledged_by(until);
         assert!(
             (least..=count.sent).contains(&one),
@@ -171,7 +171,9 @@ fn kill_during_aof_rewrite_loses_no_acknowledged_write() {
             // Kill immediately, during the rewrite, or as soon as the directory changes.
             0 => {}
             1 => writers.wait_for(1 + (round % 11) as usize),
-            _ => wait_for("another set of files", || files_in(&directory) != before),
+            _ => wait_for("the AOF directory to change", || {
+                files_in(&directory) != before
+            }),
         }
         let killed = kill(&mut server, writers);
         check(&server, &counts, killed, &format!("round {round}"));
@@ -194,7 +196,7 @@ fn kill_with_appendfsync_everysec_loses_at_most_one_second() {
         let writers = Writers::start(&server, &counts);
         let enough = Duration::from_millis(1100 + round * 37 % 400);
         let written = wait_for_recent_aof_flush(&server, enough);
-        assert!(writers.progress() > 0, "they write");
+        assert!(writers.progress() > 0, "no write was acknowledged");
         kill(&mut server, writers);
         check(&server, &counts, written, &format!("round {round}"));
     }
@@ -205,7 +207,7 @@ fn kill_with_appendfsync_everysec_loses_at_most_one_second() {
 /// for more than a second.
 fn wait_for_recent_aof_flush(server: &Server, enough: Duration) -> Instant {
     let (mut client, begun) = (server.client(), Instant::now());
-    wait_for("a log that keeps up", || {
+    wait_for("the AOF buffer to be empty", || {
         let asked = Instant::now();
         let info = client.text(&["INFO", "persistence"]);
         let keeps_up = info.contains("aof_buffer_length:0\r");

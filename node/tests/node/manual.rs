@@ -305,7 +305,10 @@ fn documented_log_messages_appear_in_source() {
     for row in rows {
         let cell = row.split('|').nth(1).unwrap();
         for piece in code(cell).flat_map(|span| span.split('…')).map(str::trim) {
-            assert!(program.contains(piece), "the program never says {piece:?}");
+            assert!(
+                program.contains(piece),
+                "the source contains no message with {piece:?}"
+            );
             count += 1;
         }
     }

@@ -147,7 +147,7 @@ fn loading_node_is_healthy_but_not_ready() {
     client.ask(&["DEBUG", "POPULATE", "3000"]);
     client.ask(&["CONFIG", "SET", "key-load-delay", "500"]);
     client.send(b"*2\r\n$5\r\nDEBUG\r\n$6\r\nRELOAD\r\n");
-    let loading = wait_for("a node that loads", || {
+    let loading = wait_for("the node to start loading", || {
         let ready = get(port, "/ready");
         (ready.0 != 200).then_some(ready)
     });

@@ -58,7 +58,11 @@ fn truncated_nodes_conf_fails_startup_with_line_number() {
             .count();
         let named = format!("corrupted cluster config file nodes.conf: line {line}");
         assert!(log.contains(&named), "cut to {len}: {log}");
-        assert_eq!(fs::read(&path).unwrap(), &whole[..len], "it stays as it is");
+        assert_eq!(
+            fs::read(&path).unwrap(),
+            &whole[..len],
+            "the file must be unchanged"
+        );
     }
     // Restoring the file restores the node with its data.
     fs::write(&path, &whole).unwrap();

@@ -30,7 +30,7 @@ type Transfer = fn(&Server, &Path);
 
 const TRANSFERS: [(&str, Transfer); 4] = [
     ("a snapshot", by_snapshot),
-    ("a log", by_aof),
+    ("an AOF", by_aof),
     ("replication", by_replication),
     // `MIGRATE` must be the last method, because its test flushes database 3 of the source.
     ("MIGRATE", by_migration),
@@ -57,7 +57,7 @@ fn by_aof(from: &Server, to: &Path) {
         "aof_rewrite_in_progress:0",
         "aof_rewrite_scheduled:0",
     ];
-    wait_for_long("the base of the log", || {
+    wait_for_long("the AOF base file", || {
         let info = client.text(&["INFO", "persistence"]);
         idle.iter().all(|line| info.contains(line))
     });
@@ -255,7 +255,9 @@ fn check_shutdown_failover(cluster: &mut Cluster, cli: &Path) {
 
 fn assert_replica_matches(primary: &Node, replica: &Node) {
     let data = |node: &Node| contents(&mut node.client());
-    wait_long("the copy to be equal", || data(primary) == data(replica));
+    wait_long("the replica to match its primary", || {
+        data(primary) == data(replica)
+    });
 }
 
 #[test]

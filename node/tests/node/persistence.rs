@@ -126,7 +126,7 @@ fn truncated_rdb_fails_startup_with_file_name_and_offset() {
         assert_eq!(
             std::fs::read(&path).unwrap().len(),
             len,
-            "it stays as it is"
+            "the file must be unchanged"
         );
     }
 }

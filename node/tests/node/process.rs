@@ -158,7 +158,7 @@ fn bind_skips_ipv6_addresses_if_ipv6_is_unavailable() {
     assert_eq!(set("127.0.0.1 ::1 -::*"), "OK");
     assert!(
         set("::1").contains("Failed to bind"),
-        "nothing would be left"
+        "binding should fail if no address remains"
     );
 }
 

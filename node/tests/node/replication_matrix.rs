@@ -131,7 +131,7 @@ fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
         });
     }
     let before = load.acknowledged_by(&address);
-    wait_for_long("writes after the copies", || {
+    wait_for_long("writes after the full resyncs", || {
         load.acknowledged_by(&address) > before + 100
     });
     let report = load.stop();
@@ -163,7 +163,7 @@ fn check_chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) {
         assert_eq!(
             chain.syncs(index),
             (before.0, before.1 + 1),
-            "{}: {index} sent what was missing",
+            "{}: server {index} should serve a partial resync",
             chain.what
         );
     }
@@ -175,7 +175,11 @@ fn check_chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) {
     chain.follow(0, 1);
     chain.assert_in_sync(&[1, 0, 2]);
     let after = chain.syncs(1);
-    assert_eq!(after.0, before.0, "{}: nobody was copied anew", chain.what);
+    assert_eq!(
+        after.0, before.0,
+        "{}: no full resync should be needed",
+        chain.what
+    );
     assert!(after.1 > before.1, "{}", chain.what);
 
     // Promote the last server, which reverses the chain, again without a full resync.

@@ -13,8 +13,11 @@ fn restart(server: &Server, args: &[&str]) -> Client {
     let mut client = server.client();
     let before = client.info("run_id");
     client.send(format!("{}\r\n", args.join(" ")).as_bytes());
-    assert!(client.try_receive().is_none(), "the connection ends");
-    wait_for("the process to begin anew", || {
+    assert!(
+        client.try_receive().is_none(),
+        "the connection should close"
+    );
+    wait_for("the process to restart", || {
         let mut client = Client::try_connect(server.port)?;
         // The old instance may still accept the connection and then close it.
         client.try_send(b"INFO server\r\n").then_some(())?;

@@ -107,7 +107,7 @@ fn stalled_client_is_disconnected_without_blocking_others() {
     let mut stalled = server.client();
     stalled.send(&b"*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n".repeat(50));
     assert_eq!(client.text(&["PING"]), "PONG");
-    wait_for("the limit to close it", || {
+    wait_for("the output limit to disconnect the client", || {
         let list = client.text(&["CLIENT", "LIST"]);
         list.lines().count() == 1
     });
@@ -240,7 +240,9 @@ fn daemonized_server_serves_until_shutdown() {
     let mut client = wait_for("the background process", || Client::try_connect(port));
     assert_eq!(client.text(&["PING"]), "PONG");
     client.send(b"SHUTDOWN NOSAVE\r\n");
-    wait_for("its end", || !directory.path().join("p.pid").exists());
+    wait_for("the process to exit", || {
+        !directory.path().join("p.pid").exists()
+    });
 }
 
 #[test]

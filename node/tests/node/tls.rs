@@ -201,7 +201,7 @@ fn redis_cli_works_over_tls() {
     let long = "x".repeat(3_000_000);
     server.client().ask(&["SET", "long", &long]);
     let got = authority.cli(port, Some("node"), &["GET", "long"]).unwrap();
-    assert!(got == long, "{} bytes came", got.len());
+    assert!(got == long, "received {} bytes", got.len());
     let listed = authority
         .cli(port, Some("node"), &["INFO", "server"])
         .unwrap();

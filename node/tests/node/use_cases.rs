@@ -36,7 +36,10 @@ fn run_example(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(
     }
     let ended = child.wait().unwrap();
     assert!(ended.success() && printed.ends_with("ok\n"), "{printed}");
-    assert!(kill.is_none(), "Nothing was to be killed: {printed}");
+    assert!(
+        kill.is_none(),
+        "the program never asked to kill a node: {printed}"
+    );
     printed
 }
 

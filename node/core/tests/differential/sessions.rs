@@ -288,7 +288,7 @@ fn cluster_of_one(program: &str) -> (Redis, PathBuf) {
     redis.call(&[b"CLUSTER", b"ADDSLOTSRANGE", b"0", b"16383"]);
     let deadline = Instant::now() + Duration::from_secs(20);
     while redis.call(&[b"GET", b"k"])[0] == b'-' {
-        assert!(Instant::now() < deadline, "the cluster does not come up");
+        assert!(Instant::now() < deadline, "the cluster did not start");
     }
     (redis, path)
 }

@@ -70,7 +70,10 @@ impl Node {
             return;
         };
         if let Some(status) = child.try_wait().unwrap() {
-            panic!("the node on port {} ended with {status}:\n{log}", self.port);
+            panic!(
+                "the node on port {} exited with {status}:\n{log}",
+                self.port
+            );
         }
     }
 
@@ -85,7 +88,7 @@ impl Node {
     /// Waits for the process to exit, and expects a successful status.
     pub(crate) fn wait_for_exit(&mut self) {
         let mut child = self.child.take().expect("a running node");
-        let status = wait_long("the process to end", || child.try_wait().unwrap());
+        let status = wait_long("the process to exit", || child.try_wait().unwrap());
         assert!(status.success(), "{status}:\n{}", self.log());
     }
 

@@ -232,7 +232,7 @@ impl Server {
     pub(crate) fn wait_until_ready(&mut self) {
         wait_for_long("the server to answer", || {
             if let Some(status) = self.child.try_wait().unwrap() {
-                panic!("it ended with {status}: {}", self.log());
+                panic!("the server exited with {status}: {}", self.log());
             }
             let answer = Client::try_connect(self.port)?.try_ask(&["PING"])?;
             (!text_of(&answer).starts_with("-LOADING")).then_some(())
@@ -266,7 +266,7 @@ impl Server {
     }
 
     pub(crate) fn client(&self) -> Client {
-        Client::try_connect(self.port).expect("the server accepts")
+        Client::try_connect(self.port).expect("the server should accept connections")
     }
 
     pub(crate) fn signal(&self, signal: &str) {
@@ -286,7 +286,7 @@ impl Server {
     }
 
     pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
-        wait_for("the process to end", || self.child.try_wait().unwrap())
+        wait_for("the process to exit", || self.child.try_wait().unwrap())
     }
 }
 
@@ -428,7 +428,7 @@ impl Client {
             }
             std::thread::sleep(POLL);
         }
-        panic!("{what} does not give what it should; last: {last}");
+        panic!("{what} never returned the expected reply; last: {last}");
     }
 }
 

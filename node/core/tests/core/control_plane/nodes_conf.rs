@@ -36,7 +36,7 @@ fn saved_text(plane: &mut ControlPlane) -> String {
 fn new_node_keeps_node_and_shard_id_after_restart() {
     let mut plane = ControlPlane::new(config(CONFIG), None, 3, START).expect("starts");
     let text = saved_text(&mut plane);
-    let again = self::plane(&text).expect("its own text");
+    let again = self::plane(&text).expect("the saved nodes.conf should load");
     assert_eq!(plane.my_id(), again.my_id());
     assert_eq!(plane.gossip().my_shard(), again.gossip().my_shard());
 }
@@ -58,7 +58,7 @@ fn failed_saveconfig_is_fatal_if_the_same_save_carries_a_new_epoch() {
     plane.save_failed(START, last.expect("a save"), "broken");
     let fatal = std::iter::from_fn(|| plane.poll_event())
         .any(|event| matches!(event, ControlEvent::Fatal(_)));
-    assert!(fatal, "an epoch was to be on this disk");
+    assert!(fatal, "failing to save a new epoch must be fatal");
 }
 
 #[test]

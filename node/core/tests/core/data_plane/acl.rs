@@ -178,7 +178,7 @@ fn acl_users_survive_config_rewrite_and_restart() {
     let users = rig.ask(admin, "ACL LIST");
     let text = String::from_utf8(rig.plane.rewritten_config(b"")).expect("text");
     let mut rig = Rig::standalone(&text);
-    rig.plane.load_acl_users(None).expect("sound users");
+    rig.plane.load_acl_users(None).expect("valid users");
     let admin = rig.client();
     assert_eq!(rig.ask(admin, "ACL LIST"), users);
     // A rule that a config file cannot represent is rejected by `ACL SETUSER`.

@@ -17,7 +17,9 @@ fn fresh(text: &str) -> Rig {
 }
 
 fn file<'a>(rig: &'a Rig, name: &str) -> &'a [u8] {
-    rig.disk.file(&aof_path(name)).expect("the file is there")
+    rig.disk
+        .file(&aof_path(name))
+        .expect("the file should exist")
 }
 
 fn text(rig: &Rig, name: &str) -> String {
@@ -94,7 +96,7 @@ fn appendfsync_always_withholds_replies_until_fsync() {
     assert_eq!(
         rig.ask(reader, "GET a"),
         "$1\r\n1\r\n",
-        "nothing is waited for"
+        "a read must not wait once the AOF is synced"
     );
 }
 
@@ -109,13 +111,16 @@ fn appendfsync_always_syncs_on_data_thread_if_disk_is_fast() {
         rig.read(client);
         (answer.is_empty(), synced)
     };
-    assert!(stalled(&mut rig).0, "another thread syncs");
+    assert!(
+        stalled(&mut rig).0,
+        "the fsync should run in the background"
+    );
     rig.disk_latency = Duration::from_micros(100);
     for _ in 0..40 {
         rig.ask(client, "INCR n");
     }
     let (waits, mut disk) = stalled(&mut rig);
-    assert!(!waits, "nobody else could be answered meanwhile");
+    assert!(!waits, "a fast fsync should run on the data thread");
     disk.crash();
     let log = disk.file(&aof_path("1.incr.aof")).unwrap();
     assert_eq!(log.windows(4).filter(|word| word == b"INCR").count(), 42);
@@ -149,7 +154,7 @@ fn writes_during_fsync_share_next_fsync() {
     assert_eq!(
         queued_syncs(&rig),
         0,
-        "the one who was answered may come again"
+        "the next fsync should wait briefly for another write from the answered client"
     );
     rig.advance_ms(1);
     assert_eq!(queued_syncs(&rig), 1);
@@ -230,7 +235,7 @@ fn slow_everysec_fsync_delays_only_writes_after_two_seconds() {
     rig.advance(Duration::from_secs(2));
     rig.disk_stalls = true;
     rig.ask(writer, "SET a 1");
-    assert_eq!(rig.disk_queue.len(), 1, "a sync");
+    assert_eq!(rig.disk_queue.len(), 1, "an fsync should be queued");
     // AOF appends have their own queue of disk operations (`Lane::Append`), so they do not wait for
     // the running fsync.
     assert_eq!(rig.ask(writer, "SET b 1"), "+OK\r\n");
@@ -259,9 +264,13 @@ fn stalled_disk_pauses_writes_to_bound_aof_buffer() {
     let mut taken = 0;
     while rig.ask(writer, &format!("SET key:{taken} {value}")) == "+OK\r\n" {
         taken += 1;
-        assert!(taken < 100, "memory is bounded");
+        assert!(taken < 100, "writes should pause to bound the AOF buffer");
     }
-    assert_eq!(rig.ask(reader, "EXISTS key:0"), ":1\r\n", "others go on");
+    assert_eq!(
+        rig.ask(reader, "EXISTS key:0"),
+        ":1\r\n",
+        "reads should still be served"
+    );
     rig.resume_disk();
     assert_eq!(rig.read(writer), "+OK\r\n");
     let before = digest(&mut rig);

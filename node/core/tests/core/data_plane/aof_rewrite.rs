@@ -107,7 +107,7 @@ fn crash_after(steps: usize, power_cut: bool, policy: &str) -> bool {
     assert_eq!(
         restarted.ask(client, "LLEN list"),
         format!(":{}\r\n", 3 + a),
-        "{steps}: nothing twice"
+        "{steps}: no write may be applied twice"
     );
     assert_eq!(
         restarted.ask(client, "EXISTS key:0 key:49"),
@@ -129,7 +129,7 @@ fn crash_at_any_rewrite_step_loses_no_acknowledged_write() {
         let mut steps = 0;
         while !crash_after(steps, power_cut, "always") {
             steps += 1;
-            assert!(steps < 300, "it never ends");
+            assert!(steps < 300, "the rewrite did not finish");
         }
         assert!(steps > 15, "{steps}");
         for more in 1..10 {

@@ -30,20 +30,20 @@ fn written(text: &str) -> Rig {
 
 fn cut(rig: &Rig, path: &str, len: usize) -> MemoryDisk {
     let mut disk = rig.disk.clone();
-    let whole = disk.file(path).expect("it is there").to_vec();
+    let whole = disk.file(path).expect("the file should exist").to_vec();
     disk.put(path, &whole[..len]);
     disk
 }
 
 fn path(rig: &Rig, suffix: &str) -> String {
     let mut names = rig.disk.names().filter(|name| name.ends_with(suffix));
-    let path = names.next().expect("there is one").to_owned();
+    let path = names.next().expect("a match should exist").to_owned();
     assert_eq!(names.next(), None, "{suffix}");
     path
 }
 
 fn len(rig: &Rig, path: &str) -> usize {
-    rig.disk.file(path).expect("it is there").len()
+    rig.disk.file(path).expect("the file should exist").len()
 }
 
 fn keys(rig: &mut Rig) -> String {
@@ -63,7 +63,7 @@ fn assert_refused(rig: &Rig, path: &str, cut_to: usize) {
         "{path} cut to {cut_to}: {:?} {:?}",
         rig.log, rig.events
     );
-    assert_eq!(len(rig, path), cut_to, "it stays as it is");
+    assert_eq!(len(rig, path), cut_to, "the file must be unchanged");
 }
 
 #[test]
@@ -89,14 +89,21 @@ fn truncated_incr_aof_is_repaired_to_last_complete_command() {
             assert!(restarted.logged(&text), "{cut_to}: {:?}", restarted.log);
         }
     }
-    assert_eq!(last, 15, "all but the one that is never whole");
+    assert_eq!(
+        last, 15,
+        "every key but the last, truncated one should load"
+    );
 }
 
 #[test]
 fn truncated_incr_aof_is_fatal_with_aof_load_truncated_no() {
     let rig = written("");
     let increment = path(&rig, ".incr.aof");
-    let whole = rig.disk.file(&increment).expect("it is there").to_vec();
+    let whole = rig
+        .disk
+        .file(&increment)
+        .expect("the file should exist")
+        .to_vec();
     let complete = |cut_to: usize| {
         let left = start("", &cut(&rig, &increment, cut_to));
         len(&left, &increment) == cut_to
@@ -144,7 +151,11 @@ fn truncated_aof_base_file_is_fatal_unless_cut_between_commands() {
 #[test]
 fn truncated_manifest_is_fatal_unless_cut_between_lines() {
     let rig = written("");
-    let whole = rig.disk.file(MANIFEST).expect("it is there").to_vec();
+    let whole = rig
+        .disk
+        .file(MANIFEST)
+        .expect("the file should exist")
+        .to_vec();
     for cut_to in 0..whole.len() {
         let mut restarted = start("", &cut(&rig, MANIFEST, cut_to));
         if whole[..cut_to].ends_with(b"\n") {

@@ -131,7 +131,7 @@ fn run_inline<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (S
                 scope
                     .spawn(execute_inline)
                     .join()
-                    .expect("a visit without a panic")
+                    .expect("inline execution should not panic")
             });
             if has_deferred_work {
                 rig.plane.catch_up(now);

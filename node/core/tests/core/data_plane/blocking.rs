@@ -262,7 +262,10 @@ fn client_blocked_without_timeout_is_exempt_from_idle_timeout() {
     let fresh = rig.client();
     rig.ask(fresh, "RPUSH k 1");
     assert_eq!(rig.read(a), pair("k", "1"));
-    assert!(rig.closed.contains(&other), "idle, unlike who is blocked");
+    assert!(
+        rig.closed.contains(&other),
+        "the idle client that is not blocked should time out"
+    );
 }
 
 #[test]
@@ -422,7 +425,10 @@ fn replicaof_unblocks_and_disconnects_blocked_clients() {
         rig.read(a),
         "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)\r\n"
     );
-    assert!(rig.closed.contains(&a), "it is to look for the primary");
+    assert!(
+        rig.closed.contains(&a),
+        "the client should be disconnected so that it finds the new primary"
+    );
 }
 
 #[test]
@@ -527,7 +533,7 @@ fn dbsize_after_swapping_in_expired_key(version: &str) -> String {
     rig.advance_ms(101);
     assert_eq!(rig.ask(other, "DBSIZE"), ":1\r\n");
     assert_eq!(rig.ask(other, "SWAPDB 0 9"), "+OK\r\n");
-    assert_eq!(rig.read(a), "", "it goes on waiting");
+    assert_eq!(rig.read(a), "", "the client should stay blocked");
     rig.ask(other, "SELECT 9");
     let keys = rig.ask(other, "DBSIZE");
     rig.ask(other, "RPUSH k 2");

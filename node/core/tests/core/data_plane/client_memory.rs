@@ -76,7 +76,7 @@ fn maxmemory_clients_evicts_largest_client_and_no_keys() {
     rig.advance_ms(100);
     assert!(
         !rig.closed.contains(&small),
-        "ten percent are ten megabytes"
+        "the client is below the limit of 10%, which is 10 MB"
     );
 }
 
@@ -107,7 +107,11 @@ fn partial_argument_counts_toward_client_memory_at_declared_length() {
     assert!(announced.is_some_and(|bytes| bytes > 200_000));
     for _ in 0..15 {
         rig.write(modest, &[b'x'; 10_000]);
-        assert_eq!(memory(&mut rig), announced, "it was counted already");
+        assert_eq!(
+            memory(&mut rig),
+            announced,
+            "the argument was already counted at its declared length"
+        );
     }
     rig.write(greedy, b"*2\r\n$300000\r\nx");
     rig.advance_ms(100);

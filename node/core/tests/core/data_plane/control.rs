@@ -116,13 +116,13 @@ fn write_pause_defers_writes_and_resumes_them_in_order() {
         assert_eq!(
             rig.send(*client, &pipeline),
             "$-1\r\n",
-            "reads go on, a write and what follows wait"
+            "reads should run, but a write and the commands after it should wait"
         );
     }
     assert_eq!(
         rig.send(clients[1], &encode("PING")),
         "",
-        "behind a held write, everything waits"
+        "every command after a paused write should wait"
     );
     rig.advance_ms(999);
     assert_eq!(rig.read(clients[0]), "");
@@ -256,7 +256,7 @@ fn idle_data_plane_sends_heartbeat_per_tick_and_status_per_second() {
         reports.collect()
     };
     let &[status] = &reports(&messages)[..] else {
-        panic!("one report a second while nothing changes: {messages:?}");
+        panic!("expected one status report per second while idle: {messages:?}");
     };
     assert_eq!(
         (status.role, status.link, status.loading),
@@ -291,6 +291,9 @@ fn idle_data_plane_does_not_busy_loop() {
         rig.now.instant = due.max(rig.now.instant);
         rig.plane.handle_timeout(rig.now);
         wakeups += 1;
-        assert!(wakeups < 200, "a deadline that is not moved spins");
+        assert!(
+            wakeups < 200,
+            "a timer deadline that does not advance causes a busy loop"
+        );
     }
 }

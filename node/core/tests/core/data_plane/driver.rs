@@ -98,7 +98,7 @@ fn config_set_rejected_by_io_layer_is_rolled_back() {
         rig.events
             .iter()
             .all(|event| !matches!(event, DataEvent::OptionsChanged { .. })),
-        "it is none of the shell's business"
+        "the driver should not be notified of this option"
     );
 }
 

@@ -36,7 +36,7 @@ fn large_restore_does_not_block_other_clients() {
     while rig.ask(other, "EXISTS a b") != ":2\r\n" {
         rig.advance_ms(1);
         steps += 1;
-        assert!(steps < 1000, "it ends");
+        assert!(steps < 1000, "the RESTORE commands did not finish");
     }
     assert!(steps > 4, "{steps}");
     assert_eq!(rig.read(client) + &rig.read(second), "+OK\r\n+OK\r\n");

@@ -181,7 +181,7 @@ fn failover_rejected_by_target_restores_primary_role() {
     assert_eq!(
         state(&mut net, 0),
         "slave failover-in-progress",
-        "it had everything"
+        "the replica had already caught up"
     );
     assert_eq!(net.rigs[0].ask(writer, "SET late 1"), READ_ONLY);
     net.advance_ms(500);

@@ -27,7 +27,7 @@ fn row_13_large_headers_are_refused_before_auth() {
         assert_eq!(
             rig.send(authenticated, bytes),
             "",
-            "after AUTH it is only the beginning of a request"
+            "after AUTH the header is valid and starts an incomplete request"
         );
         assert!(!rig.closed.contains(&authenticated));
     }
@@ -117,7 +117,11 @@ fn transaction_over_output_limit_completes_and_disconnects_client() {
     rig.write(client, &encode("EXEC"));
     rig.drain();
     assert!(rig.closed.contains(&client));
-    assert_eq!(rig.read(client), "", "no later reply is that of EXEC");
+    assert_eq!(
+        rig.read(client),
+        "",
+        "no later reply may be mistaken for the reply to EXEC"
+    );
     assert_eq!(rig.ask(other, "GET end"), "$1\r\n1\r\n");
 }
 
@@ -293,7 +297,7 @@ fn row_20_http_request_is_disconnected_before_later_commands_run() {
         assert_eq!(
             rig.ask(other, "EXISTS k"),
             ":0\r\n",
-            "nothing behind it ran"
+            "later commands must not run"
         );
     }
 }

@@ -33,7 +33,10 @@ fn used_memory_is_last_allocator_sample_plus_later_changes() {
     assert_eq!(rig.stat(client, "used_memory"), 4_000_000);
     assert!(rig.stat(client, "used_memory_peak") >= peak.min(10_000_000));
     let startup = rig.stat(client, "used_memory_startup");
-    assert_eq!(startup, 4_000_000, "never more than is used now");
+    assert_eq!(
+        startup, 4_000_000,
+        "startup memory must not exceed current usage"
+    );
 }
 
 /// A command's latency histogram is allocated on its first call. If `used_memory` did not include
@@ -63,7 +66,7 @@ fn noeviction_over_maxmemory_rejects_commands_that_allocate() {
     assert_eq!(
         rig.ask(client, "GET a"),
         REFUSED,
-        "queueing takes memory, too"
+        "queueing a command also needs memory"
     );
     assert_eq!(
         rig.ask(client, "EXEC"),
@@ -144,7 +147,11 @@ fn eviction_over_time_budget_continues_in_background() {
     assert!(first < 2000, "{first}");
     rig.advance(Duration::from_secs(1));
     assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
-    assert_eq!(rig.ask(client, "SET a 1"), REFUSED, "there is nothing left");
+    assert_eq!(
+        rig.ask(client, "SET a 1"),
+        REFUSED,
+        "no keys are left to evict"
+    );
 }
 
 #[test]

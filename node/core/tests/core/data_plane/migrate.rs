@@ -170,7 +170,7 @@ fn migrate_deletes_acknowledged_keys_before_sending_the_rest() {
     assert_eq!(pair.ask("MIGRATE h 7000  0 1000 KEYS a b c"), "");
     let link = pair.connecting_link();
     pair.link_input(link, LinkInput::Connected);
-    assert_eq!(pair.link_events().len(), 1, "SELECT alone");
+    assert_eq!(pair.link_events().len(), 1, "only SELECT should be sent");
     pair.link_input(link, LinkInput::Bytes(b"+OK\r\n"));
     let sent: Vec<usize> = pair
         .link_events()

@@ -22,7 +22,11 @@ fn monitor_shows_time_database_and_client_of_commands() {
     rig.ask(client, "NOSUCH 1");
     rig.ask(client, "GET");
     rig.ask(client, "CONFIG GET port");
-    assert_eq!(rig.read(watcher), "", "refused, or for administrators");
+    assert_eq!(
+        rig.read(watcher),
+        "",
+        "rejected and administrative commands should not be shown"
+    );
     assert!(rig.ask(client, "CLIENT LIST").contains("flags=O "));
 }
 

@@ -145,7 +145,7 @@ fn quit_closes_connection_and_discards_rest_of_pipeline() {
     assert_eq!(
         rig.send(client, b"PING\r\n"),
         "",
-        "an old id reaches nobody"
+        "the ID of a closed client must be ignored"
     );
 }
 

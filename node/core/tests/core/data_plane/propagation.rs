@@ -28,7 +28,11 @@ fn commands(bytes: &[u8]) -> Vec<Vec<String>> {
         );
         at += consumed;
     }
-    assert_eq!(at, bytes.len(), "whole commands only");
+    assert_eq!(
+        at,
+        bytes.len(),
+        "the stream should contain only complete commands"
+    );
     found
 }
 

@@ -67,7 +67,7 @@ fn unsubscribe_without_arguments_removes_all_channels() {
     assert_eq!(
         rig.ask(subscriber, "GET k"),
         "$-1\r\n",
-        "it is no subscriber any more"
+        "the client should have left subscriber mode"
     );
 }
 
@@ -178,7 +178,7 @@ fn cluster_messages_are_sent_to_and_received_from_bus() {
     assert_eq!(rig.read(subscriber), message(&["message", "a", "y"]));
     assert!(
         rig.messages().is_empty(),
-        "what came from the bus does not go back"
+        "a message from the cluster bus must not be sent back to it"
     );
 }
 

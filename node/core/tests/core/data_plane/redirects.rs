@@ -79,7 +79,7 @@ fn replay(rig: &mut Rig, client: ClientId, situation: &str) -> usize {
         .find(|entry| entry["situation"] == situation)
         .expect(situation);
     let mut replayed = 0;
-    for pair in found["dialogue"].as_array().expect("a dialogue") {
+    for pair in found["dialogue"].as_array().expect("a captured exchange") {
         let (command, answer) = (
             pair[0].as_str().expect("text"),
             pair[1].as_str().expect("text"),

@@ -133,7 +133,7 @@ fn client_kill_on_replica_closes_link_to_primary() {
     let stats = net.ask(0, "INFO stats");
     assert!(
         stats.contains("sync_full:1\r\nsync_partial_ok:2\r\n"),
-        "each end was one, and was continued: {stats}"
+        "each closed link should resume with a partial resync: {stats}"
     );
 }
 
@@ -165,7 +165,7 @@ fn promoted_replica_accepts_partial_resync_from_old_primary_and_sibling() {
     let stats = net.ask(1, "INFO stats");
     assert!(
         stats.contains("sync_full:0\r\nsync_partial_ok:2\r\n"),
-        "nobody needed a full copy: {stats}"
+        "no full resync should be needed: {stats}"
     );
     let offsets: Vec<u64> = (0..3).map(|n| offset(&mut net, n)).collect();
     assert!(offsets.iter().all(|o| *o == offsets[0]), "{offsets:?}");
@@ -208,7 +208,7 @@ fn wait_returns_on_enough_acks_or_timeout() {
     assert_eq!(
         net.ask(0, "WAIT 1 0"),
         ":1\r\n",
-        "GETACK brings the answer at once"
+        "GETACK should make the replica acknowledge immediately"
     );
     assert_eq!(net.ask(0, "WAIT 2 500"), "");
     // Later commands of the client wait as well.

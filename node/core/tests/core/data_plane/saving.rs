@@ -444,7 +444,7 @@ fn write_to_huge_value_waits_until_snapshot_has_saved_it() {
         assert_eq!(
             rig.ask(other, "HGET huge field:8").len(),
             108,
-            "who reads does not wait"
+            "a read must not wait for the snapshot"
         );
         rig.run_pending();
         let reply = [":0\r\n", "*1\r\n:0\r\n"][usize::from(in_transaction)];

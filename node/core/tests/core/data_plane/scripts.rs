@@ -233,7 +233,7 @@ fn answer_cluster(rig: &mut Rig, request: &str, reply: &str) {
             ToControl::Cluster(call) => Some(call),
             _ => None,
         });
-    let forwarded = forwarded.expect("a question");
+    let forwarded = forwarded.expect("a request to the control plane");
     assert_eq!(format!("{:?}", forwarded.request()), request);
     rig.control(ToData::AdminReply {
         ticket: forwarded.ticket(),
@@ -247,7 +247,11 @@ fn script_stays_atomic_while_waiting_for_reply_to_cluster_command() {
     let script = "local id = redis.call('CLUSTER', 'MYID') redis.call('SET', KEYS[1], id)
         return {id, redis.pcall('CLUSTER', 'SLOTS')}";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "1", "k"]), "");
-    assert_eq!(rig.ask(other, "GET k"), "", "nothing comes in between");
+    assert_eq!(
+        rig.ask(other, "GET k"),
+        "",
+        "no other command may run during the script"
+    );
     answer_cluster(&mut rig, "MyId", "$2\r\nme\r\n");
     assert_eq!(rig.read(client), "");
     answer_cluster(&mut rig, "Slots", "-ERR not now\r\n");

@@ -28,7 +28,11 @@ fn writes_pause_until_lagging_replica_catches_up() {
     let answered = write(&mut net, 100);
     assert!((5..=10).contains(&answered), "{answered}");
     net.advance_ms(2000);
-    assert_eq!(net.read(0), "", "it acknowledges what it has");
+    assert_eq!(
+        net.read(0),
+        "",
+        "the write should stay paused while the lagging replica sends acknowledgments"
+    );
     let reader = net.rigs[0].client();
     assert_eq!(net.ask_as(0, reader, "EXISTS key"), ":1\r\n");
     net.hold(1, false);

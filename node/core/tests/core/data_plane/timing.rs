@@ -104,7 +104,7 @@ fn fast_commands_are_timed_individually_for_a_while_after_a_slow_batch() {
     assert_eq!(
         rig.ask(client, "SLOWLOG LEN"),
         ":0\r\n",
-        "nobody timed it alone"
+        "the first slow command is not timed individually"
     );
     rig.ask(client, "SLOWLOG RESET");
     rig.ask(client, "GET b");
@@ -117,7 +117,7 @@ fn fast_commands_are_timed_individually_for_a_while_after_a_slow_batch() {
     step.store(1, Ordering::Relaxed);
     assert!(
         !rig.ask(client, "SLOWLOG GET").contains("GET\r\n$1\r\nc"),
-        "trusted again"
+        "individual timing should have stopped"
     );
 }
 

@@ -204,7 +204,7 @@ fn write_pause_defers_exec_only_if_transaction_may_write() {
     assert_eq!(
         rig.ask(counter, "EXEC"),
         "",
-        "it may have to repeat the count"
+        "PFCOUNT may write its cached count, so it should be paused"
     );
     let info = rig.ask(other, "INFO clients");
     assert!(info.contains("blocked_clients:2\r\n"), "{info}");
@@ -264,7 +264,7 @@ fn cluster_command_in_transaction_waits_for_control_plane() {
     });
     let reply = b"$2\r\nme\r\n".to_vec();
     rig.control(ToData::AdminReply {
-        ticket: ticket.expect("a question"),
+        ticket: ticket.expect("a request to the control plane"),
         reply,
     });
     assert_eq!(rig.read(client), "$2\r\nme\r\n$1\r\n1\r\n+PONG\r\n");

@@ -32,7 +32,11 @@ fn waitaof_local_blocks_until_fsync() {
     net.ask(0, "SET a 1");
     assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "");
     net.advance_ms(2500);
-    assert_eq!(net.read(0), "", "the disk does nothing");
+    assert_eq!(
+        net.read(0),
+        "",
+        "WAITAOF should block while the disk is stalled"
+    );
     net.rigs[0].disk_stalls = false;
     net.advance_ms(2500);
     assert_eq!(net.read(0), "*2\r\n:1\r\n:0\r\n");

@@ -134,7 +134,11 @@ fn own_write_to_watched_key_aborts_exec() {
     rig.ask(client, "WATCH j k");
     rig.ask(client, "SET k 1");
     assert_eq!(exec(&mut rig, client), ABORTED);
-    assert_eq!(exec(&mut rig, client), DONE, "only once");
+    assert_eq!(
+        exec(&mut rig, client),
+        DONE,
+        "only the first EXEC should abort"
+    );
 }
 
 #[test]

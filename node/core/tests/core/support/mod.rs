@@ -60,7 +60,7 @@ pub fn config(text: &str) -> Config {
     let mut config = Config::new();
     config
         .load(None, text.as_bytes(), &mut NoFiles)
-        .expect("a sound configuration");
+        .expect("a valid configuration");
     config
 }
 

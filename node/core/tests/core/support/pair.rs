@@ -67,7 +67,7 @@ impl Pair {
         events
             .iter()
             .find_map(connecting)
-            .expect("a connection is asked for")
+            .expect("a pending connection request")
     }
 
     pub fn link_input(&mut self, link: DataLinkId, input: LinkInput<'_>) {
