@@ -67,8 +67,8 @@ const RAW: [&[u8]; 6] = [
 
 fn piece() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
-        // Favor the first 22 commands, which do not change the connection's state, so that few
-        // pipelines end early.
+        // Favor the first 22 commands, which never close the connection or change its settings, so
+        // that few pipelines end early.
         6 => (0..22usize).prop_map(|n| encode(PIECES[n])),
         3 => (22..PIECES.len()).prop_map(|n| encode(PIECES[n])),
         1 => (0..RAW.len()).prop_map(|n| RAW[n].to_vec()),
