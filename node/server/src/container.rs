@@ -8,7 +8,7 @@ use std::path::Path;
 use shoal_config::Config;
 use shoal_keyspace::KeyspaceConfig;
 
-use crate::{facts, log};
+use crate::{log, stats};
 
 /// Logs a warning if `maxmemory` allows the dataset to exceed the cgroup's limit.
 pub(crate) fn compare_memory(config: &Config) {
@@ -28,7 +28,7 @@ pub(crate) fn check_databases(config: &Config) -> Result<(), String> {
     let mut keyspace = KeyspaceConfig::cluster();
     keyspace.databases = u16::try_from(databases).unwrap_or(u16::MAX);
     let needed = keyspace.table_memory();
-    let machine = Some(facts::fixed(None).system_memory_bytes).filter(|bytes| *bytes > 0);
+    let machine = Some(stats::fixed(None).system_memory_bytes).filter(|bytes| *bytes > 0);
     let mut limits = [machine, own_limit()].into_iter().flatten();
     if limits.all(|limit| needed <= limit) && can_allocate(needed) {
         return Ok(());

@@ -23,7 +23,7 @@ use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
 use crate::driver::{Driver, MESSAGES_PER_POLL, Plane, Shared};
 use crate::log;
-use crate::names::Names;
+use crate::resolver::Names;
 use crate::tls::Tls;
 
 /// A pending write of nodes.conf.

@@ -31,7 +31,7 @@ use crate::metrics::Metrics;
 use crate::options::Changed;
 use crate::timer::Timer;
 use crate::tls::Tls;
-use crate::{Exit, allocator, facts, log, metrics, process};
+use crate::{Exit, allocator, log, metrics, process, stats};
 
 /// Maximum time that an exiting node waits for pending replies to be written.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
@@ -180,7 +180,7 @@ impl Data {
     /// Passes the current allocator statistics to the plane.
     pub(crate) fn refresh_memory(self: &Rc<Self>, probe: &Probe) {
         // Read under the lock, or a concurrent inline command would be counted twice or not at all.
-        self.call_quietly(|plane| plane.set_memory_facts(facts::memory(probe)));
+        self.call_quietly(|plane| plane.set_memory_facts(stats::memory(probe)));
     }
 
     /// Runs the work that inline execution defers to the data thread, until the node stops.
@@ -199,11 +199,11 @@ impl Data {
         from_disk: mpsc::UnboundedReceiver<DiskAnswer>,
         mut facts: ProcessFacts,
     ) {
-        facts::refresh(&mut facts);
+        stats::refresh(&mut facts);
         self.plane.lock().set_process_facts(facts.clone());
         self.plane
             .lock()
-            .set_memory_facts(facts::memory(&Probe::default()));
+            .set_memory_facts(stats::memory(&Probe::default()));
         spawn_local(clients::serve(self.clone()));
         spawn_local(io_threads::serve(self.clone()));
         spawn_local(metrics::serve_pipes(self.clone()));
@@ -373,7 +373,7 @@ async fn refresh_stats(data: Rc<Data>, mut facts: ProcessFacts) {
         let now = data.clock.now().instant;
         if now.since(refreshed) >= IDLE {
             refreshed = now;
-            facts::refresh(&mut facts);
+            stats::refresh(&mut facts);
             data.plane.lock().set_process_facts(facts.clone());
         }
     }

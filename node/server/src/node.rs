@@ -24,8 +24,8 @@ use crate::server_thread::ServerThread;
 use crate::tls::Tls;
 use crate::working_dir::resolve;
 use crate::{
-    Addresses, Builder, Exit, ProcessControl, StartError, StartErrorKind, container, facts, log,
-    logo, options, process, shutdown, startup,
+    Addresses, Builder, Exit, ProcessControl, StartError, StartErrorKind, container, log, logo,
+    options, process, shutdown, startup, stats,
 };
 
 /// The default offset of the cluster bus port from the client port.
@@ -166,7 +166,7 @@ impl Node {
             data_plane(&config, clock).map_err(|text| StartErrorKind::Config.error(text))?;
         let plane = self.plane.insert(Shared::new(plane)).clone();
         let config_file = self.builder.config_file.clone();
-        let mut fixed = facts::fixed(config_file.as_deref().and_then(|path| path.to_str()));
+        let mut fixed = stats::fixed(config_file.as_deref().and_then(|path| path.to_str()));
         fixed.listeners = listeners::facts(&config);
         fixed.supervised = self.builder.supervisor.name();
         let (lanes, from_disk) = Lanes::start(&config, clock)
