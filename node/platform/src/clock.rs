@@ -1,5 +1,5 @@
-//! The system clocks. The control plane and the data plane share one [`Clock`] origin, so the
-//! instants in their messages are comparable.
+//! The system clocks. All threads of a node use copies of one [`Clock`], so an instant that one
+//! thread puts in a message is meaningful to the others.
 
 use std::time::{Instant as SystemInstant, SystemTime, UNIX_EPOCH};
 

@@ -15,15 +15,17 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
-/// A grace period for protocols whose peers send a request as soon as they connect. It is short
-/// because a full gate admits only its capacity once per grace period.
+/// A grace period (the idle time before a connection may be evicted) for protocols whose peers send
+/// a request as soon as they connect. It is short because a [`Gate`] that is full of idle
+/// connections can replace each of them only once per grace period.
 pub const SHORT_GRACE: Duration = Duration::from_millis(25);
 
 const POOL_MIN: usize = 16;
 /// The upper bound of [`pool_size`].
 pub const POOL_MAX: usize = 256;
 
-/// Returns the number of connections in one pool under the current [`descriptor_limit`].
+/// Returns the capacity for one [`Gate`]: 1/32 of the [`descriptor_limit`], but at least 16 and at
+/// most [`POOL_MAX`].
 pub fn pool_size() -> usize {
     usize::try_from(descriptor_limit() / 32).map_or(POOL_MAX, |size| size.clamp(POOL_MIN, POOL_MAX))
 }
@@ -33,7 +35,7 @@ pub fn descriptor_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// A bounded set of connections.
+/// A limit on concurrent connections. Each admitted connection holds a [`Permit`].
 #[derive(Debug)]
 pub struct Gate {
     /// Minimum idle time before a connection can be evicted.
@@ -41,7 +43,8 @@ pub struct Gate {
     /// Idle time after which a connection expires even if the gate is not full.
     timeout: Duration,
     table: Mutex<Table>,
-    /// Notified when a permit is dropped or stops being busy.
+    /// Notified when a permit is dropped or its connection becomes idle, so that a waiting
+    /// [`Gate::admit`] tries again.
     released: Notify,
 }
 
@@ -53,14 +56,14 @@ struct Table {
 
 #[derive(Debug)]
 struct Entry {
-    /// `None` while the connection is busy.
+    /// The time of the connection's last progress, or `None` while it is handling a request.
     idle_since: Option<Instant>,
     timeout: Duration,
     evicted: bool,
     wake: Arc<Notify>,
 }
 
-/// One connection's share of a [`Gate`], released on drop.
+/// Permission for one connection to stay open. Dropping it frees that capacity in the [`Gate`].
 #[derive(Debug)]
 pub struct Permit {
     gate: Arc<Gate>,
@@ -89,7 +92,8 @@ impl Gate {
             if let Some(permit) = self.try_admit(capacity) {
                 return permit;
             }
-            // A connection whose request has already arrived must read it before it counts as idle.
+            // Let the admitted connections run first. One whose request has already arrived then
+            // reads it, and is not evicted as idle.
             yield_now().await;
             let retry = self.evict(capacity);
             tokio::select! {
@@ -117,8 +121,9 @@ impl Gate {
         Some(Permit { gate, id, wake })
     }
 
-    /// Evicts the longest idle connection of a full gate. If that connection is still within its
-    /// grace period, returns the end of the period instead.
+    /// If the gate is full, evicts the connection that has been idle longest. If that connection
+    /// has been idle for less than the grace period, evicts nothing and returns the time at which
+    /// to try again.
     fn evict(&self, capacity: usize) -> Option<Instant> {
         let mut table = self.table();
         let live = || table.entries.values().filter(|entry| !entry.evicted);

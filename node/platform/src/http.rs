@@ -65,7 +65,7 @@ async fn serve_connection(
     };
     let service = service_fn(|request| respond(request, peer, permit.clone(), router.clone()));
     let connection = http1::Builder::new().serve_connection(TokioIo::new(socket), service);
-    // An error affects only this client.
+    // Ignore connection errors, because they affect only this client.
     let _ = permit.run(connection).await;
 }
 
@@ -76,7 +76,8 @@ async fn respond(
     router: Router,
 ) -> Result<Response, Infallible> {
     let (mut head, body) = request.into_parts();
-    // Read the body before the connection counts as busy, so that a half-sent body times out.
+    // Read the body before calling `Permit::busy`, which suspends the idle timeout. A client that
+    // sends only half of the body then still times out.
     let Ok(body) = to_bytes(Body::new(body), BODY_MAX).await else {
         return Ok(StatusCode::PAYLOAD_TOO_LARGE.into_response());
     };
@@ -86,8 +87,8 @@ async fn respond(
     permit.busy(response).await
 }
 
-/// A connection on which writes count as progress. Reads do not, or a client could keep its
-/// connection by sending a request one byte at a time.
+/// A TCP stream that restarts the connection's idle timeout on each successful write. Reads do not
+/// restart it, or a client could keep its connection by sending a request one byte at a time.
 struct Socket {
     stream: TcpStream,
     permit: Arc<Permit>,

@@ -2,13 +2,18 @@
 #![forbid(unsafe_code)]
 
 pub mod clock;
+mod compat;
 pub mod fs;
 pub mod gate;
 pub mod http;
 pub mod tls;
 
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use compat::system_text;
+
 /// Formats an error as `strerror` does, without Rust's `(os error N)` suffix.
-pub fn system_text(error: &std::io::Error) -> String {
+pub fn error_text(error: &std::io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error")
         .next()

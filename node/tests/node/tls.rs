@@ -293,9 +293,8 @@ fn self_signed_certificate_works_as_server_client_and_ca() {
     authority = Authority::new();
     let (untrusted, _) = authority.start(&shoal(), &args);
     untrusted.client().ok(&copy);
-    untrusted.wait_for_log(
-        "Error condition on socket for SYNC: the certificate of the other side was refused: ",
-    );
+    untrusted
+        .wait_for_log("Error condition on socket for SYNC: the peer's certificate was rejected: ");
 }
 
 /// A client that half-closes the connection still expects its reply.
@@ -350,7 +349,7 @@ fn config_set_accepts_new_certificate_and_rejects_invalid_one() {
     let refused = set(&authority.path("other", "crt"));
     assert!(refused.starts_with("-ERR CONFIG SET failed"), "{refused}");
     let reason = format!(
-        "Failed to load private key: {}: it does not belong to the certificate",
+        "Failed to load private key: {}: the key does not match the certificate",
         authority.path("node", "key")
     );
     assert!(server.log().contains(&reason), "{}", server.log());
@@ -488,7 +487,7 @@ fn mixed_cluster_forms_over_tls_and_advertises_tls_ports() {
     assert_eq!(info.matches("cluster_known_nodes:1").count(), 1);
     // The Shoal node logs the reason.
     let reason = format!(
-        "Cannot connect to the node at 127.0.0.1:{}: the other side ended the connection instead of speaking TLS",
+        "Cannot connect to the node at 127.0.0.1:{}: the peer closed the connection during the TLS handshake",
         plain.port + 10_000
     );
     first.wait_for_log(&reason);

@@ -25,8 +25,9 @@ pub fn make_directories(path: &Path, with_parents: bool) -> io::Result<()> {
         .create(path)
 }
 
-/// Creates a temporary file at `path` that will be renamed to `replaced`, with permissions that are
-/// no wider. Removes any file that an earlier attempt left at `path`.
+/// Creates a temporary file at `path` that the caller will rename to `replaced`. The new file
+/// grants group and other users no access that `replaced` does not grant them. Removes any file
+/// that an earlier attempt left at `path`.
 pub fn create_to_replace(path: &Path, replaced: &Path) -> io::Result<File> {
     let create = |mode| {
         let mut builder = OpenOptions::new();

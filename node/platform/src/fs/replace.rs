@@ -11,7 +11,8 @@ use super::new_file::create_to_replace;
 
 /// Atomically replaces the content of a file, and returns the new file.
 ///
-/// With `sync`, the change is durable on return. With `locked`, the new file is locked first.
+/// With `sync`, the change is durable on return. With `locked`, the new file is locked with
+/// [`lock`] before it is renamed to `path`.
 pub fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(
@@ -35,7 +36,8 @@ fn write_and_rename(
     locked: bool,
 ) -> io::Result<File> {
     let mut file = create_to_replace(temp_path, path)?;
-    // Open every descriptor first, so that running out of them leaves the old file in place.
+    // Open the directory before the rename, so that running out of file descriptors leaves the old
+    // file in place.
     let directory = sync.then(|| open_directory_of(path)).transpose()?;
     if locked {
         lock(&file)?;
@@ -67,8 +69,9 @@ fn open_directory_of(path: &Path) -> io::Result<File> {
 
 fn sync_directory(directory: &File) -> io::Result<()> {
     match directory.sync_all() {
-        // Network file systems and shared folders return these errors if they cannot sync
-        // directories. A retry would fail too, so rely on their own durability.
+        // Network file systems and shared folders return `EINVAL` or `EBADF` if they cannot sync
+        // directories. A retry would fail too, so treat this as success and rely on the file system
+        // to make the rename durable.
         Err(error)
             if matches!(
                 Errno::from_io_error(&error),

@@ -83,13 +83,14 @@ pub(super) fn versions(
         }
     }
     if versions.is_empty() {
-        Err("tls-protocols names no version that is supported (TLSv1.2, TLSv1.3)".into())
+        Err("tls-protocols lists no supported version: use TLSv1.2 or TLSv1.3".into())
     } else {
         Ok(versions)
     }
 }
 
-/// Returns a crypto provider restricted to the suites that the two options select.
+/// Returns a crypto provider restricted to the cipher suites that `tls-ciphers` (TLS 1.2) and
+/// `tls-ciphersuites` (TLS 1.3) select.
 ///
 /// # Errors
 /// Fails if either option selects no supported suite.
@@ -145,7 +146,7 @@ fn parse_ciphersuites(names: &str) -> Vec<SupportedCipherSuite> {
 
 /// Applies the TLS 1.2 rules of `tls-ciphers` in order. Ignores ciphers that rustls lacks.
 fn select_ciphers(rules: &str) -> Vec<SupportedCipherSuite> {
-    let mut select_ciphers: Vec<SupportedCipherSuite> = Vec::new();
+    let mut selected: Vec<SupportedCipherSuite> = Vec::new();
     for rule in rules.split([':', ',', ' ']).filter(|rule| !rule.is_empty()) {
         let (excluded, name) = match rule.strip_prefix(['!', '-']) {
             Some(name) => (true, name),
@@ -159,13 +160,13 @@ fn select_ciphers(rules: &str) -> Vec<SupportedCipherSuite> {
             })
             .map(|(.., suite)| *suite);
         for suite in matching {
-            select_ciphers.retain(|known| *known != suite);
+            selected.retain(|known| *known != suite);
             if !excluded {
-                select_ciphers.push(suite);
+                selected.push(suite);
             }
         }
     }
-    select_ciphers
+    selected
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use super::sessions::Sessions;
 use super::verify::{AnyNameVerifier, Authorities, ClientVerifier};
 use super::{ciphers, errors, files, keys};
 
-/// The acceptors and the connector of a node.
+/// The TLS acceptors (server side) and the TLS connector (client side) of a node.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Contexts {
@@ -109,7 +109,7 @@ impl Contexts {
     /// Loads only a connector. It presents a certificate only if `tls-client-cert-file` is set.
     ///
     /// # Errors
-    /// As [`Self::load`].
+    /// Returns a message for the user if a file or an option is missing or invalid.
     pub fn connector(config: &Config) -> Result<TlsConnector, String> {
         let dir = Path::new("");
         let client = Common::load(config, dir)?.client(client_identity(config, dir)?)?;
@@ -212,7 +212,8 @@ impl Common {
 
     fn client(&self, identity: Option<Identity>) -> Result<ClientConfig, String> {
         let text = |error: tokio_rustls::rustls::Error| error.to_string();
-        // Without a CA every outgoing handshake fails, but then the configuration needs none.
+        // Without a CA, every outgoing handshake fails. That is acceptable, because `load` requires
+        // a CA if `tls-cluster` or `tls-replication` is enabled.
         let authorities = self.authorities.clone();
         let builder = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&self.versions)

@@ -4,11 +4,12 @@ use std::io;
 
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, InconsistentKeys};
 
-use crate::system_text;
+use crate::error_text;
 
 /// The error message for an X.509 version 1 certificate, including the fix.
-pub(super) const VERSION_1: &str = "it is an X.509 certificate of version 1, and version 3 is needed: sign it again with \
-     `openssl x509 -req -extfile FILE ...`, where FILE holds the line basicConstraints=CA:FALSE";
+pub(super) const VERSION_1: &str = "it is an X.509 version 1 certificate, but version 3 is \
+    required: sign it again with `openssl x509 -req -extfile FILE ...`, where FILE contains the \
+    line basicConstraints=CA:FALSE";
 
 /// Returns the underlying webpki error, if there is one.
 pub(super) fn webpki_error(error: &Error) -> Option<&webpki::Error> {
@@ -21,11 +22,11 @@ pub(super) fn webpki_error(error: &Error) -> Option<&webpki::Error> {
 pub(super) fn describe_key_error(error: &Error) -> String {
     match error {
         Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-            "it does not belong to the certificate".into()
+            "the key does not match the certificate".into()
         }
         // rustls reports an unsupported key type only as a general error with a message.
-        Error::General(_) => "it is neither an RSA key of 2048 bits or more nor one on the curves P-256, P-384, P-521 \
-             or Ed25519"
+        Error::General(_) => "unsupported key type: use RSA with at least 2048 bits, P-256, \
+            P-384, P-521 or Ed25519"
             .into(),
         _ => error.to_string(),
     }
@@ -42,7 +43,8 @@ pub fn is_hang_up(error: &io::Error) -> bool {
 /// Describes a handshake error on an outgoing connection.
 pub(super) fn describe_connect_error(error: &io::Error) -> String {
     if is_hang_up(error) {
-        return "the other side ended the connection instead of speaking TLS (tls-cluster, tls-replication, tls-port)"
+        return "the peer closed the connection during the TLS handshake (check tls-cluster, \
+                tls-replication and tls-port on both nodes)"
             .into();
     }
     describe_io_error(error)
@@ -50,28 +52,27 @@ pub(super) fn describe_connect_error(error: &io::Error) -> String {
 
 pub(super) fn describe_io_error(error: &io::Error) -> String {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-    inner.map_or_else(|| system_text(error), describe_handshake_error)
+    inner.map_or_else(|| error_text(error), describe_handshake_error)
 }
 
 fn describe_handshake_error(error: &Error) -> String {
-    let rejected =
-        "the other side does not accept our certificate (tls-cert-file, tls-client-cert-file)";
+    let rejected = "the peer rejected our certificate (tls-cert-file, tls-client-cert-file)";
     let reason = match error {
         Error::InvalidCertificate(reason) => match (reason, webpki_error(error)) {
             (_, Some(webpki::Error::UnsupportedCertVersion)) => VERSION_1,
             (_, Some(webpki::Error::CaUsedAsEndEntity)) => {
-                "it is that of an authority, and not one of ours (tls-ca-cert-file, tls-ca-cert-dir)"
+                "it is a CA certificate, but not a trusted one (tls-ca-cert-file, tls-ca-cert-dir)"
             }
             (CertificateError::UnsupportedSignatureAlgorithmContext { .. }, _) => {
-                "it is signed in a way that is not considered sound, as with SHA-1: sign it again with \
-                 `openssl x509 -req -sha256 ...`"
+                "its signature algorithm is weak or unsupported, such as SHA-1: sign it again \
+                 with `openssl x509 -req -sha256 ...`"
             }
             (CertificateError::UnknownIssuer, _) => {
-                "none of our authorities has signed it (tls-ca-cert-file, tls-ca-cert-dir)"
+                "it is not signed by a trusted CA (tls-ca-cert-file, tls-ca-cert-dir)"
             }
             _ => return error.to_string(),
         },
-        Error::NoCertificatesPresented => return "the other side has shown no certificate".into(),
+        Error::NoCertificatesPresented => return "the peer sent no certificate".into(),
         Error::AlertReceived(
             AlertDescription::UnknownCA
             | AlertDescription::BadCertificate
@@ -82,5 +83,5 @@ fn describe_handshake_error(error: &Error) -> String {
         ) => return format!("{rejected}: {error}"),
         _ => return error.to_string(),
     };
-    format!("the certificate of the other side was refused: {reason}")
+    format!("the peer's certificate was rejected: {reason}")
 }

@@ -8,7 +8,7 @@ use pkcs8::EncryptedPrivateKeyInfo;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use crate::system_text;
+use crate::error_text;
 
 /// The PEM label of an encrypted PKCS #8 key, the default format since OpenSSL 1.0.
 const PKCS8: &str = "ENCRYPTED PRIVATE KEY";
@@ -19,12 +19,13 @@ const PKCS8: &str = "ENCRYPTED PRIVATE KEY";
 /// Returns a message for the server log if the key cannot be read or decrypted.
 pub(super) fn load(path: &str, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {
     let failed = |reason: String| format!("Failed to load private key: {path}: {reason}");
-    let bytes = std::fs::read(path).map_err(|error| failed(system_text(&error)))?;
+    let bytes = std::fs::read(path).map_err(|error| failed(error_text(&error)))?;
     let protected = pem::parse_many(&bytes).unwrap_or_default();
     let Some(protected) = protected.iter().find(|pem| is_protected(pem)) else {
         return PrivateKeyDer::from_pem_slice(&bytes).map_err(|error| failed(error.to_string()));
     };
-    let password = password.ok_or_else(|| failed("a password is needed".into()))?;
+    let password =
+        password.ok_or_else(|| failed("the key is encrypted, but no password is set".into()))?;
     decrypt_pem(protected, password).map_err(failed)
 }
 
@@ -57,9 +58,9 @@ fn decrypt_legacy_pem(pem: &Pem, password: &str) -> Result<Vec<u8>, String> {
         "AES-192-CBC" => decrypt::<cbc::Decryptor<aes::Aes192>>,
         "AES-256-CBC" => decrypt::<cbc::Decryptor<aes::Aes256>>,
         "DES-EDE3-CBC" => decrypt::<cbc::Decryptor<des::TdesEde3>>,
-        _ => return Err(format!("its cipher {cipher:?} is not known")),
+        _ => return Err(format!("unsupported key encryption cipher {cipher:?}")),
     };
-    decrypt(pem.contents(), password, &iv).ok_or_else(|| "the password does not open it".into())
+    decrypt(pem.contents(), password, &iv).ok_or_else(|| "wrong password".into())
 }
 
 fn decrypt<C: KeyIvInit + BlockDecryptMut>(
@@ -142,7 +143,10 @@ WTQyI0oJWG6Qth/3dFSIilyRSKk/lT+trLBYqr+ADuPNVrYSspeNFKr3yN6R2gYC
             assert!(provider.key_provider.load_private_key(key).is_ok());
             assert!(load(path, Some("herring")).is_err());
             let error = load(path, None).unwrap_err();
-            assert!(error.ends_with("a password is needed"), "{error}");
+            assert!(
+                error.ends_with("the key is encrypted, but no password is set"),
+                "{error}"
+            );
         }
     }
 }

@@ -22,21 +22,29 @@ pub use contexts::Contexts;
 pub use errors::is_hang_up;
 pub use stream::Stream;
 
-/// The handshake timeout, which limits how long an unauthenticated peer holds a file descriptor.
-pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::compat::{HANDSHAKE_MAX, begin};
 
-/// The first byte of a TLS connection (RFC 8446, 5.1). A peer that sends any other byte does not
-/// use TLS, so no alert is sent to it.
+/// The handshake timeout, which limits how long an unauthenticated peer holds a file descriptor.
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The TLS record type of a handshake, which is the first byte that a TLS client sends (RFC 8446,
+/// 5.1). A peer that starts with any other byte does not use TLS, so no TLS alert is sent to it.
 const HANDSHAKE: u8 = 22;
 
 /// Performs the client side of a handshake.
 ///
 /// # Errors
 /// Returns an error with a message for the operator if the handshake fails or times out.
-pub async fn begin(connector: &TlsConnector, host: &str, stream: TcpStream) -> io::Result<Stream> {
+pub async fn connect(
+    connector: &TlsConnector,
+    host: &str,
+    stream: TcpStream,
+) -> io::Result<Stream> {
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     let handshake = connector.connect(name, stream);
-    let stream = tokio::time::timeout(HANDSHAKE_MAX, handshake).await?;
+    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await?;
     let stream = stream
         .map_err(|error| io::Error::new(error.kind(), errors::describe_connect_error(&error)))?;
     Ok(Stream::Client(Box::new(stream)))
@@ -54,7 +62,7 @@ pub async fn accept(acceptor: &TlsAcceptor, stream: TcpStream) -> io::Result<Tls
         }
         acceptor.accept(stream).await
     };
-    let result = tokio::time::timeout(HANDSHAKE_MAX, handshake).await;
+    let result = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
     let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
     result.map_err(|error| io::Error::new(error.kind(), errors::describe_io_error(&error)))
 }

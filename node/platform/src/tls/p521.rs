@@ -55,8 +55,9 @@ fn algorithms() -> WebPkiSupportedAlgorithms {
     }
 }
 
-/// The length of the longest digest, in bytes. A digest longer than the curve's field size would be
-/// truncated, and one shorter than half of it is rejected.
+/// The length in bytes to which digests are padded, which is that of SHA-512. ECDSA verification
+/// would truncate a digest longer than the curve's field size, and rejects one shorter than half of
+/// it.
 const LEN: usize = 64;
 
 /// Pads a digest with leading zeros, which do not change its numeric value.

@@ -28,10 +28,11 @@ pub(super) struct Authorities {
 }
 
 impl Authorities {
-    /// Returns `true` if `certificate` is identical to a configured CA certificate and was rejected
-    /// only for being a CA. This permits the self-signed output of `openssl req -x509`. webpki
-    /// checks the validity period first, so the certificate has not expired.
-    fn is_own_certificate(&self, certificate: &CertificateDer<'_>, error: &Error) -> bool {
+    /// Returns `true` if a peer's `certificate` is identical to a configured CA certificate, and
+    /// webpki rejected it only for being a CA certificate. Accepting it lets nodes share one
+    /// self-signed certificate from `openssl req -x509`. webpki checks the validity period before
+    /// the CA flag, so the certificate has not expired.
+    fn is_configured_ca(&self, certificate: &CertificateDer<'_>, error: &Error) -> bool {
         webpki_error(error) == Some(&webpki::Error::CaUsedAsEndEntity)
             && self.certificates.iter().any(|own| own == certificate)
     }
@@ -61,11 +62,12 @@ impl ServerCertVerifier for AnyNameVerifier {
             now,
         );
         match verified {
-            // webpki checks the name last, so all other checks have passed.
+            // Ignore a host name mismatch. webpki checks the name last, so all other checks have
+            // passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) => Ok(ServerCertVerified::assertion()),
-            Err(error) if self.authorities.is_own_certificate(end_entity, &error) => {
+            Err(error) if self.authorities.is_configured_ca(end_entity, &error) => {
                 Ok(ServerCertVerified::assertion())
             }
             other => other,
@@ -125,7 +127,7 @@ impl ClientCertVerifier for ClientVerifier {
             .webpki
             .verify_client_cert(end_entity, intermediates, now);
         match verified {
-            Err(error) if self.authorities.is_own_certificate(end_entity, &error) => {
+            Err(error) if self.authorities.is_configured_ca(end_entity, &error) => {
                 Ok(ClientCertVerified::assertion())
             }
             other => other,
