@@ -37,7 +37,7 @@ Examples:
        shoal /etc/redis/6379.conf --loglevel verbose -
        shoal /etc/redis/6379.conf --cluster-enabled yes
        shoal local (run a whole cluster on this machine until Ctrl-C)
-       shoal simulate --nodes 100 --scenario kill-half (see a large failure, in virtual time)
+       shoal simulate --nodes 100 --scenario kill-half (simulate half of the nodes failing)
 ";
 
 #[cfg(feature = "jemalloc")]
@@ -82,8 +82,9 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns the file name in `argv[0]`, which may be that of a link. Callers match substrings,
-/// because names such as `redis-check-rdb` may have a version suffix or a Valkey prefix.
+/// Returns the file name in `argv[0]`, which differs from `shoal` if the binary was started through
+/// a symbolic link. Callers match substrings of it, because names such as `redis-check-rdb` may
+/// have a version suffix or a Valkey prefix.
 fn program_name() -> String {
     let called = std::env::args_os().next().unwrap_or_default();
     let name = Path::new(&called).file_name().unwrap_or_default();

@@ -12,8 +12,8 @@ const LEADING_FLAGS: [(&[u8], &str); 2] = [
     ),
     (
         b"--check-system",
-        "Shoal does not check the system. It never forks, so that any vm.overcommit_memory will do, and with disable-thp it \
-         uses no transparent huge pages, whatever the system's default is.",
+        "Shoal does not check the system. It never forks, so vm.overcommit_memory does not \
+         matter, and disable-thp turns off transparent huge pages regardless of the system default.",
     ),
 ];
 
@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sentinel_and_system_check_modes_are_rejected() {
+    fn sentinel_memory_test_and_system_check_modes_are_rejected() {
         let refused = |program: &str, line: &str| {
             let args: Vec<Vec<u8>> = line.split_whitespace().map(Into::into).collect();
             rejection(program, &args).is_some()

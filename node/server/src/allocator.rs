@@ -34,7 +34,8 @@ pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, Strin
             if_jemalloc!(jemalloc::control(name, value), Err(NOT_SUPPORTED.into()))
                 .map(AllocatorAnswer::Number)
         }
-        // This control is an action, not a value. The Redis test suite uses it.
+        // `thread.tcache.flush` is a jemalloc control that performs an action and has no value to
+        // read. The Redis test suite writes to it.
         AllocatorRequest::Text { name, value } if name == b"thread.tcache.flush" => {
             flush_thread_cache();
             value
@@ -84,12 +85,13 @@ mod jemalloc {
         version,
     };
 
-    /// Bytes in thread caches, which jemalloc counts as allocated. Arena 4096 means all arenas.
+    /// The jemalloc statistic for the bytes in thread caches, which jemalloc counts as allocated.
+    /// The arena index 4096 selects the sum of all arenas.
     const CACHED: &str = "stats.arenas.4096.tcache_bytes\0";
 
-    pub(super) struct Probe(Option<Names>);
+    pub(super) struct Probe(Option<StatNames>);
 
-    struct Names {
+    struct StatNames {
         epoch: epoch_mib,
         allocated: stats::allocated_mib,
         active: stats::active_mib,
@@ -99,7 +101,7 @@ mod jemalloc {
     impl Probe {
         pub(super) fn new() -> Self {
             let names = || {
-                Some(Names {
+                Some(StatNames {
                     epoch: epoch::mib().ok()?,
                     allocated: stats::allocated::mib().ok()?,
                     active: stats::active::mib().ok()?,
@@ -136,7 +138,7 @@ mod jemalloc {
             for what in ["dirty_decay_ms", "muzzy_decay_ms"] {
                 let name = format!("arena.{arena}.{what}\0");
                 let name = name.as_str().name();
-                // Arenas that no thread has used yet do not exist.
+                // The read fails for an arena that no thread has used yet. Skip such arenas.
                 let before: Result<isize, _> = name.read();
                 if let Ok(before) = before {
                     let _ = name.write(0_isize);
@@ -154,7 +156,8 @@ mod jemalloc {
         let _ = name.write(true);
     }
 
-    /// Ignores failure: without background threads, jemalloc purges during allocation.
+    /// Enables or disables jemalloc's background threads. Ignores failure, because without them
+    /// jemalloc releases unused pages during allocation calls.
     pub(super) fn work_in_background(enabled: bool) {
         let _ = background_thread::write(enabled);
     }
@@ -166,7 +169,8 @@ mod jemalloc {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// Reads or swaps a 64-bit, 32-bit or boolean control. Rejects names that may hold pointers.
+    /// Returns the value of a 64-bit, 32-bit or boolean jemalloc control (`mallctl`), and sets it
+    /// if `value` is given. Rejects controls that may hold pointers.
     pub(super) fn control(mut name: Vec<u8>, value: Option<i64>) -> Result<i64, String> {
         const POINTERS: [&[u8]; 4] = [b"hooks", b"experimental", b"prof", b"thread"];
         let has = |part: &[u8]| name.windows(part.len()).any(|window| window == part);
@@ -177,7 +181,8 @@ mod jemalloc {
         let name = std::str::from_utf8(&name)
             .map_err(|_| "No such file or directory".to_owned())?
             .name();
-        // A read fails unless its type has the size of the value.
+        // Find the control's type by trying each one. A read fails unless the size of the type
+        // matches.
         let swapped = if Access::<u64>::read(name).is_ok() {
             swap(name, value.map(i64::cast_unsigned)).map(u64::cast_signed)
         } else if Access::<u32>::read(name).is_ok() {
@@ -188,7 +193,8 @@ mod jemalloc {
         swapped.map_err(|error| error.to_string())
     }
 
-    /// Reads a string control. Allows only names that are known to hold a non-null string.
+    /// Reads a jemalloc control of string type. Allows only names that are known to hold a non-null
+    /// string.
     pub(super) fn text(mut name: Vec<u8>) -> Result<Vec<u8>, String> {
         const KNOWN: [&[u8]; 7] = [
             b"version",
@@ -210,7 +216,7 @@ mod jemalloc {
         Ok(text.strip_suffix(b"\0").unwrap_or(text).to_vec())
     }
 
-    /// Returns the current value, and replaces it if there is a new one.
+    /// Returns the current value of a jemalloc control, and replaces it if `new` is given.
     fn swap<T>(name: &Name, new: Option<T>) -> tikv_jemalloc_ctl::Result<T>
     where
         Name: Access<T>,

@@ -1,11 +1,12 @@
-//! The settings of a node that are not options of redis.conf.
+//! [`Builder`], which combines a redis.conf configuration with the settings that only an embedding
+//! program can choose, and starts the node.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use shoal_config::{CommandLine, Config, FatalError};
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 
 use crate::context::{Context, Lifetime};
 use crate::log::Log;
@@ -19,7 +20,8 @@ use crate::{Exit, ProcessControl, Server, StartError, StartErrorKind, node, serv
 pub struct Builder {
     pub(crate) config: Config,
     pub(crate) config_file: Option<PathBuf>,
-    /// The warnings from reading the configuration, or `None` if the defaults are used.
+    /// The warnings from reading the configuration, or `None` if the binary was started without
+    /// arguments and so uses the default configuration.
     pub(crate) warnings: Option<Vec<String>>,
     pub(crate) ephemeral_ports: bool,
     pub(crate) supervisor: Supervisor,
@@ -75,7 +77,8 @@ impl Builder {
         self
     }
 
-    /// Lets the node control these aspects of the process. The default is none.
+    /// Selects the process-wide settings that the node may change, such as signal handlers and
+    /// resource limits. The default is none.
     pub fn process_control(mut self, control: ProcessControl) -> Self {
         self.control = control;
         self
@@ -113,7 +116,8 @@ impl Builder {
         node::run(self, context, None)
     }
 
-    /// Reads the configuration that a command line describes. A `dir` directive changes `dir`.
+    /// Reads the configuration that a command line describes. A `dir` directive in it changes the
+    /// working directory `dir` as soon as it is read.
     pub(crate) fn load(
         line: &CommandLine,
         stdin: &[u8],
@@ -125,7 +129,7 @@ impl Builder {
             let path = Path::new(std::ffi::OsStr::from_bytes(path));
             text = std::fs::read(path).map_err(|error| FatalError::CannotOpen {
                 path: path.display().to_string(),
-                reason: system_text(&error),
+                reason: error_text(&error),
             })?;
             builder.config_file = Some(builder.launch.directory.join(path));
         }
@@ -140,11 +144,12 @@ impl Builder {
 
     fn context(&mut self) -> Result<Arc<Context>, StartError> {
         let dir = std::mem::take(&mut self.dir);
-        // The directory of the process was changed while the configuration was read.
+        // Only a private working directory needs to be set here. With `WorkingDir::Process`,
+        // reading the configuration has already changed the directory of the process.
         if matches!(dir, WorkingDir::Private(_)) {
             let path = self.config.dir();
             dir.change(Path::new(&path)).map_err(|error| {
-                let message = format!("Can't use the directory {path}: {}", system_text(&error));
+                let message = format!("Can't use the directory {path}: {}", error_text(&error));
                 StartErrorKind::Config.error(message).caused_by(error)
             })?;
             self.config.set_working_dir(&dir.absolute());

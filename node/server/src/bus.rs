@@ -1,7 +1,11 @@
 //! Cluster bus links, with one task per TCP connection that splits its bytes into packets.
 //!
-//! The control plane assigns the IDs of outbound links, and this module those of inbound links. A
-//! link that the plane closes is not reported back to the plane.
+//! The control plane (the cluster state machine) assigns the IDs of outbound links, and this module
+//! those of inbound links. When the control plane closes a link, the closure is not reported back
+//! to it.
+//!
+//! A peer is *unknown* until one of its packets identifies it as a cluster member. The connections
+//! and the memory that unknown peers can use are limited.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -36,12 +40,14 @@ const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Bus {
-    /// Bounds the inbound connections that do not belong to a known member.
+    /// Limits the number of inbound connections from peers that are not yet identified as cluster
+    /// members.
     gate: Arc<Gate>,
     links: RefCell<BTreeMap<LinkId, Link>>,
     accepted: Cell<u64>,
-    /// Total bytes buffered for unknown peers.
-    held: Cell<usize>,
+    /// Total bytes of partial packets and unsent replies buffered for peers that are not yet
+    /// identified as cluster members.
+    buffered_bytes: Cell<usize>,
     /// The last TLS error for each peer address, so that each error is logged once.
     failures: RefCell<BTreeMap<(String, u16), String>>,
     /// The read buffer shared by all links.
@@ -52,15 +58,16 @@ pub(crate) struct Bus {
 struct Link {
     outbox: Rc<Outbox>,
     task: AbortHandle,
-    /// Whether the send buffer size last reported to the plane was nonzero.
+    /// Whether the send buffer size last reported to the control plane was nonzero.
     has_backlog: Cell<bool>,
-    /// This link's share of [`Bus::held`].
-    held: Cell<usize>,
+    /// The bytes that this link contributes to [`Bus::buffered_bytes`].
+    buffered_bytes: Cell<usize>,
     /// Present on an inbound link until its peer is identified as a member.
     unknown: RefCell<Option<Unknown>>,
 }
 
-/// The permit of an unknown peer, and the task that closes the link when the permit expires.
+/// The state of an inbound link whose peer is not yet identified as a cluster member: its admission
+/// permit, and the task that closes the link if the permit times out or is evicted.
 #[derive(Debug)]
 struct Unknown {
     permit: Rc<Permit>,
@@ -79,7 +86,7 @@ impl Default for Bus {
             gate: Gate::new(SHORT_GRACE, FIRST_PACKET_TIMEOUT),
             links: RefCell::default(),
             accepted: Cell::default(),
-            held: Cell::default(),
+            buffered_bytes: Cell::default(),
             failures: RefCell::default(),
             buffer: RefCell::default(),
         }
@@ -94,7 +101,8 @@ impl Bus {
         self.add(link, outbox, spawn_local(session.dial(ip, port)), None);
     }
 
-    /// Starts the task and the watchdog for an inbound connection.
+    /// Starts the task that serves an inbound connection, and a watchdog task that closes the
+    /// connection if `permit` expires.
     fn accept(&self, control: &Rc<Control>, stream: TcpStream, peer: IpAddr, permit: Permit) {
         let number = self.accepted.get();
         self.accepted.set(number + 1);
@@ -108,7 +116,7 @@ impl Bus {
             watched.expired().await;
             log::log(
                 LogLevel::Verbose,
-                "Closing an idle bus link of an unknown node",
+                "Closing an idle cluster bus link from an unknown node",
             );
             control.io.bus.evict(&control, link);
         });
@@ -124,12 +132,12 @@ impl Bus {
         unknown: Option<Unknown>,
     ) {
         let task = task.abort_handle();
-        let (has_backlog, held) = (Cell::new(false), Cell::new(0));
+        let (has_backlog, buffered_bytes) = (Cell::new(false), Cell::new(0));
         let entry = Link {
             outbox,
             task,
             has_backlog,
-            held,
+            buffered_bytes,
             unknown: RefCell::new(unknown),
         };
         self.links.borrow_mut().insert(link, entry);
@@ -141,14 +149,14 @@ impl Bus {
         }
     }
 
-    /// Closes a link at the plane's request.
+    /// Closes a link at the control plane's request.
     pub(crate) fn close(&self, link: LinkId) {
         if let Some(link) = self.take(link) {
             link.task.abort();
         }
     }
 
-    /// Closes a link and reports that to the plane.
+    /// Closes a link and reports that to the control plane.
     fn evict(&self, control: &Rc<Control>, link: LinkId) {
         if let Some(evicted) = self.take(link) {
             evicted.task.abort();
@@ -156,8 +164,9 @@ impl Bus {
         }
     }
 
-    /// Records a valid packet. Releases the link's permit if the packet identified a member.
-    fn note_packet(&self, control: &Control, link: LinkId) {
+    /// Updates an unidentified inbound link after a valid packet. If the packet identified a
+    /// cluster member, releases the link's admission permit. Otherwise restarts its idle timeout.
+    fn record_packet(&self, control: &Control, link: LinkId) {
         let links = self.links.borrow();
         let Some(mut unknown) = links.get(&link).map(|link| link.unknown.borrow_mut()) else {
             return;
@@ -167,7 +176,8 @@ impl Bus {
         };
         let plane = control.plane.lock();
         if plane.gossip().packet_max(link) < Framer::DEFAULT_MAX {
-            // A node that is joining is identified by one of its later heartbeats.
+            // The peer is still unknown. It may be joining the cluster, in which case a later
+            // heartbeat identifies it, so allow time for that.
             permit.extend_timeout(plane.gossip().config().node_timeout * 2);
             permit.touch();
         } else {
@@ -175,8 +185,9 @@ impl Bus {
         }
     }
 
-    /// Returns the maximum number of unidentified inbound links. It includes one for each member
-    /// without an inbound link, so that members that all connect at once do not evict each other.
+    /// Returns the maximum number of inbound links whose peer is not yet identified. Every new link
+    /// starts out unidentified, so the limit grows by one for each member that has no inbound link.
+    /// Members that all connect at once then do not evict each other.
     fn unknown_max(&self, control: &Control) -> usize {
         let links = self.links.borrow();
         let is_member =
@@ -186,7 +197,8 @@ impl Bus {
         pool_size() + members.saturating_sub(connected + 1)
     }
 
-    /// Logs a TLS failure unless it repeats the last one, because the peer is redialed often.
+    /// Logs a TLS failure unless it equals the previous one for this address. Connecting is retried
+    /// often, so the same error would otherwise flood the log.
     fn log_failure(&self, ip: String, port: u16, reason: String) {
         let mut failures = self.failures.borrow_mut();
         if failures.get(&(ip.clone(), port)) != Some(&reason) {
@@ -197,13 +209,19 @@ impl Bus {
         }
     }
 
-    /// Sets a link's buffered bytes. Returns a link to close if the total exceeds the limit.
-    fn hold(&self, link: LinkId, bytes: usize) -> Option<LinkId> {
+    /// Records the bytes buffered for the link of an unknown peer. If the total over all links
+    /// exceeds [`UNKNOWN_BYTES_MAX`], returns the link with the most bytes, which the caller must
+    /// close.
+    fn set_buffered_bytes(&self, link: LinkId, bytes: usize) -> Option<LinkId> {
         let links = self.links.borrow();
-        let before = links.get(&link)?.held.replace(bytes);
-        let all = self.held.get() - before + bytes;
-        self.held.set(all);
-        let largest = || links.iter().max_by_key(|(_, link)| link.held.get());
+        let before = links.get(&link)?.buffered_bytes.replace(bytes);
+        let all = self.buffered_bytes.get() - before + bytes;
+        self.buffered_bytes.set(all);
+        let largest = || {
+            links
+                .iter()
+                .max_by_key(|(_, link)| link.buffered_bytes.get())
+        };
         (all > UNKNOWN_BYTES_MAX)
             .then(largest)?
             .map(|(link, _)| *link)
@@ -211,7 +229,8 @@ impl Bus {
 
     fn take(&self, link: LinkId) -> Option<Link> {
         let link = self.links.borrow_mut().remove(&link)?;
-        self.held.set(self.held.get() - link.held.get());
+        self.buffered_bytes
+            .set(self.buffered_bytes.get() - link.buffered_bytes.get());
         Some(link)
     }
 
@@ -219,7 +238,8 @@ impl Bus {
         self.links.borrow().contains_key(&link)
     }
 
-    /// Reports to the plane the size of each send buffer that is non-empty or has just drained.
+    /// Reports to the control plane the size of each send buffer that is non-empty or has just
+    /// drained.
     pub(crate) fn report_queues(&self, control: &Rc<Control>) {
         let links = self.links.borrow();
         let mut sizes = Vec::new();
@@ -272,7 +292,8 @@ impl Session {
 
     async fn accept(self, stream: TcpStream, peer: IpAddr) {
         let Ok(stream) = self.control.io.tls.accept_peer(stream).await else {
-            // The link was never reported to the plane.
+            // The TLS handshake failed before the control plane learned of this link, so there is
+            // no closure to report.
             self.bus().take(self.link);
             return;
         };
@@ -293,13 +314,13 @@ impl Session {
                 self.serve(stream).await;
             }
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                self.end(LinkChange::ConnectRefused);
+                self.close(LinkChange::ConnectRefused);
             }
             Err(error) => {
                 if error.kind() == io::ErrorKind::InvalidData || is_hang_up(&error) {
                     self.bus().log_failure(ip, port, error.to_string());
                 }
-                self.end(LinkChange::ConnectFailed);
+                self.close(LinkChange::ConnectFailed);
             }
         }
     }
@@ -307,23 +328,25 @@ impl Session {
     /// Sends and receives packets until the link closes.
     async fn serve(mut self, mut stream: Stream) {
         let control = self.control.clone();
-        // Pings detect dead peers only on outbound links, so inbound links need TCP keepalive.
-        let silence = control.plane.lock().gossip().config().node_timeout * 2;
+        // A ping timeout detects a dead peer only on an outbound link. Inbound links therefore use
+        // TCP keepalive.
+        let idle_time = control.plane.lock().gossip().config().node_timeout * 2;
         let inbound = self.link.is_inbound();
-        let keepalive = inbound.then(|| silence.max(Duration::from_secs(1)));
+        let keepalive = inbound.then(|| idle_time.max(Duration::from_secs(1)));
         socket::tune(stream.tcp(), keepalive);
         let outbox = self.outbox.clone();
-        // The plane treats all causes of a disconnection alike.
+        // Discard the error, because the control plane handles all causes of a disconnection in the
+        // same way.
         let _ = transfer(&mut self, &outbox, &mut stream, &control.io.bus.buffer).await;
-        self.end(LinkChange::Closed);
+        self.close(LinkChange::Closed);
     }
 
     fn report(&self, change: LinkChange) {
         report(&self.control, self.link, change);
     }
 
-    /// Removes the link and reports `change`, unless the plane has already closed the link.
-    fn end(&self, change: LinkChange) {
+    /// Removes the link and reports `change`, unless the control plane has already closed the link.
+    fn close(&self, change: LinkChange) {
         if self.bus().take(self.link).is_some() {
             self.report(change);
         }
@@ -338,18 +361,20 @@ impl Protocol for Session {
         self.bus().has(self.link)
     }
 
-    /// Enforces the limits on bytes buffered for unknown peers.
+    /// Enforces the limits on bytes buffered for peers that are not yet identified as cluster
+    /// members. An error closes this link.
     fn sent(&mut self, _: usize) -> io::Result<()> {
         let (control, link) = (&self.control, self.link);
         let max = control.plane.lock().gossip().packet_max(link);
         let is_unknown = max < Framer::DEFAULT_MAX;
-        // Output on an outbound link is not caused by the peer, so it does not count.
+        // Unsent output counts only on an inbound link, where it consists of replies to the peer.
+        // On an outbound link, this node decides how much to send.
         let unread = if link.is_inbound() {
             self.outbox.waiting()
         } else {
             0
         };
-        let held = if is_unknown {
+        let buffered_bytes = if is_unknown {
             self.pending.len() + unread
         } else {
             0
@@ -357,10 +382,10 @@ impl Protocol for Session {
         if is_unknown && unread > max {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
-        if let Some(largest) = self.bus().hold(link, held) {
+        if let Some(largest) = self.bus().set_buffered_bytes(link, buffered_bytes) {
             log::log(
                 LogLevel::Verbose,
-                "Too many bytes are held for unknown nodes: closing the link with most of them",
+                "Bus buffer limit for unknown nodes exceeded: closing the link that uses the most",
             );
             if largest == link {
                 return Err(io::ErrorKind::OutOfMemory.into());
@@ -370,24 +395,27 @@ impl Protocol for Session {
         Ok(())
     }
 
-    /// Passes complete packets to the plane. Fails, closing the link, if framing is lost.
+    /// Passes complete packets to the control plane. Returns an error, which closes the link, if
+    /// the data is so malformed that the start of the next packet cannot be found.
     fn received(&mut self, bytes: &[u8]) -> io::Result<()> {
         let (control, link, pending) = (&self.control, self.link, &mut self.pending);
         pending.extend_from_slice(bytes);
         let now = control.clock.now();
         let mut large = false;
         loop {
-            // The previous packet may have identified the peer, which raises the limit.
+            // Look up the packet size limit for each packet, because the limit rises once a packet
+            // has identified the peer as a cluster member.
             let max = control.plane.lock().gossip().packet_max(link);
             let result = match Framer::with_max(Dialect::default(), max).next(pending) {
                 Ok(Some(packet)) => {
                     large |= packet.len() > Self::READ_LEN;
                     let handled = control.call(|plane| plane.handle_packet(now, link, &packet));
-                    handled.map(|()| control.io.bus.note_packet(control, link))
+                    handled.map(|()| control.io.bus.record_packet(control, link))
                 }
                 Ok(None) => {
                     if large {
-                        // Free the allocation of the large packet.
+                        // Copy the remaining bytes to a new buffer, to free the memory that the
+                        // large packet needed.
                         *pending = BytesMut::from(&pending[..]);
                     }
                     return Ok(());
@@ -397,7 +425,7 @@ impl Protocol for Session {
             if let Err(error) = result {
                 log::log(
                     LogLevel::Verbose,
-                    &format!("Bad data on a bus link: {error}"),
+                    &format!("Invalid packet on a cluster bus link: {error}"),
                 );
                 if error.is_fatal() {
                     return Err(io::ErrorKind::InvalidData.into());

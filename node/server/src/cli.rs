@@ -25,7 +25,8 @@ pub fn main(args: &[Vec<u8>]) -> ExitCode {
     }
     let mut builder = match Builder::load(&line, &stdin, WorkingDir::Process) {
         Ok(builder) => builder.process_control(ProcessControl::all()),
-        // Redis also logs this error and prints the others.
+        // Like Redis, write a failure to open the configuration file to the log, and other
+        // configuration errors to standard error.
         Err(error @ FatalError::CannotOpen { .. }) => {
             log::warning(&error.to_string());
             return ExitCode::FAILURE;

@@ -20,8 +20,8 @@ pub(crate) trait Protocol {
     /// Maximum number of bytes per read.
     const READ_LEN: usize;
 
-    /// Returns `false` if the plane has closed the link. The task is then about to be aborted and
-    /// must report nothing more.
+    /// Returns `false` if the state machine that owns the link has closed it. The link's task is
+    /// then about to be aborted, and must not report any more events.
     fn is_open(&self) -> bool;
 
     /// Returns whether reading is suspended.

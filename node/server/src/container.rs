@@ -1,5 +1,5 @@
-//! Checks against the memory limit of the process's cgroup. A process that exceeds the limit is
-//! killed without a trace in its own log.
+//! Checks the configuration against the memory limit of the process's cgroup. The kernel kills a
+//! process that exceeds the limit, and the server log then shows no reason.
 
 use std::fs::read_to_string;
 use std::hint::black_box;
@@ -11,8 +11,8 @@ use shoal_keyspace::KeyspaceConfig;
 use crate::{log, stats};
 
 /// Logs a warning if `maxmemory` allows the dataset to exceed the cgroup's limit.
-pub(crate) fn compare_memory(config: &Config) {
-    if let Some(text) = own_limit().and_then(|limit| advice(limit, config.maxmemory())) {
+pub(crate) fn check_maxmemory(config: &Config) {
+    if let Some(text) = own_limit().and_then(|limit| memory_warning(limit, config.maxmemory())) {
         log::warning(&text);
     }
 }
@@ -28,7 +28,7 @@ pub(crate) fn check_databases(config: &Config) -> Result<(), String> {
     let mut keyspace = KeyspaceConfig::cluster();
     keyspace.databases = u16::try_from(databases).unwrap_or(u16::MAX);
     let needed = keyspace.table_memory();
-    let machine = Some(stats::fixed(None).system_memory_bytes).filter(|bytes| *bytes > 0);
+    let machine = Some(stats::process_info(None).system_memory_bytes).filter(|bytes| *bytes > 0);
     let mut limits = [machine, own_limit()].into_iter().flatten();
     if limits.all(|limit| needed <= limit) && can_allocate(needed) {
         return Ok(());
@@ -44,7 +44,8 @@ pub(crate) fn check_databases(config: &Config) -> Result<(), String> {
 fn can_allocate(bytes: u64) -> bool {
     let mut probe = Vec::<u8>::new();
     let fits = usize::try_from(bytes).is_ok_and(|bytes| probe.try_reserve_exact(bytes).is_ok());
-    // The compiler may remove an unused allocation and assume that it succeeds.
+    // Keep the optimizer from removing the unused allocation, which would make it always appear to
+    // succeed.
     black_box(&probe);
     fits
 }
@@ -69,7 +70,8 @@ fn memory_limit(root: &Path, groups: &str) -> Option<u64> {
             }
             _ => return None,
         };
-        // Inside a container, the process's cgroup may be mounted as the root.
+        // Check every ancestor up to the mount point. Inside a container, the process's own cgroup
+        // may be mounted there, so that the full path does not exist.
         let limits = Path::new(group).ancestors().filter_map(|group| {
             let group = group.strip_prefix("/").unwrap_or(group);
             let text = read_to_string(root.join(group).join(file)).ok()?;
@@ -80,16 +82,17 @@ fn memory_limit(root: &Path, groups: &str) -> Option<u64> {
     limits.min().filter(|limit| *limit < NONE)
 }
 
-fn advice(limit: u64, maxmemory: u64) -> Option<String> {
+fn memory_warning(limit: u64, maxmemory: u64) -> Option<String> {
     let megabytes = |bytes: u64| bytes >> 20;
-    let may_take = match maxmemory {
+    let setting = match maxmemory {
         0 => "'maxmemory' is not set".to_owned(),
         bytes if bytes > limit => format!("'maxmemory' is {} MiB", megabytes(bytes)),
         _ => return None,
     };
     Some(format!(
-        "WARNING: This process may take {} MiB of memory, and {may_take}: when the data grows to that limit the system ends the \
-         process. Set 'maxmemory' to {} MiB or less, which leaves room for clients and replicas.",
+        "WARNING: The cgroup memory limit is {} MiB, and {setting}. The kernel will kill this \
+         process if it reaches the limit. Set 'maxmemory' to {} MiB or less, which leaves room \
+         for client and replica buffers.",
         megabytes(limit),
         megabytes(limit / 4 * 3),
     ))
@@ -123,10 +126,12 @@ mod tests {
     }
 
     #[test]
-    fn advice_warns_only_if_maxmemory_can_exceed_limit() {
+    fn memory_warning_is_given_only_if_maxmemory_can_exceed_cgroup_limit() {
         let (gigabyte, message) = (1 << 30, |text: Option<String>| text.unwrap_or_default());
-        assert_eq!(advice(gigabyte, gigabyte), None);
-        assert!(message(advice(gigabyte, 0)).contains("to 768 MiB or less"));
-        assert!(message(advice(gigabyte, 2 * gigabyte)).contains("'maxmemory' is 2048 MiB"));
+        assert_eq!(memory_warning(gigabyte, gigabyte), None);
+        assert!(message(memory_warning(gigabyte, 0)).contains("to 768 MiB or less"));
+        assert!(
+            message(memory_warning(gigabyte, 2 * gigabyte)).contains("'maxmemory' is 2048 MiB")
+        );
     }
 }

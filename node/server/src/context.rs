@@ -24,7 +24,8 @@ thread_local! {
     static CURRENT: RefCell<Arc<Context>> = RefCell::default();
 }
 
-/// The shared state of a node. The default, which other threads have, logs to standard output.
+/// The state that the threads of one node share. A thread that belongs to no node has the default
+/// context, which logs to standard output.
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     pub(crate) log: Log,
@@ -43,7 +44,8 @@ pub(crate) struct Lifetime {
 }
 
 impl Lifetime {
-    /// Makes the node exit. The first reason is kept, unless a failure follows a clean exit.
+    /// Requests that the node exit for the given reason. If an exit was already requested, the
+    /// earlier reason is kept, except that a failure replaces a reason that is not a failure.
     pub(crate) fn stop(&self, exit: Exit) {
         let mut current = lock(&self.exit);
         if current
@@ -69,11 +71,12 @@ impl Lifetime {
         }
     }
 
-    /// Waits for all threads of [`spawn_thread`]. Each exits when its channel is closed.
+    /// Waits for all threads started by [`spawn_thread`]. Each of them exits when the sender of its
+    /// work channel is dropped.
     pub(crate) fn join_threads(&self) {
         let threads = std::mem::take(&mut *lock(&self.threads));
         for thread in threads {
-            // The threads catch their own panics.
+            // `join` cannot fail, because `spawn_thread` catches panics inside the thread.
             let _ = thread.join();
         }
     }
@@ -89,15 +92,16 @@ pub(crate) fn enter(context: Arc<Context>) -> Arc<Context> {
     CURRENT.replace(context)
 }
 
-/// Returns whether the current node may control this aspect of the process.
+/// Returns whether the current node may change the process-wide settings that `aspect` covers.
 pub(crate) fn controls(aspect: ProcessControl) -> bool {
     CURRENT.with_borrow(|context| context.control.contains(aspect))
 }
 
 /// Stops the node without saving or sending another reply.
 ///
-/// Without [`ProcessControl::EXIT`] this unwinds. If the caller holds the lock of a plane, the lock
-/// is poisoned, which keeps all other tasks and threads away from that plane.
+/// With [`ProcessControl::EXIT`] this exits the process. Otherwise it unwinds the calling thread.
+/// If the caller has locked the data plane or the control plane, unwinding poisons that mutex, so
+/// no other task or thread can use the possibly inconsistent state.
 pub(crate) fn halt(exit: Exit) -> ! {
     if controls(ProcessControl::EXIT) {
         process::exit(&exit);
@@ -124,7 +128,8 @@ pub(crate) fn unwind() -> ! {
     resume_unwind(Box::new(Halted))
 }
 
-/// The payload of [`unwind`].
+/// The panic payload of [`unwind`], by which [`catch`] distinguishes a deliberate stop from a
+/// panic.
 struct Halted;
 
 /// Runs `work`. If it panics or halts, stops the node and returns `None`.
@@ -141,13 +146,14 @@ pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(work)).map_err(report).ok()
 }
 
-/// Applies [`catch`] to a task, because tokio would end only that task after a panic.
+/// Wraps a task so that a panic in it stops the whole node. By default, tokio would cancel only
+/// that task and leave the node running.
 pub(crate) fn supervise(task: impl Future<Output = ()>) -> impl Future<Output = ()> {
     let mut task = Box::pin(task);
     poll_fn(move |cx| catch(|| task.as_mut().poll(cx)).unwrap_or(Poll::Ready(())))
 }
 
-/// Spawns a [supervised](supervise) task on the calling thread.
+/// Spawns a task on the calling thread. A panic in the task stops the node.
 pub(crate) fn spawn_local(task: impl Future<Output = ()> + 'static) -> tokio::task::JoinHandle<()> {
     tokio::task::spawn_local(supervise(task))
 }
@@ -171,7 +177,8 @@ pub(crate) fn spawn_thread(
     Ok(())
 }
 
-/// Creates a single-threaded runtime whose blocking pool has the current context.
+/// Creates a single-threaded tokio runtime. The threads of its blocking pool inherit the calling
+/// thread's node [`Context`].
 pub(crate) fn runtime() -> io::Result<Runtime> {
     let context = current();
     runtime::Builder::new_current_thread()
@@ -180,15 +187,15 @@ pub(crate) fn runtime() -> io::Result<Runtime> {
         .build()
 }
 
-/// Shuts a runtime down. This waits for its blocking pool, where a DNS lookup can take 30 seconds,
-/// unless the process is about to exit.
+/// Shuts a runtime down. Normally this waits for the blocking pool, where a DNS lookup can take 30
+/// seconds. If the node controls the exit of the process, it does not wait.
 pub(crate) fn shut_down(runtime: Runtime) {
     if controls(ProcessControl::EXIT) {
         runtime.shutdown_background();
     }
 }
 
-/// Locks a mutex whose content stays valid after a panic.
+/// Locks a mutex and ignores poisoning. Use it only for data that stays valid after a panic.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -14,7 +14,7 @@ use shoal_core::{
 };
 use shoal_gossip::LinkId;
 use shoal_platform::clock::Clock;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use shoal_slots::{Instant, Now};
 use tokio::sync::mpsc;
 
@@ -23,7 +23,7 @@ use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
 use crate::driver::{Driver, MESSAGES_PER_POLL, Plane, Shared};
 use crate::log;
-use crate::resolver::Names;
+use crate::resolver::Resolver;
 use crate::tls::Tls;
 
 /// A pending write of nodes.conf.
@@ -33,20 +33,21 @@ struct Save {
     fsync: bool,
 }
 
-/// The control plane with its driver.
+/// The control plane (the cluster state machine) together with its clock, timer and I/O resources.
 pub(crate) type Control = Driver<ControlPlane>;
 
 /// The I/O resources of the control plane.
 pub(crate) struct ControlIo {
     pub(crate) bus: Bus,
-    pub(crate) names: Names,
+    pub(crate) resolver: Resolver,
     pub(crate) tls: Tls,
     heartbeat: Arc<AtomicU64>,
     to_data: mpsc::UnboundedSender<ToData>,
     saves: mpsc::UnboundedSender<Save>,
-    /// nodes.conf, or `None` while the blocking pool is saving it.
+    /// The open nodes.conf, or `None` while a task on tokio's blocking pool is writing it.
     file: RefCell<Option<NodesFile>>,
-    /// Number of saves queued or running on the blocking pool. Later saves must not overtake them.
+    /// Number of nodes.conf saves that are queued or running on tokio's blocking pool. While it is
+    /// nonzero, new saves must queue too, so that an older version cannot overwrite a newer one.
     queued: Cell<usize>,
 }
 
@@ -58,19 +59,21 @@ pub(crate) struct ToControlThread {
 }
 
 impl ToControlThread {
-    /// Sends a message. A heartbeat only stores its time, to avoid waking the control thread.
+    /// Sends a message to the control thread. A heartbeat, which shows that the data thread is
+    /// alive, is stored as an atomic timestamp instead, so that it does not wake the control
+    /// thread.
     pub(crate) fn send(&self, message: ToControl) {
         if matches!(message, ToControl::Heartbeat) {
             let now = self.clock.now().instant.as_micros();
             self.heartbeat.store(now, Ordering::Relaxed);
         } else {
-            // The receiver is dropped only when the node stops.
+            // Ignore a send error, which occurs only while the node is stopping.
             let _ = self.queue.send(message);
         }
     }
 }
 
-/// The control thread's ends of the channels between the two threads.
+/// The control thread's ends of its channels to and from the data thread.
 pub(crate) struct ControlQueues {
     /// Time of the data thread's last heartbeat, in microseconds on the monotonic clock.
     heartbeat: Arc<AtomicU64>,
@@ -110,7 +113,7 @@ pub(crate) async fn run(
     let (saves, to_save) = mpsc::unbounded_channel();
     let io = ControlIo {
         bus: Bus::default(),
-        names: Names::default(),
+        resolver: Resolver::default(),
         tls,
         heartbeat: queues.heartbeat,
         to_data: queues.to_data,
@@ -124,7 +127,8 @@ pub(crate) async fn run(
         spawn_local(crate::bus::accept(control.clone(), listener));
     }
     spawn_local(control.clone().run_timer());
-    // Drain the plane's initial output: the first cluster view and a new nodes.conf.
+    // An empty call processes the outputs that the control plane queued when it was created: the
+    // initial cluster state for the data thread, and the first save of nodes.conf.
     control.call(|_| ());
     control
         .receive(queues.from_data, ControlPlane::handle_data)
@@ -134,13 +138,13 @@ pub(crate) async fn run(
 impl Plane for ControlPlane {
     type Io = ControlIo;
 
-    const NEAR: Duration = Duration::ZERO;
+    const YIELD_THRESHOLD: Duration = Duration::ZERO;
 
     fn deadline(&self) -> Option<Instant> {
         self.poll_timeout()
     }
 
-    fn mark_active(&mut self, io: &ControlIo) {
+    fn before_call(&mut self, io: &ControlIo) {
         let heartbeat = io.heartbeat.load(Ordering::Relaxed);
         self.data_turned(Instant::from_micros(heartbeat));
     }
@@ -157,19 +161,19 @@ impl Plane for ControlPlane {
             control.io.bus.send(transmit);
         }
         while let Some(message) = self.poll_to_data() {
-            // The receiver is dropped only when the node stops.
+            // Ignore a send error, which occurs only while the node is stopping.
             let _ = control.io.to_data.send(message);
         }
     }
 
-    fn wake(control: &Rc<Control>) {
+    fn handle_deadline(control: &Rc<Control>) {
         let now = control.clock.now();
         control.io.bus.report_queues(control);
         control.call(|plane| plane.handle_timeout(now));
     }
 }
 
-/// Executes the control plane's events while the plane is locked.
+/// Executes the control plane's events while its mutex is held.
 struct Handler<'a> {
     control: &'a Rc<Control>,
     plane: &'a mut ControlPlane,
@@ -187,22 +191,24 @@ impl ControlEventHandler for Handler<'_> {
 
     fn look_up(&mut self, lookup: Lookup) {
         let control = self.control.clone();
-        self.control.io.names.look_up(control, lookup);
+        self.control.io.resolver.look_up(control, lookup);
     }
 
-    /// Writes a save without fsync immediately, so that a process killed right after its `OK` keeps
-    /// the change. Other saves go to the blocking pool, so that they do not stall the bus.
+    /// Saves nodes.conf. If no fsync is needed and no other save is pending, writes the file
+    /// immediately, so that the change survives even if the process is killed right after replying
+    /// `OK`. Otherwise the save runs on tokio's blocking pool, so that it does not stall the
+    /// cluster bus.
     fn save(&mut self, generation: Generation, text: String, fsync: bool) {
         let io = &self.control.io;
         match io.file.borrow_mut().as_mut() {
             Some(file) if !fsync && io.queued.get() == 0 => {
                 let result = file.save(&text, false).map(close_in_background);
                 let now = self.control.clock.now();
-                confirm(self.plane, now, generation, &result);
+                report_save_result(self.plane, now, generation, &result);
             }
             _ => {
                 io.queued.set(io.queued.get() + 1);
-                // The receiver is dropped only when the node stops.
+                // Ignore a send error, which occurs only while the node is stopping.
                 let _ = io.saves.send(Save {
                     generation,
                     text,
@@ -228,7 +234,7 @@ fn close_in_background(old: Option<std::fs::File>) {
     }
 }
 
-fn confirm(
+fn report_save_result(
     plane: &mut ControlPlane,
     now: Now,
     generation: Generation,
@@ -237,7 +243,7 @@ fn confirm(
     match result {
         Ok(()) => plane.saved(now, generation),
         Err(error) => {
-            let reason = system_text(error);
+            let reason = error_text(error);
             log::warning(&format!(
                 "Could not save the cluster configuration: {reason}"
             ));
@@ -270,7 +276,7 @@ async fn save_in_order(control: Rc<Control>, mut to_save: mpsc::UnboundedReceive
         queued.set(queued.get().saturating_sub(generations.len()));
         let now = control.clock.now();
         for generation in generations {
-            control.call(|plane| confirm(plane, now, generation, &result));
+            control.call(|plane| report_save_result(plane, now, generation, &result));
         }
     }
 }

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use shoal_config::{Config, LINE_LEN_MAX};
 use shoal_core::{
     AllocatorRequest, ClientId, ClientInput, DataEventHandler, DataLinkId, DataPlane, DiskAnswer,
-    DiskRequest, Graveyard, LogLevel, ProcessFacts, ShellOption, ShutdownRequest, Ticket, ToData,
+    DiskRequest, LazyFreeQueue, LogLevel, ProcessFacts, ShellOption, ShutdownRequest, Ticket,
+    ToData,
 };
+use shoal_platform::error_text;
 use shoal_platform::fs::replace;
-use shoal_platform::system_text;
 use shoal_slots::Instant;
 use tokio::sync::{Notify, mpsc};
 
@@ -36,7 +37,8 @@ use crate::{Exit, allocator, log, metrics, process, stats};
 /// Maximum time that an exiting node waits for pending replies to be written.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The data plane with its driver.
+/// The data plane (the state machine that executes commands) together with its clock, timer and I/O
+/// resources.
 pub(crate) type Data = Driver<DataPlane>;
 
 /// The I/O resources of the data plane.
@@ -55,7 +57,8 @@ pub(crate) struct DataIo {
     pub(crate) config_file: Option<PathBuf>,
     lanes: Lanes,
     pub(crate) tls: Tls,
-    /// Changed options that the driver must apply.
+    /// Passes options changed by `CONFIG SET` to the task that applies them to sockets, threads and
+    /// the process.
     changed_options: mpsc::UnboundedSender<Changed>,
 }
 
@@ -91,13 +94,13 @@ impl DataIo {
 impl Plane for DataPlane {
     type Io = DataIo;
 
-    const NEAR: Duration = Duration::from_millis(1);
+    const YIELD_THRESHOLD: Duration = Duration::from_millis(1);
 
     fn deadline(&self) -> Option<Instant> {
         self.poll_timeout()
     }
 
-    fn mark_active(&mut self, io: &DataIo) {
+    fn before_call(&mut self, io: &DataIo) {
         io.notifier.mark_active();
     }
 
@@ -113,14 +116,15 @@ impl Plane for DataPlane {
         }
     }
 
-    fn wake(data: &Rc<Data>) {
+    fn handle_deadline(data: &Rc<Data>) {
         let now = data.clock.now();
-        data.call_quietly(|plane| plane.handle_timeout(now));
+        data.call_without_activity(|plane| plane.handle_timeout(now));
         let took = data.clock.now().instant.since(now.instant);
         data.plane.lock().timeout_took(took);
     }
 
-    /// Serves the clients that became ready during the yield, before the timeout is handled.
+    /// Serves the clients that became ready while the timer task yielded, so that their commands
+    /// run before the data plane's timeout work.
     fn after_yield(data: &Rc<Data>) {
         clients::serve_ready(data);
     }
@@ -144,7 +148,8 @@ impl Data {
         }
     }
 
-    /// Takes client output from the plane, after any work that I/O threads have deferred.
+    /// Calls `take` to read client output from the locked data plane. First completes any work that
+    /// I/O threads left to the data thread when they executed commands inline.
     pub(crate) fn take_output<R>(self: &Rc<Self>, take: impl FnOnce(&mut DataPlane) -> R) -> R {
         let mut plane = self.plane.lock();
         if plane.needs_catch_up() {
@@ -158,7 +163,7 @@ impl Data {
         result
     }
 
-    /// Reports a closed client connection to the plane.
+    /// Reports a closed client connection to the data plane.
     pub(crate) fn closed(self: &Rc<Self>, client: ClientId) {
         let now = self.clock.now();
         self.call(|plane| plane.handle_closed(now, client));
@@ -167,9 +172,9 @@ impl Data {
     /// Applies the `io-threads` and `io-uring` options. Fails if a thread cannot be started.
     pub(crate) fn use_io_threads(&self, config: &Config) -> Result<(), String> {
         let mut threads = self.io.io_threads.borrow_mut();
-        let count = threads.follow(config).map_err(|error| {
-            let reason = system_text(&error);
-            format!("Cannot start the threads of io-threads: {reason}")
+        let count = threads.configure(config).map_err(|error| {
+            let reason = error_text(&error);
+            format!("Cannot start the I/O threads (io-threads): {reason}")
         })?;
         let mut connections = self.io.connections.borrow_mut();
         connections.use_ring(config.io_uring());
@@ -177,18 +182,20 @@ impl Data {
         Ok(())
     }
 
-    /// Passes the current allocator statistics to the plane.
+    /// Passes the current allocator statistics to the data plane.
     pub(crate) fn refresh_memory(self: &Rc<Self>, probe: &Probe) {
-        // Read under the lock, or a concurrent inline command would be counted twice or not at all.
-        self.call_quietly(|plane| plane.set_memory_facts(stats::memory(probe)));
+        // Read the allocator statistics while the data plane is locked. Otherwise an I/O thread
+        // could execute a command in between, whose memory would be counted twice or not at all.
+        self.call_without_activity(|plane| plane.set_memory_facts(stats::memory(probe)));
     }
 
-    /// Runs the work that inline execution defers to the data thread, until the node stops.
+    /// Completes the work that I/O threads leave to the data thread when they execute commands
+    /// inline. Runs until the node stops.
     async fn run_deferred_work(self: Rc<Self>) {
         loop {
             self.io.notifier.deferred().await;
             let now = self.clock.now();
-            self.call_quietly(|plane| plane.catch_up(now));
+            self.call_without_activity(|plane| plane.catch_up(now));
         }
     }
 
@@ -197,10 +204,10 @@ impl Data {
         self: &Rc<Self>,
         from_control: Option<mpsc::UnboundedReceiver<ToData>>,
         from_disk: mpsc::UnboundedReceiver<DiskAnswer>,
-        mut facts: ProcessFacts,
+        mut info: ProcessFacts,
     ) {
-        stats::refresh(&mut facts);
-        self.plane.lock().set_process_facts(facts.clone());
+        stats::refresh_cpu_time(&mut info);
+        self.plane.lock().set_process_facts(info.clone());
         self.plane
             .lock()
             .set_memory_facts(stats::memory(&Probe::default()));
@@ -210,9 +217,10 @@ impl Data {
         spawn_local(self.clone().run_deferred_work());
         spawn_local(self.clone().run_timer());
         spawn_local(receive_disk_results(self.clone(), from_disk));
-        // Drain the plane's initial events, such as loading files and connecting to the primary.
+        // An empty call processes the events that the data plane queued when it was created, such
+        // as loading files and connecting to the primary.
         self.call(|_| ());
-        spawn_local(refresh_stats(self.clone(), facts));
+        spawn_local(refresh_stats(self.clone(), info));
         if let Some(from_control) = from_control {
             spawn_local(
                 self.clone()
@@ -222,7 +230,7 @@ impl Data {
     }
 }
 
-/// Executes the data plane's events while the plane is locked.
+/// Executes the data plane's events while its mutex is held.
 struct Handler<'a> {
     data: &'a Rc<Data>,
     plane: &'a mut DataPlane,
@@ -233,11 +241,11 @@ impl DataEventHandler for Handler<'_> {
         let io = &self.data.io;
         let mut connections = io.connections.borrow_mut();
         if self.plane.is_replica_client(client) {
-            connections.announce_first(client);
+            connections.schedule_write_first(client);
         } else {
-            connections.announce(client);
+            connections.schedule_write(client);
         }
-        io.io_threads.borrow_mut().announce(client);
+        io.io_threads.borrow_mut().schedule_write(client);
     }
 
     fn close(&mut self, client: ClientId) {
@@ -275,7 +283,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn role_changed(&mut self, is_replica: bool) {
-        // A failure has already been logged.
+        // `change_role` has already logged any error.
         let _ = process::change_role(self.plane.config(), is_replica);
     }
 
@@ -317,7 +325,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn options_changed(&mut self, ticket: Ticket, options: Vec<ShellOption>) {
-        // The receiver is dropped only when the node stops.
+        // Ignore a send error, which occurs only while the node is stopping.
         let _ = self.data.io.changed_options.send((ticket, options));
     }
 
@@ -329,7 +337,7 @@ impl DataEventHandler for Handler<'_> {
         context::halt(Exit::Restart(pause));
     }
 
-    fn free(&mut self, garbage: Graveyard) {
+    fn free(&mut self, garbage: LazyFreeQueue) {
         self.data.io.lazyfree.free(garbage);
     }
 
@@ -340,7 +348,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn disk(&mut self, request: DiskRequest) {
-        if let Some(answer) = self.data.io.lanes.ask(request) {
+        if let Some(answer) = self.data.io.lanes.submit(request) {
             self.plane.disk_answered(self.data.clock.now(), answer);
         }
     }
@@ -354,27 +362,28 @@ impl DataEventHandler for Handler<'_> {
     }
 }
 
-/// Refreshes memory statistics every 100 ms while the node is active, and otherwise every second,
-/// like CPU statistics. Querying the allocator is the main cost of an idle node.
-async fn refresh_stats(data: Rc<Data>, mut facts: ProcessFacts) {
+/// Periodically refreshes the statistics for `INFO`. CPU time is read every second. Memory usage is
+/// read every 100 ms while the node is active, but only every second while it is idle, because
+/// querying the allocator is the main CPU cost of an idle node.
+async fn refresh_stats(data: Rc<Data>, mut info: ProcessFacts) {
     const BUSY: Duration = Duration::from_millis(100);
     const IDLE: Duration = Duration::from_secs(1);
     let probe = Probe::default();
     let mut refreshed = data.clock.now().instant;
     let timer = Timer::new(data.clock);
-    let pass = |time| timer.wait(Some(data.clock.now().instant + time));
+    let sleep = |time| timer.wait(Some(data.clock.now().instant + time));
     loop {
         tokio::select! {
-            () = data.io.notifier.active() => pass(BUSY).await,
-            () = pass(IDLE) => {}
+            () = data.io.notifier.active() => sleep(BUSY).await,
+            () = sleep(IDLE) => {}
         }
         data.io.notifier.clear_active();
         data.refresh_memory(&probe);
         let now = data.clock.now().instant;
         if now.since(refreshed) >= IDLE {
             refreshed = now;
-            stats::refresh(&mut facts);
-            data.plane.lock().set_process_facts(facts.clone());
+            stats::refresh_cpu_time(&mut info);
+            data.plane.lock().set_process_facts(info.clone());
         }
     }
 }
@@ -392,11 +401,12 @@ async fn receive_disk_results(data: Rc<Data>, mut from_disk: mpsc::UnboundedRece
     }
 }
 
-/// Atomically replaces the configuration file with `rewrite` of its contents.
+/// Reads the configuration file, passes its contents to `rewrite`, and atomically replaces the file
+/// with the result.
 fn rewrite_file(path: &Path, rewrite: impl FnOnce(&[u8]) -> Vec<u8>) -> Result<(), String> {
     let old = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-        read => read.map_err(|error| system_text(&error))?,
+        read => read.map_err(|error| error_text(&error))?,
     };
     let new = rewrite(&old);
     if new
@@ -404,9 +414,9 @@ fn rewrite_file(path: &Path, rewrite: impl FnOnce(&[u8]) -> Vec<u8>) -> Result<(
         .any(|line| line.len() > LINE_LEN_MAX)
     {
         return Err(format!(
-            "a line would be longer than {LINE_LEN_MAX} bytes, and the next start would refuse it"
+            "a line would be longer than {LINE_LEN_MAX} bytes, so the file would not load on restart"
         ));
     }
     let replaced = replace(path, &new, true, false);
-    replaced.map(drop).map_err(|error| system_text(&error))
+    replaced.map(drop).map_err(|error| error_text(&error))
 }

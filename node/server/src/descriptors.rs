@@ -1,7 +1,9 @@
 //! The file descriptor budget of the process.
 //!
-//! The limit on open files covers `maxclients`, the node's own files, and one pool for each kind
-//! of connection that `maxclients` does not count. [`gate`] keeps a pool within its size.
+//! The limit on open files must cover `maxclients`, the node's own files, and the connections that
+//! `maxclients` does not count (cluster bus links, metrics requests and TLS handshakes). Each kind
+//! of uncounted connection has a fixed allowance of descriptors, called a pool. The [`gate`] module
+//! determines the pool size.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use shoal_config::Config;
@@ -46,8 +48,9 @@ pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
     })
 }
 
-/// Raises the limit for a port that `option` has opened. Logs a warning if that is not possible.
-pub(crate) fn make_room_for(option: &str, config: &Config) {
+/// Raises the limit on open files to cover the connections to the port that `option` enables. Logs
+/// a warning if that is not possible.
+pub(crate) fn raise_limit_for_port(option: &str, config: &Config) {
     if let Err(Shortage { maxclients, .. }) = raise_limit(config) {
         log::warning(&format!(
             "Too few file descriptors for {option}: raise 'ulimit -n' or lower maxclients to {maxclients}."
@@ -57,7 +60,8 @@ pub(crate) fn make_room_for(option: &str, config: &Config) {
 
 /// Returns the number of descriptors that are not available to clients.
 fn reserve(config: &Config, pool_size: u64) -> u64 {
-    // The bus has one pool for unknown peers and two for the links to and from members.
+    // Reserve one pool of descriptors each for metrics and TLS handshakes, and three for the
+    // cluster bus: unidentified peers, inbound links from members, and outbound links.
     let pools = 3 * u64::from(config.cluster_enabled())
         + u64::from(config.metrics_port() != 0)
         + u64::from(config.tls_port() != 0);

@@ -1,7 +1,9 @@
-//! The driver for both sans-IO planes of `shoal-core`. It drains a plane's outputs after each call,
-//! and calls the plane again at its next deadline.
+//! The driver for the two sans-IO state machines of `shoal-core`, which are called planes: the data
+//! plane executes commands, and the control plane runs the cluster protocol. The driver executes a
+//! plane's queued outputs after each call, and calls the plane again at its next deadline.
 //!
-//! A mutex protects the plane, because I/O threads also call it. No task holds it across an await.
+//! A mutex protects each plane, because I/O threads also call the data plane. No task holds the
+//! mutex across an await.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -19,31 +21,34 @@ use crate::timer::Timer;
 /// Maximum number of queued messages handled before other tasks run.
 pub(crate) const MESSAGES_PER_POLL: usize = 64;
 
-/// The interface between a plane and its [`Driver`].
+/// A state machine that a [`Driver`] can run: the data plane or the control plane.
 pub(crate) trait Plane: Sized + 'static {
-    /// The sockets, threads and channels that execute the plane's outputs.
+    /// The sockets, threads and channels that execute the state machine's outputs.
     type Io;
 
-    /// Deadlines within this duration are awaited by yielding, which is faster than the timer.
-    const NEAR: Duration;
+    /// If the next deadline is at most this far away, the driver yields to other tasks in a loop
+    /// instead of arming its timer, which is slower.
+    const YIELD_THRESHOLD: Duration;
 
-    /// Returns the time of the plane's next timeout.
+    /// Returns the time at which the state machine next needs [`Self::handle_deadline`].
     fn deadline(&self) -> Option<Instant>;
 
-    /// Records activity. Runs at the start of each [`Driver::call`].
-    fn mark_active(&mut self, io: &Self::Io);
+    /// Runs at the start of each [`Driver::call`]. The data plane uses it to record that the node
+    /// is not idle, and the control plane to read the data thread's latest heartbeat.
+    fn before_call(&mut self, io: &Self::Io);
 
     /// Executes all pending events and sends all pending messages.
     fn drain(&mut self, driver: &Rc<Driver<Self>>);
 
     /// Handles an expired deadline.
-    fn wake(driver: &Rc<Driver<Self>>);
+    fn handle_deadline(driver: &Rc<Driver<Self>>);
 
-    /// Completes the work that became ready while the driver yielded for a near deadline.
+    /// Runs after the driver has yielded to other tasks while waiting for an imminent deadline.
+    /// Handles the work that became ready in the meantime.
     fn after_yield(_driver: &Rc<Driver<Self>>) {}
 }
 
-/// A plane behind a mutex.
+/// The data plane or the control plane behind a mutex, shared between threads.
 pub(crate) struct Shared<P>(Arc<Mutex<P>>);
 
 impl<P> Clone for Shared<P> {
@@ -58,7 +63,8 @@ impl<P> Shared<P> {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, P> {
-        // A panic or a fatal error may have left the plane inconsistent. The node is stopping.
+        // A poisoned mutex means that a panic or a fatal error may have left the state machine
+        // inconsistent. The node is already stopping, so abandon the calling task.
         self.0.lock().unwrap_or_else(|_| context::unwind())
     }
 
@@ -67,7 +73,7 @@ impl<P> Shared<P> {
     }
 }
 
-/// A plane with its clock, timer and I/O resources.
+/// A state machine (the data plane or the control plane) with its clock, timer and I/O resources.
 pub(crate) struct Driver<P: Plane> {
     pub(crate) plane: Shared<P>,
     pub(crate) clock: Clock,
@@ -88,23 +94,26 @@ impl<P: Plane> Driver<P> {
         })
     }
 
-    /// Records activity, calls the plane, and drains its outputs.
+    /// Runs [`Plane::before_call`], applies `call` to the locked state machine, and then executes
+    /// the events and sends the messages that it has queued.
     pub(crate) fn call<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
-        self.call_quietly(|plane| {
-            plane.mark_active(&self.io);
+        self.call_without_activity(|plane| {
+            plane.before_call(&self.io);
             call(plane)
         })
     }
 
-    /// Like [`Self::call`], but records no activity. For periodic work on an idle node.
-    pub(crate) fn call_quietly<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
+    /// Like [`Self::call`], but skips [`Plane::before_call`], so that periodic work does not make
+    /// an idle node count as active.
+    pub(crate) fn call_without_activity<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
         let mut plane = self.plane.lock();
         let result = call(&mut plane);
         self.drain(&mut plane);
         result
     }
 
-    /// Handles the plane's events, and re-arms the timer if the next deadline is now earlier.
+    /// Executes the state machine's queued events, and re-arms the timer if the next deadline has
+    /// moved earlier.
     pub(crate) fn drain(self: &Rc<Self>, plane: &mut P) {
         plane.drain(self);
         if plane
@@ -115,12 +124,13 @@ impl<P: Plane> Driver<P> {
         }
     }
 
-    /// Makes the timer task reread the plane's deadline.
+    /// Makes the timer task read the state machine's next deadline again.
     pub(crate) fn rearm_timer(&self) {
         self.rearm.notify_one();
     }
 
-    /// Passes the messages of the other plane to `handle` in order, until the queue is closed.
+    /// Passes each message from `queue` to `handle` in order, until the queue is closed. The data
+    /// thread and the control thread each use it to receive the other's messages.
     pub(crate) async fn receive<M>(
         self: Rc<Self>,
         mut queue: mpsc::UnboundedReceiver<M>,
@@ -135,24 +145,24 @@ impl<P: Plane> Driver<P> {
         }
     }
 
-    /// Calls the plane at each of its deadlines.
+    /// Calls [`Plane::handle_deadline`] whenever the state machine's next deadline passes.
     pub(crate) async fn run_timer(self: Rc<Self>) {
         let timer = Timer::new(self.clock);
         loop {
             let deadline = self.plane.lock().deadline();
             self.armed
                 .set(deadline.unwrap_or(Instant::from_micros(u64::MAX)));
-            let near = self.clock.now().instant + P::NEAR;
+            let near = self.clock.now().instant + P::YIELD_THRESHOLD;
             if let Some(deadline) = deadline.filter(|deadline| *deadline <= near) {
                 yield_to_others().await;
                 P::after_yield(&self);
                 if deadline <= self.clock.now().instant {
-                    P::wake(&self);
+                    P::handle_deadline(&self);
                 }
                 continue;
             }
             tokio::select! {
-                () = timer.wait(deadline) => P::wake(&self),
+                () = timer.wait(deadline) => P::handle_deadline(&self),
                 () = self.rearm.notified() => {}
             }
         }

@@ -8,12 +8,13 @@ use std::time::{Duration, Instant};
 
 use tokio::task::yield_now;
 
-/// Reschedules the task to run after tokio has polled for I/O.
+/// Reschedules the calling task to run after tokio has next polled for I/O.
 ///
-/// A task that wakes itself runs dozens of times before that poll, delaying other connections.
+/// Calling the task's own waker would not do that: tokio would run the task dozens of times before
+/// polling for I/O, which delays other connections.
 pub(crate) fn continue_after_others(cx: &mut Context<'_>) {
     yield_cpu();
-    // A single poll registers the waker with the runtime.
+    // Polling `yield_now` once is enough to make tokio wake this task after its next I/O poll.
     let _ = pin!(yield_now()).poll(cx);
 }
 
@@ -23,10 +24,11 @@ pub(crate) async fn yield_to_others() {
     yield_now().await;
 }
 
-/// Yields the CPU, unless a recent yield was expensive.
+/// Yields the CPU to other threads, unless a recent yield took a long time.
 ///
-/// A local client that was just answered may have been woken on this CPU. Without a yield it would
-/// read the reply only after this thread's time slice, several milliseconds later.
+/// A client on the same machine that has just been sent a reply may be waiting to run on this CPU.
+/// Without a yield, it would read the reply only after this thread's time slice ends, several
+/// milliseconds later.
 fn yield_cpu() {
     thread_local! {
         static BACKOFF: Cell<YieldBackoff> = const { Cell::new(YieldBackoff { until: None }) };
@@ -49,11 +51,13 @@ struct YieldBackoff {
 }
 
 impl YieldBackoff {
-    /// A yield that takes longer has run a CPU-bound task, not a client that waited for a reply.
+    /// The longest yield that causes no backoff. A longer one means that the CPU went to a
+    /// CPU-bound process, not to a client that was waiting for a reply.
     const CHEAP: Duration = Duration::from_micros(250);
     /// Length of the backoff, as a multiple of the time that the yield took.
     const FACTOR: u32 = 32;
-    /// Upper bound of the backoff, for a yield during which the process was stopped.
+    /// Upper bound of the backoff. Without it, suspending the process during a yield would disable
+    /// yielding for a very long time.
     const MAX: Duration = Duration::from_secs(1);
 
     fn allows(self, now: Instant) -> bool {
@@ -96,7 +100,8 @@ mod tests {
 
     use super::*;
 
-    /// Runs 10,000 steps of 100 µs in virtual time. Returns the number of yields.
+    /// Simulates one second of work in 10,000 steps, and yields after each step if the backoff
+    /// allows it. Each yield takes `cost`. Returns the number of yields.
     fn yields_per_second_of_work(cost: Duration) -> u32 {
         let (mut backoff, mut now, mut yields) = (YieldBackoff::default(), Instant::now(), 0);
         for _ in 0..10_000 {
@@ -111,12 +116,12 @@ mod tests {
     }
 
     #[test]
-    fn cheap_yields_are_never_skipped() {
+    fn yield_backoff_skips_no_yield_if_yields_return_quickly() {
         assert_eq!(yields_per_second_of_work(Duration::from_micros(30)), 10_000);
     }
 
     #[test]
-    fn yields_to_a_busy_process_cost_under_four_percent() {
+    fn yield_backoff_limits_time_lost_to_cpu_bound_process_to_four_percent() {
         for slice in [700, 3_000, 12_000].map(Duration::from_micros) {
             let lost = slice * yields_per_second_of_work(slice);
             assert!(lost < Duration::from_millis(40), "{lost:?} at {slice:?}");

@@ -2,19 +2,19 @@
 
 use std::sync::mpsc::{Sender, channel};
 
-use shoal_keyspace::Graveyard;
+use shoal_keyspace::LazyFreeQueue;
 
 use crate::{allocator, context};
 
 /// The sender to the lazy-free thread.
 pub(crate) struct Lazyfree {
-    sender: Option<Sender<Graveyard>>,
+    sender: Option<Sender<LazyFreeQueue>>,
 }
 
 impl Lazyfree {
     /// Starts the thread on the CPUs of `cpulist`. It exits when this value is dropped.
     pub(crate) fn start(cpulist: Option<String>) -> Self {
-        let (sender, receiver) = channel::<Graveyard>();
+        let (sender, receiver) = channel::<LazyFreeQueue>();
         let work = move || receiver.into_iter().for_each(free);
         let started = context::spawn_thread("lazyfree", cpulist, work);
         Self {
@@ -23,7 +23,7 @@ impl Lazyfree {
     }
 
     /// Frees `garbage` on the lazy-free thread, or synchronously if there is none.
-    pub(crate) fn free(&self, garbage: Graveyard) {
+    pub(crate) fn free(&self, garbage: LazyFreeQueue) {
         if let Some(sender) = &self.sender {
             // If the thread has exited, dropping the send error frees the values.
             let _ = sender.send(garbage);
@@ -31,7 +31,7 @@ impl Lazyfree {
     }
 }
 
-fn free(garbage: Graveyard) {
+fn free(garbage: LazyFreeQueue) {
     drop(garbage);
     allocator::flush_thread_cache();
 }

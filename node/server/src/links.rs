@@ -1,5 +1,5 @@
 //! The data plane's outbound links, to the primary and to other servers. This module only connects
-//! and transfers bytes; the plane implements the protocols.
+//! and transfers bytes; the data plane implements the protocols.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use shoal_core::{DataLinkId, LinkInput, PrimaryLinkInput};
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 
@@ -21,7 +21,7 @@ use crate::outbox::Outbox;
 use crate::tls::Purpose;
 use crate::{clients, log, socket};
 
-/// The identity of a link.
+/// The server that an outbound link connects to, which also identifies the link.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Remote {
     /// This node's primary.
@@ -76,7 +76,7 @@ impl Links {
         }
     }
 
-    /// Closes a link without reporting that to the plane.
+    /// Closes a link without reporting that to the data plane.
     pub(crate) fn close(&self, remote: Remote) {
         if let Some((link, task)) = self.links.borrow_mut().remove(&remote) {
             task.abort();
@@ -96,7 +96,8 @@ impl Links {
 
 async fn run(data: Rc<Data>, link: Rc<Link>, host: String, port: u16) {
     let mut session = Session { data, link };
-    // The plane treats all causes of a disconnection alike.
+    // Discard the error, because the data plane handles all causes of a disconnection in the same
+    // way.
     let _ = session.run(&host, port).await;
     let links = &session.data.io.links;
     if links.has(&session.link) {
@@ -123,7 +124,7 @@ impl Session {
             Remote::Primary => {
                 let dialed = data.io.tls.dial(host, port, Purpose::Replication);
                 let stream = dialed.await.inspect_err(|error| {
-                    let reason = system_text(error);
+                    let reason = error_text(error);
                     log::warning(&format!("Error condition on socket for SYNC: {reason}"));
                 })?;
                 let keepalive = data.plane.lock().config().tcp_keepalive();
@@ -162,7 +163,8 @@ impl Session {
             (Remote::Primary, LinkInput::Closed) => {
                 plane.handle_primary_link(now, PrimaryLinkInput::Closed);
             }
-            // Writes to the primary need no flow control.
+            // The data plane applies no flow control to what it sends to the primary, so it does
+            // not need the number of bytes written.
             (Remote::Primary, LinkInput::Written(_)) => {}
         });
     }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use rustix::io::Errno;
 use shoal_config::Config;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use tokio::net::UnixListener;
 use tokio::task::JoinHandle;
@@ -44,14 +44,17 @@ impl Kind {
     }
 }
 
-/// Listeners on ephemeral ports, bound early so that the configuration can name their ports.
+/// Listeners on ports that the operating system chose, keyed by port. They are bound at the
+/// beginning of startup, so that the port numbers can be written into the configuration before
+/// anything reads it.
 #[derive(Default)]
 pub(crate) struct Ports(BTreeMap<u16, Vec<TcpListener>>);
 
 impl Ports {
     /// Binds an ephemeral port for each enabled listener, and writes it into `config`.
     pub(crate) fn ephemeral(config: &mut Config) -> Result<Self, StartError> {
-        /// The port that the first address is assigned may be in use on another address.
+        /// Number of attempts to find a port that is free on all `bind` addresses. The operating
+        /// system chooses the port for the first address only, and it may be in use on another.
         const ATTEMPTS: usize = 16;
         let (mut ports, mut options) = (Self::default(), String::new());
         for (option, enabled) in [
@@ -71,7 +74,8 @@ impl Ports {
                 ports.0.insert(address.port(), listeners);
             }
         }
-        // `cluster-port` is immutable, so only loading can set it.
+        // Apply the ports as configuration file text, because `cluster-port` is immutable and
+        // cannot be changed as `CONFIG SET` would.
         let loaded = config.load(None, options.as_bytes(), &mut WorkingDir::private());
         loaded.map_err(|error| StartErrorKind::Config.error(error.to_string()))?;
         Ok(ports)
@@ -173,7 +177,7 @@ impl Accepting {
     }
 
     /// Rebinds the listeners of `kind`. On failure, logs the error and leaves none of that kind.
-    pub(crate) async fn move_to(&mut self, kind: Kind, config: &Config) -> Result<(), ()> {
+    pub(crate) async fn rebind(&mut self, kind: Kind, config: &Config) -> Result<(), ()> {
         // Close the old listeners first, because they may hold some of the new addresses.
         for task in self.tasks(kind).drain(..) {
             task.abort();
@@ -212,7 +216,7 @@ fn listen_unix(config: &Config) -> Result<Option<(UnixListener, String)>, StartE
     match unix(&resolve(&path), config.unixsocketperm(), backlog(config)) {
         Ok(listener) => Ok(Some((listener, path))),
         Err(error) => {
-            let text = system_text(&error);
+            let text = error_text(&error);
             log::warning(&format!("Failed opening Unix socket: bind: {text}"));
             let message = "Failed listening on unix socket, aborting.";
             Err(StartErrorKind::Listen.error(message).caused_by(error))
@@ -221,30 +225,32 @@ fn listen_unix(config: &Config) -> Result<Option<(UnixListener, String)>, StartE
 }
 
 /// Returns the listener descriptions for INFO.
-pub(crate) fn facts(config: &Config) -> Vec<String> {
+pub(crate) fn info_lines(config: &Config) -> Vec<String> {
     let bind: String = config
         .bind()
         .iter()
         .map(|address| format!("bind={address},"))
         .collect();
-    let mut facts = Vec::new();
+    let mut info_lines = Vec::new();
     for kind in [Kind::Plain, Kind::Tls] {
         let (port, name) = (kind.port(config), kind.name());
         if port != 0 {
-            facts.push(format!("name={name},{bind}port={port}"));
+            info_lines.push(format!("name={name},{bind}port={port}"));
         }
     }
     if let Some(path) = config.unixsocket() {
-        facts.push(format!("name=unix,bind={path}"));
+        info_lines.push(format!("name=unix,bind={path}"));
     }
-    facts
+    info_lines
 }
 
-/// Listens on every address of `bind`. Skips addresses whose protocol is unsupported, and
-/// unavailable ones with a leading `-`. With port 0, all use the port assigned to the first.
+/// Listens on every address of the `bind` option. Skips an address if the system lacks its
+/// protocol, or if it is unavailable and marked optional by a leading `-`. If `port` is 0, all
+/// listeners use the port that the operating system assigns to the first.
 ///
 /// # Errors
-/// Returns the error of the first required address, or the last error if all were skipped.
+/// Returns the first error of an address that cannot be skipped, or the last error if all addresses
+/// were skipped.
 fn tcp(config: &Config, mut port: u16) -> io::Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     let mut last_error = None;
@@ -264,7 +270,7 @@ fn tcp(config: &Config, mut port: u16) -> io::Result<Vec<TcpListener>> {
         let is_missing = error.kind() == io::ErrorKind::AddrNotAvailable;
         let skipped = lacks_protocol(&error) || (optional && is_missing);
         if !(optional && skipped) {
-            let text = system_text(&error);
+            let text = error_text(&error);
             log::warning(&format!(
                 "Warning: Could not create server TCP listening socket {address}:{port}: {text}"
             ));
@@ -315,7 +321,7 @@ fn backlog(config: &Config) -> i32 {
 #[cfg(target_os = "linux")]
 fn set_mark(socket: &Socket, mark: u32) {
     if let Err(error) = socket.set_mark(mark) {
-        let reason = system_text(&error);
+        let reason = error_text(&error);
         log::warning(&format!("Unable to set socket mark {mark}: {reason}"));
     }
 }
@@ -357,7 +363,8 @@ fn unix(path: &Path, mode: Option<u32>, backlog: i32) -> io::Result<UnixListener
     UnixListener::from_std(socket.into())
 }
 
-/// Binds a Unix socket and sets its mode before `listen`, so that no client bypasses the mode.
+/// Binds a Unix socket and sets its file permissions. The caller calls `listen` afterward, so no
+/// client can connect before the permissions apply.
 fn bind_unix(path: &Path, mode: Option<u32>) -> io::Result<Socket> {
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
     socket.bind(&SockAddr::unix(path)?)?;

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use shoal_config::{Config, Syslog};
 use shoal_core::LogLevel;
 use shoal_platform::fs::FILE_MODE;
-use shoal_platform::{clock, system_text};
+use shoal_platform::{clock, error_text};
 
 use crate::working_dir::WorkingDir;
 use crate::{context, syslog};
@@ -24,7 +24,8 @@ pub(crate) struct Log {
     /// `None` means standard output.
     file: Option<String>,
     syslog: Option<Syslog>,
-    /// `loglevel`, whose values are those of [`LogLevel`] followed by `nothing`.
+    /// The `loglevel` option as a number: a [`LogLevel`] discriminant, or a higher value for
+    /// `nothing`.
     level: AtomicU8,
     /// `C` while starting, `M` for a primary, `S` for a replica.
     role: AtomicU8,
@@ -55,14 +56,14 @@ impl Log {
     pub(crate) fn check_file(config: &Config, dir: &WorkingDir) -> Result<(), String> {
         let file = config.logfile().map(|path| open(dir, &path)).transpose();
         file.map(drop)
-            .map_err(|error| format!("Can't open the log file: {}", system_text(&error)))
+            .map_err(|error| format!("Can't open the log file: {}", error_text(&error)))
     }
 
     pub(crate) fn set_level(&self, level: shoal_config::LogLevel) {
         self.level.store(level as u8, Ordering::Relaxed);
     }
 
-    /// Sets the letter after the process ID.
+    /// Sets the role letter (`M` or `S`) that follows the process ID in each log line.
     pub(crate) fn set_role(&self, role: u8) {
         self.role.store(role, Ordering::Relaxed);
     }
@@ -90,21 +91,21 @@ pub(crate) fn log(level: LogLevel, text: &str) {
         now.millisecond()
     ));
     if let Some(syslog) = &log.syslog {
-        // The syslog daemon may not be running.
+        // Ignore errors, because the syslog daemon may not be running.
         let _ = syslog::send(syslog, Path::new(syslog::SOCKET_PATH), (level, &now), text);
     }
 }
 
 /// Escapes control characters, so that text from clients and peers cannot forge log lines.
 fn one_line(text: &str) -> Cow<'_, str> {
-    let odd = |char: char| char.is_control() && char != '\t';
+    let needs_escape = |char: char| char.is_control() && char != '\t';
     let text = text.trim_matches('\n');
-    if !text.contains(odd) {
+    if !text.contains(needs_escape) {
         return text.into();
     }
     let mut line = String::with_capacity(text.len());
     for char in text.chars() {
-        if odd(char) {
+        if needs_escape(char) {
             line.extend(char.escape_default());
         } else {
             line.push(char);
@@ -155,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_escapes_control_characters() {
+    fn log_text_has_control_characters_escaped() {
         for (text, line) in [
             ("plain \t text", "plain \t text"),
             (

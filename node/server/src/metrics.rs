@@ -17,8 +17,8 @@ use shoal_config::Config;
 use shoal_core::PeerInfo;
 use shoal_observer::metrics::{QUESTIONS, page};
 use shoal_observer::{Info, readiness};
+use shoal_platform::error_text;
 use shoal_platform::http;
-use shoal_platform::system_text;
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -31,29 +31,31 @@ use crate::{StartError, StartErrorKind, clients, descriptors, log};
 
 /// Timeout for the data thread's replies. A probe would have given up by then.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Capacity of the pipe, in bytes.
+/// Capacity in bytes of the in-memory pipe through which the metrics thread sends commands to the
+/// data thread.
 const PIPE: usize = 64 * 1024;
 /// Maximum number of requests queued for the data thread.
 const QUEUE_MAX: usize = 256;
 /// The content type of the Prometheus text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The data thread's end of a pipe, and the HTTP client that made the request.
-type Caller = (DuplexStream, PeerInfo);
+/// An internal client connection for one HTTP request: the data thread's end of the in-memory pipe,
+/// and the address of the HTTP client.
+type InternalClient = (DuplexStream, PeerInfo);
 
 /// The metrics server, which runs only if `metrics-port` is set.
 pub(crate) struct Metrics {
     thread: RefCell<Option<ServerThread>>,
-    callers: Sender<Caller>,
-    receiver: Cell<Option<Receiver<Caller>>>,
+    connections: Sender<InternalClient>,
+    receiver: Cell<Option<Receiver<InternalClient>>>,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        let (callers, receiver) = channel(QUEUE_MAX);
+        let (connections, receiver) = channel(QUEUE_MAX);
         Self {
             thread: RefCell::default(),
-            callers,
+            connections,
             receiver: Cell::new(Some(receiver)),
         }
     }
@@ -67,62 +69,63 @@ impl Metrics {
         ports: &mut Ports,
     ) -> Result<Vec<SocketAddr>, StartError> {
         if let Some(thread) = self.thread.take() {
-            thread.end();
+            thread.stop();
         }
         let port = config.metrics_port();
         if port == 0 {
             return Ok(Vec::new());
         }
-        descriptors::make_room_for("metrics-port", config);
+        descriptors::raise_limit_for_port("metrics-port", config);
         let failed = |error| {
-            let reason = system_text(&error);
+            let reason = error_text(&error);
             let message = format!("Unable to listen on metrics-port {port}: {reason}");
             StartErrorKind::Listen.error(message).caused_by(error)
         };
         let listeners = ports.listen(config, port).map_err(failed)?;
         let addresses = listeners::addresses(&listeners);
-        let callers = self.callers.clone();
+        let connections = self.connections.clone();
         let run = |listeners: Vec<_>| async move {
             let routes = Router::new()
                 .route("/metrics", get(metrics))
                 .route("/health", get(health))
                 .route("/ready", get(ready))
-                .with_state(callers);
+                .with_state(connections);
             http::serve(listeners, routes).await;
         };
         let thread = ServerThread::start("shoal-metrics", config.bio_cpulist(), listeners, run);
         self.thread.replace(Some(thread.map_err(failed)?));
-        log::notice(&format!("Metrics are served on port {port}"));
+        log::notice(&format!("Serving metrics on port {port}"));
         Ok(addresses)
     }
 }
 
-/// Serves the metrics thread's pipes as clients of the data thread until the node stops.
+/// Registers each in-memory pipe from the metrics thread as a client connection of the data thread.
+/// Runs until the node stops.
 pub(crate) async fn serve_pipes(data: Rc<Data>) {
     let Some(mut receiver) = data.io.metrics.receiver.take() else {
         return;
     };
     while let Some((stream, peer)) = receiver.recv().await {
-        clients::serve_own(&data, stream, peer);
+        clients::serve_internal(&data, stream, peer);
     }
 }
 
 /// Runs `commands` on the data thread. Returns their replies, or an HTTP error response.
 async fn query(
-    callers: &Sender<Caller>,
+    connections: &Sender<InternalClient>,
     peer: SocketAddr,
     commands: &[&[&str]],
 ) -> Result<Vec<Frame>, Response> {
-    let unavailable = |reason: &str| answer(StatusCode::SERVICE_UNAVAILABLE, reason);
+    let unavailable = |reason: &str| text_response(StatusCode::SERVICE_UNAVAILABLE, reason);
     let peer = PeerInfo {
         addr: peer.to_string(),
         ..PeerInfo::default()
     };
     let (mut stream, theirs) = duplex(PIPE);
-    if callers.try_send((theirs, peer)).is_err() {
-        return Err(unavailable("the node does not answer"));
+    if connections.try_send((theirs, peer)).is_err() {
+        return Err(unavailable("the node is not responding"));
     }
-    let asked = async {
+    let exchange = async {
         let mut request = Vec::new();
         for command in commands {
             let args: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
@@ -135,71 +138,72 @@ async fn query(
             match decoder.decode(&mut input) {
                 Ok(Some(reply)) => replies.push(reply),
                 Ok(None) if stream.read_buf(&mut input).await? > 0 => {}
-                // The connection was rejected, and the first reply has the reason.
+                // The node closed the connection early. If it rejected the connection, the first
+                // reply is the error.
                 _ => break,
             }
         }
         Ok::<_, std::io::Error>(replies)
     };
-    match timeout(REPLY_TIMEOUT, asked).await {
+    match timeout(REPLY_TIMEOUT, exchange).await {
         Ok(Ok(replies)) if replies.len() == commands.len() => Ok(replies),
         Ok(Ok(replies)) => {
             let reason = replies.first().and_then(Frame::as_error);
-            let reason = String::from_utf8_lossy(reason.unwrap_or(b"the node ends"));
-            Err(answer(StatusCode::FORBIDDEN, &reason))
+            let reason = String::from_utf8_lossy(reason.unwrap_or(b"the node is shutting down"));
+            Err(text_response(StatusCode::FORBIDDEN, &reason))
         }
-        Ok(Err(error)) => Err(unavailable(&system_text(&error))),
-        Err(_) => Err(unavailable("the node does not answer")),
+        Ok(Err(error)) => Err(unavailable(&error_text(&error))),
+        Err(_) => Err(unavailable("the node is not responding")),
     }
 }
 
-fn answer(status: StatusCode, text: &str) -> Response {
+fn text_response(status: StatusCode, text: &str) -> Response {
     (status, format!("{text}\n")).into_response()
 }
 
 async fn metrics(
-    State(callers): State<Sender<Caller>>,
+    State(connections): State<Sender<InternalClient>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
-    match query(&callers, peer, &QUESTIONS).await {
+    match query(&connections, peer, &QUESTIONS).await {
         Ok(replies) => {
             let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
             let now = now.unwrap_or_default().as_secs();
             ([(header::CONTENT_TYPE, TEXT)], page(now, &replies)).into_response()
         }
-        Err(refusal) => refusal,
+        Err(response) => response,
     }
 }
 
 /// Returns 200 if the node replies at all, even while it is loading.
 async fn health(
-    State(callers): State<Sender<Caller>>,
+    State(connections): State<Sender<InternalClient>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
-    match query(&callers, peer, &[&["PING"]]).await {
-        Ok(_) => answer(StatusCode::OK, "ok"),
-        Err(refusal) => refusal,
+    match query(&connections, peer, &[&["PING"]]).await {
+        Ok(_) => text_response(StatusCode::OK, "ok"),
+        Err(response) => response,
     }
 }
 
 /// Returns 200 if the node passes the [`readiness`] check, or 503 with the reason.
 async fn ready(
-    State(callers): State<Sender<Caller>>,
+    State(connections): State<Sender<InternalClient>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
     let queries: [&[&str]; 3] = [&["PING"], &["CLUSTER", "INFO"], &["INFO"]];
-    match query(&callers, peer, &queries).await {
+    match query(&connections, peer, &queries).await {
         Ok(replies) => match check_ready(&replies) {
-            Ok(()) => answer(StatusCode::OK, "ok"),
-            Err(reason) => answer(StatusCode::SERVICE_UNAVAILABLE, &reason),
+            Ok(()) => text_response(StatusCode::OK, "ok"),
+            Err(reason) => text_response(StatusCode::SERVICE_UNAVAILABLE, &reason),
         },
-        Err(refusal) => refusal,
+        Err(response) => response,
     }
 }
 
 fn check_ready(replies: &[Frame]) -> Result<(), String> {
     let [pong, cluster_info, info] = replies else {
-        return Err("the node does not answer".into());
+        return Err("the node is not responding".into());
     };
     if let Some(error) = pong.as_error() {
         return Err(String::from_utf8_lossy(error).into_owned());

@@ -9,8 +9,8 @@ use std::sync::OnceLock;
 /// The routing table, read when the first IPv4 client connects.
 static ROUTES: OnceLock<Routes> = OnceLock::new();
 
-/// The kernel's IPv4 routes. All IPv6 clients count as local, because containers behind published
-/// ports do not see IPv6 addresses.
+/// The kernel's IPv4 routing table. IPv6 routes are not needed: a container does not see IPv6
+/// addresses through a published port, so all IPv6 clients count as local.
 #[derive(Debug, Default, Eq, PartialEq)]
 struct Routes {
     /// The address and mask of each directly connected network.
@@ -18,7 +18,9 @@ struct Routes {
     gateways: Vec<Ipv4Addr>,
 }
 
-/// Returns whether `client` is a gateway or outside the directly connected networks.
+/// Returns whether `client` connects from outside this machine's directly connected networks. A
+/// gateway's address also counts as outside, because forwarded connections can appear to come from
+/// it.
 pub(crate) fn is_outside(client: IpAddr) -> bool {
     let read = || Routes::parse(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
     match client.to_canonical() {
@@ -28,7 +30,8 @@ pub(crate) fn is_outside(client: IpAddr) -> bool {
 }
 
 impl Routes {
-    /// Parses lines of `interface destination gateway flags . . . mask`, in native-endian hex.
+    /// Parses `/proc/net/route`. Columns 1, 2 and 7 (counting from 0) hold the destination, gateway
+    /// and mask as native-endian hexadecimal numbers.
     fn parse(text: &str) -> Self {
         let mut routes = Self::default();
         for line in text.lines().skip(1) {
@@ -61,10 +64,10 @@ impl Routes {
 mod tests {
     use super::*;
 
-    /// The routing table of a container on a little-endian machine.
+    /// Uses the `/proc/net/route` of a container on a little-endian machine.
     #[cfg(target_endian = "little")]
     #[test]
-    fn gateway_and_remote_addresses_are_outside() {
+    fn gateway_and_addresses_beyond_local_subnet_count_as_outside_clients() {
         let routes = Routes::parse(
             "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
              eth0\t00000000\t0100590A\t0003\t0\t0\t100\t00000000\t0\t0\t0\n\

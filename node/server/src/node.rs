@@ -1,4 +1,5 @@
-//! The life of a node on its data thread: start, serving, and the release of its resources.
+//! The lifecycle of a node, which runs on its data thread: startup, serving clients, and releasing
+//! resources.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use shoal_config::Config;
 use shoal_core::{ControlPlane, DataPlane, ToData};
 use shoal_platform::clock::Clock;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 
@@ -19,7 +20,7 @@ use crate::disk::{Lanes, NodesFile};
 use crate::driver::Shared;
 use crate::io_threads::InlineExecutor;
 use crate::listeners::{self, Accepting, Listeners, Ports};
-use crate::server::Owner;
+use crate::server::HandleChannels;
 use crate::server_thread::ServerThread;
 use crate::tls::Tls;
 use crate::working_dir::resolve;
@@ -31,14 +32,15 @@ use crate::{
 /// The default offset of the cluster bus port from the client port.
 const BUS_PORT_OFFSET: u16 = 10_000;
 
-/// Maximum wait for an exiting process to unlock nodes.conf. The kernel frees its memory first.
-const PREDECESSOR_MAX: Duration = Duration::from_secs(5);
+/// Maximum time to wait for a previous server process to release its lock on nodes.conf. The kernel
+/// frees the memory of an exiting process before it releases the lock, which can take a while.
+const NODES_FILE_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a node on the calling thread until it exits. Logs the error of a failed start.
 pub(crate) fn run(
     builder: Builder,
     context: Arc<Context>,
-    owner: Option<Owner>,
+    handle: Option<HandleChannels>,
 ) -> Result<Exit, StartError> {
     let outer = context::enter(context.clone());
     let mut node = Node {
@@ -49,7 +51,7 @@ pub(crate) fn run(
         plane: None,
         wrote_pidfile: false,
     };
-    let served = context::catch(|| node.run(owner));
+    let served = context::catch(|| node.run(handle));
     if let Some(Err(error)) = &served {
         log::warning_lines(&error.to_string());
     }
@@ -59,20 +61,22 @@ pub(crate) fn run(
     Ok(context.lifetime.exit().unwrap_or(Exit::Killed))
 }
 
-/// The settings of a node, and the resources that outlive its tasks.
+/// The settings of a node, and the resources that are released only after its tokio tasks have been
+/// dropped.
 struct Node {
     builder: Builder,
     clock: Clock,
     addresses: Addresses,
     control: Option<ServerThread>,
-    /// Keeps an I/O thread from dropping the plane, whose Lua state belongs to the data thread.
+    /// An extra reference to the data plane, which ensures that the last reference is not dropped
+    /// on an I/O thread. The data plane's Lua state must be dropped on the data thread.
     plane: Option<Shared<DataPlane>>,
     wrote_pidfile: bool,
 }
 
 impl Node {
     /// Starts the node and serves until it stops. Returns whether it was shut down gracefully.
-    fn run(&mut self, owner: Option<Owner>) -> Result<bool, StartError> {
+    fn run(&mut self, handle: Option<HandleChannels>) -> Result<bool, StartError> {
         let Builder {
             config,
             config_file,
@@ -80,25 +84,30 @@ impl Node {
             ephemeral_ports,
             ..
         } = &mut self.builder;
-        startup::announce(warnings.as_deref());
+        startup::log_banner(warnings.as_deref());
         let mut ports = Ports::default();
         if *ephemeral_ports {
             ports = Ports::ephemeral(config)?;
         }
-        process::begin(config, config_file.as_deref());
-        startup::fit_descriptors(config);
+        process::configure(config, config_file.as_deref());
+        startup::fit_maxclients(config);
         logo::show(config);
         let runtime =
             context::runtime().map_err(|error| StartError::cannot_start("the runtime", error))?;
         let tasks = LocalSet::new();
-        let served = tasks.block_on(&runtime, self.serve(ports, owner));
-        // This closes the listeners, and the channels that keep the other threads running.
+        let served = tasks.block_on(&runtime, self.serve(ports, handle));
+        // Dropping the tasks closes the listeners. It also closes the channels to the other
+        // threads, which makes those threads exit.
         drop(tasks);
         context::shut_down(runtime);
         served
     }
 
-    async fn serve(&mut self, ports: Ports, owner: Option<Owner>) -> Result<bool, StartError> {
+    async fn serve(
+        &mut self,
+        ports: Ports,
+        handle: Option<HandleChannels>,
+    ) -> Result<bool, StartError> {
         let (changed_options, changes) = mpsc::unbounded_channel();
         let (data, listeners) = self.start(ports, changed_options)?;
         let supervisor = self.builder.supervisor;
@@ -106,11 +115,12 @@ impl Node {
         let accept_clients = async {
             data.io.serve.notified().await;
             let accepting = Accepting::start(&data, listeners);
-            // The first `INFO` must include all memory that the start has allocated.
+            // Refresh the memory statistics now, so that the first `INFO` includes everything
+            // allocated during startup.
             data.refresh_memory(&Probe::default());
             supervisor.ready(data.plane.lock().config().replicaof().is_some());
-            spawn_local(options::follow(data.clone(), accepting, changes));
-            if let Some(Owner { started, requests }) = owner {
+            spawn_local(options::apply_changes(data.clone(), accepting, changes));
+            if let Some(HandleChannels { started, requests }) = handle {
                 spawn_local(shutdown::serve_requests(data.clone(), requests));
                 let _ = started.send((self.addresses.clone(), self.builder.config.clone()));
             }
@@ -126,7 +136,8 @@ impl Node {
         supervisor.stopping();
         data.finish_output().await;
         if controls(ProcessControl::EXIT) {
-            // The kernel frees all memory at once, which is much faster than freeing each key.
+            // The process is about to exit, so leak the dataset. The kernel reclaims all memory at
+            // once, which is much faster than freeing each key.
             std::mem::forget(data);
         }
         Ok(true)
@@ -161,14 +172,14 @@ impl Node {
         log::notice("Server initialized");
         startup::check_directory(&config);
         startup::check_backlog(&config);
-        container::compare_memory(&config);
+        container::check_maxmemory(&config);
         let plane =
             data_plane(&config, clock).map_err(|text| StartErrorKind::Config.error(text))?;
         let plane = self.plane.insert(Shared::new(plane)).clone();
         let config_file = self.builder.config_file.clone();
-        let mut fixed = stats::fixed(config_file.as_deref().and_then(|path| path.to_str()));
-        fixed.listeners = listeners::facts(&config);
-        fixed.supervised = self.builder.supervisor.name();
+        let mut info = stats::process_info(config_file.as_deref().and_then(|path| path.to_str()));
+        info.listeners = listeners::info_lines(&config);
+        info.supervised = self.builder.supervisor.name();
         let (lanes, from_disk) = Lanes::start(&config, clock)
             .map_err(|error| StartError::cannot_start("the disk threads", error))?;
         let executor = InlineExecutor {
@@ -185,7 +196,8 @@ impl Node {
             changed_options,
         );
         let data = Data::new(plane, clock, io);
-        // Threads inherit the affinity of their parent, so this one is pinned after starting them.
+        // Pin the data thread only after starting the other threads, because they would inherit its
+        // CPU affinity.
         process::pin(config.server_cpulist().as_deref());
         if controls(ProcessControl::SIGNALS) {
             spawn_local(shutdown::handle_signals(data.clone()));
@@ -194,12 +206,12 @@ impl Node {
         data.use_io_threads(&options)
             .map_err(|text| StartErrorKind::Resources.error(text))?;
         self.addresses.metrics = data.io.metrics.serve(&options, &mut ports)?;
-        data.start(from_control, from_disk, fixed);
+        data.start(from_control, from_disk, info);
         Ok((data, listeners))
     }
 
-    /// Starts the control thread. Its plane is created here, so that a corrupt nodes.conf fails
-    /// the start.
+    /// Starts the control thread. The control plane is created on the calling thread, so that a
+    /// corrupt nodes.conf is returned as a startup error.
     fn start_control(
         &mut self,
         ports: &mut Ports,
@@ -227,22 +239,25 @@ impl Node {
         Ok((to_control, from_control))
     }
 
-    /// Releases everything that the exit of the process will not release.
+    /// Stops the node's threads and removes its Unix socket and pid file. If the process is about
+    /// to exit, skips the work that the exit makes unnecessary.
     ///
-    /// After a graceful shutdown, the last log line means that a new node can take over the ports
-    /// and files.
+    /// After a graceful shutdown, the final "ready to exit" log line is written only once a new
+    /// node can take over the ports and files.
     fn release(self, graceful: bool) {
         let context = context::current();
         let exits_process = controls(ProcessControl::EXIT);
         if exits_process {
-            // The I/O threads are not joined, so one of them could otherwise drop the plane.
+            // Leak this reference to the data plane. The I/O threads are not joined before the
+            // process exits, so one of them could otherwise hold the last reference and drop the
+            // Lua state on the wrong thread.
             std::mem::forget(self.plane);
             if !graceful {
                 return;
             }
         }
         if let Some(control) = self.control {
-            control.end();
+            control.stop();
         }
         if !exits_process {
             context.lifetime.join_threads();
@@ -278,7 +293,7 @@ fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
     }
     let file = plane
         .acl_path()
-        .map(|path| std::fs::read(path).map_err(|error| system_text(&error)));
+        .map(|path| std::fs::read(path).map_err(|error| error_text(&error)));
     plane.start_users(file)?;
     Ok(plane)
 }
@@ -287,7 +302,7 @@ fn open_nodes_file(config: &Config) -> Result<(NodesFile, Option<String>), Start
     if config.port() > u16::MAX - BUS_PORT_OFFSET && config.cluster_bus_port() == u16::MAX {
         return Err(StartErrorKind::Config.error("Redis port number too high for cluster mode."));
     }
-    NodesFile::open(&config.cluster_config_file(), PREDECESSOR_MAX)
+    NodesFile::open(&config.cluster_config_file(), NODES_FILE_LOCK_TIMEOUT)
 }
 
 fn seed() -> u64 {

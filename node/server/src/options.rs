@@ -1,10 +1,11 @@
-//! Applies `CONFIG SET` to the options that the driver implements, and rolls back on failure.
+//! Applies `CONFIG SET` to the options that affect sockets, threads, TLS or the process, which the
+//! sans-IO data plane cannot apply itself. Rolls the change back on failure.
 
 use std::rc::Rc;
 
 use shoal_config::Config;
 use shoal_core::{Concern, NotApplied, ShellOption, Ticket};
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use shoal_slots::Role;
 use tokio::sync::mpsc;
 
@@ -12,11 +13,12 @@ use crate::data::Data;
 use crate::listeners::{Accepting, Kind, Ports};
 use crate::{allocator, context, descriptors, log, process};
 
-/// Changed options, with the ticket for reporting the result.
+/// The options that one `CONFIG SET` changed, with the ticket that identifies that request when the
+/// result is reported to the data plane.
 pub(crate) type Changed = (Ticket, Vec<ShellOption>);
 
 /// Applies option changes until the node stops.
-pub(crate) async fn follow(
+pub(crate) async fn apply_changes(
     data: Rc<Data>,
     mut accepting: Accepting,
     mut changes: mpsc::UnboundedReceiver<Changed>,
@@ -27,7 +29,8 @@ pub(crate) async fn follow(
         let now = data.clock.now();
         data.call(|plane| plane.options_applied(now, ticket, result));
         if failed {
-            // The plane has restored the old values, so apply those again.
+            // After a failure, the data plane has restored the old values. Apply them to undo the
+            // changes that had already succeeded.
             let _ = apply_all(&data, &mut accepting, &options).await;
         }
     }
@@ -46,7 +49,7 @@ async fn apply_all(
             reason,
         })?;
     }
-    // The title may include ports and addresses.
+    // Update the process title, which may include ports and addresses that have just changed.
     process::show_title(&config, data.io.config_file.as_deref());
     Ok(())
 }
@@ -61,7 +64,7 @@ async fn apply(
     const NO_ADDRESS: &str = "Failed to bind to specified addresses.";
     match concern {
         Concern::LogLevel => context::current().log.set_level(config.loglevel()),
-        Concern::CrashLog => process::describe_crashes(config),
+        Concern::CrashLog => process::install_panic_hook(config),
         Concern::Allocator => allocator::work_in_background(config.jemalloc_bg_thread()),
         Concern::OomScore => {
             let role = data.plane.lock().replication_status().role;
@@ -77,25 +80,25 @@ async fn apply(
         }
         Concern::Directory => {
             let changed = context::current().dir.change(config.dir().as_ref());
-            changed.map_err(|error| system_text(&error))?;
+            changed.map_err(|error| error_text(&error))?;
         }
         Concern::Port => accepting
-            .move_to(Kind::Plain, config)
+            .rebind(Kind::Plain, config)
             .await
             .map_err(|()| NO_PORT)?,
         Concern::Addresses => {
             for kind in [Kind::Plain, Kind::Tls] {
                 accepting
-                    .move_to(kind, config)
+                    .rebind(kind, config)
                     .await
                     .map_err(|()| NO_ADDRESS)?;
             }
         }
         Concern::TlsPort => {
-            descriptors::make_room_for("tls-port", config);
+            descriptors::raise_limit_for_port("tls-port", config);
             configure_tls(data, config)?;
             accepting
-                .move_to(Kind::Tls, config)
+                .rebind(Kind::Tls, config)
                 .await
                 .map_err(|()| NO_PORT)?;
         }

@@ -9,7 +9,8 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Buf, Bytes};
 use tokio::io::AsyncWrite;
 
-/// A slot for a task's waker. Cheaper than a channel, because both ends are on one thread.
+/// Storage for a task's waker, through which another task can wake it. This is cheaper than a
+/// channel, and sufficient because both tasks run on one thread.
 #[derive(Debug, Default)]
 pub(crate) struct TaskWaker {
     waker: RefCell<Option<Waker>>,
@@ -70,7 +71,7 @@ impl Outbox {
                 queue.pop_front();
             }
         }
-        // A TLS stream may still buffer accepted bytes.
+        // Flush, because a TLS stream may still buffer bytes that `poll_write` has accepted.
         Pin::new(stream).poll_flush(cx)
     }
 }

@@ -7,24 +7,25 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use shoal_core::Lookup;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use tokio::net::lookup_host;
 use tokio::sync::Semaphore;
 
 use crate::context::spawn_local;
 use crate::control::Control;
 
-/// Maximum number of concurrent lookups. Saves of nodes.conf share the blocking pool.
+/// Maximum number of concurrent DNS lookups. They run on tokio's blocking pool, which must also
+/// have threads available for saving nodes.conf.
 const PARALLEL: usize = 4;
 
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct Resolver {
     permits: Semaphore,
     /// Hostnames with a background lookup in progress, to avoid duplicates.
     pending: RefCell<BTreeSet<String>>,
 }
 
-impl Default for Names {
+impl Default for Resolver {
     fn default() -> Self {
         Self {
             permits: Semaphore::new(PARALLEL),
@@ -33,23 +34,23 @@ impl Default for Names {
     }
 }
 
-impl Names {
+impl Resolver {
     pub(crate) fn look_up(&self, control: Rc<Control>, lookup: Lookup) {
         let mut pending = self.pending.borrow_mut();
         if lookup.is_awaited() || pending.insert(lookup.host().to_owned()) {
-            spawn_local(find(control, lookup));
+            spawn_local(resolve(control, lookup));
         }
     }
 }
 
-async fn find(control: Rc<Control>, lookup: Lookup) {
-    let names = &control.io.names;
-    // The semaphore is never closed.
-    let permit = names.permits.acquire().await;
+async fn resolve(control: Rc<Control>, lookup: Lookup) {
+    let resolver = &control.io.resolver;
+    // `acquire` cannot fail, because the semaphore is never closed.
+    let permit = resolver.permits.acquire().await;
     let found = lookup_host((lookup.host(), 0)).await;
     drop(permit);
     if !lookup.is_awaited() {
-        names.pending.borrow_mut().remove(lookup.host());
+        resolver.pending.borrow_mut().remove(lookup.host());
     }
     let found = found.map(|addresses| {
         let ips = addresses.map(|address| address.ip().to_canonical());
@@ -62,7 +63,7 @@ async fn find(control: Rc<Control>, lookup: Lookup) {
             control.call(|plane| plane.looked_up(now, &lookup, Ok(&ips)));
         }
         Err(error) => {
-            let reason = system_text(&error);
+            let reason = error_text(&error);
             control.call(|plane| plane.looked_up(now, &lookup, Err(&reason)));
         }
     }

@@ -14,7 +14,8 @@ use tokio::task::coop::unconstrained;
 use crate::context::{Context, lock};
 use crate::{Builder, Exit, ShutdownError, StartError, StartErrorKind, node};
 
-/// The usual stack size of a main thread, which is the data thread of the binary.
+/// The stack size of an embedded node's data thread. It matches the usual size for a main thread,
+/// on which the `shoal` binary runs the same code.
 const STACK_SIZE: usize = 8 << 20;
 
 /// A running node.
@@ -88,7 +89,8 @@ impl Server {
     /// See [`Self::shutdown`].
     pub async fn shutdown_async(&self) -> Result<Exit, ShutdownError> {
         let (report, failure) = oneshot::channel();
-        // A node that exits drops `report`.
+        // Ignore a send error. It means that the node has exited, in which case `wait_async` below
+        // completes.
         let _ = self.shutdowns.send(report).await;
         tokio::select! {
             Ok(error) = failure => Err(error),
@@ -123,7 +125,12 @@ impl Server {
         let inherited = context.clone();
         let run = move || {
             let _running = running;
-            node::run(builder, inherited, Some(Owner { started, requests })).err()
+            node::run(
+                builder,
+                inherited,
+                Some(HandleChannels { started, requests }),
+            )
+            .err()
         };
         let thread = thread::Builder::new().name("shoal-data".into());
         let handle = thread.stack_size(STACK_SIZE).spawn(run);
@@ -151,8 +158,8 @@ impl Server {
     }
 }
 
-/// The node's end of the channels to its [`Server`].
-pub(crate) struct Owner {
+/// The node's ends of the channels that connect it to its [`Server`] handle.
+pub(crate) struct HandleChannels {
     pub(crate) started: oneshot::Sender<(Addresses, Config)>,
     /// Shutdown requests, each with a channel that reports a failure.
     pub(crate) requests: mpsc::Receiver<oneshot::Sender<ShutdownError>>,
@@ -164,7 +171,7 @@ pub(crate) struct Owner {
 struct DataThread {
     context: Arc<Context>,
     handle: Mutex<Option<JoinHandle<Option<StartError>>>>,
-    /// Closed when the thread has released everything.
+    /// A channel that is closed once the data thread has released all resources of the node.
     finished: watch::Receiver<()>,
 }
 
@@ -198,7 +205,9 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    // A surrounding task may have used up its budget, which only its runtime would renew.
+    // Disable tokio's cooperative budget. If this is called from a task that has used up its
+    // budget, the future would never make progress, because the budget is renewed only when that
+    // task yields.
     let mut future = pin!(unconstrained(future));
     loop {
         match future.as_mut().poll(&mut task::Context::from_waker(&waker)) {

@@ -14,11 +14,13 @@ use crate::context;
 /// Maximum wait for the thread to exit. It is reached only if a disk hangs.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The thread, which exits when this value is dropped.
+/// A handle to a thread that serves the cluster bus or metrics. Dropping the handle stops the
+/// thread.
 #[derive(Debug)]
 pub(crate) struct ServerThread {
     stop: oneshot::Sender<()>,
-    /// Disconnects when the thread exits. Nothing is ever sent.
+    /// A channel that carries no messages. It disconnects when the thread exits, which allows
+    /// waiting for the exit with a timeout.
     ended: Receiver<()>,
 }
 
@@ -54,7 +56,7 @@ impl ServerThread {
     }
 
     /// Stops the thread and waits for it to release its sockets and files.
-    pub(crate) fn end(self) {
+    pub(crate) fn stop(self) {
         // The thread may have exited already.
         let _ = self.stop.send(());
         let _ = self.ended.recv_timeout(EXIT_TIMEOUT);

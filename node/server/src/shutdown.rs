@@ -11,15 +11,18 @@ use tokio::sync::{mpsc, oneshot};
 use crate::data::Data;
 use crate::{Exit, ShutdownError, context, log};
 
-/// Interval between checks for a failed shutdown, for which the plane has no event.
+/// Interval between checks of whether a shutdown has failed. Polling is necessary because the data
+/// plane emits no event for a failed shutdown.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Carries out the handle's requests and reports those that fail.
+/// Executes shutdown requests from the [`Server`](crate::Server) handle, and sends an error to the
+/// callers if the shutdown fails or is aborted.
 pub(crate) async fn serve_requests(
     data: Rc<Data>,
     mut requests: mpsc::Receiver<oneshot::Sender<ShutdownError>>,
 ) {
-    // All callers wait for the same shutdown.
+    // The error channels of the callers that are waiting. Concurrent requests share one shutdown,
+    // so a failure is sent to all of them.
     let mut reports: Vec<oneshot::Sender<_>> = Vec::new();
     loop {
         let request = tokio::select! {
@@ -67,7 +70,7 @@ pub(crate) async fn handle_signals(data: Rc<Data>) {
         signal(SignalKind::terminate()),
         signal(SignalKind::interrupt()),
     ) else {
-        log::warning("Signals cannot be handled; they will end the process at once");
+        log::warning("Cannot install signal handlers: SIGTERM and SIGINT will exit without saving");
         return;
     };
     // Ignore SIGHUP, so that closing the terminal does not stop the node.

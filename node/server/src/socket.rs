@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
 
@@ -13,12 +13,13 @@ use crate::log;
 /// Delay after a failed `accept`, which usually means that descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Calls `accept` until it succeeds, and logs each failure to accept a `peer`.
+/// Calls `accept` until it succeeds, and logs each failure. `peer` describes the kind of connection
+/// in the log line.
 pub(crate) async fn accept<T>(peer: &str, accept: impl AsyncFn() -> io::Result<T>) -> T {
     loop {
         match accept().await {
             Ok(connection) => return connection,
-            Err(error) => log::warning(&format!("Error accepting {peer}: {}", system_text(&error))),
+            Err(error) => log::warning(&format!("Error accepting {peer}: {}", error_text(&error))),
         }
         tokio::time::sleep(ACCEPT_PAUSE).await;
     }
@@ -36,7 +37,7 @@ pub(crate) async fn connect(
     };
     let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
     for target in lookup_host((host, port)).await? {
-        result = match from(source, target) {
+        result = match bind_source(source, target) {
             Ok(socket) => socket.connect(target).await,
             Err(_) => TcpStream::connect(target).await,
         };
@@ -47,7 +48,7 @@ pub(crate) async fn connect(
     result
 }
 
-fn from(source: IpAddr, target: SocketAddr) -> io::Result<TcpSocket> {
+fn bind_source(source: IpAddr, target: SocketAddr) -> io::Result<TcpSocket> {
     let socket = match target {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
@@ -59,7 +60,8 @@ fn from(source: IpAddr, target: SocketAddr) -> io::Result<TcpSocket> {
 /// Sets `TCP_NODELAY`, and enables TCP keepalive if `keepalive` is given.
 pub(crate) fn tune(stream: &TcpStream, keepalive: Option<Duration>) {
     let socket = SockRef::from(stream);
-    // This fails only on a dead connection, which the first read will report.
+    // Ignore errors. Setting an option fails only on a dead connection, which the first read will
+    // detect.
     let _ = socket.set_tcp_nodelay(true);
     if let Some(period) = keepalive {
         let interval = (period / 3).max(Duration::from_secs(1));

@@ -1,16 +1,17 @@
-//! The log lines, checks and pid file of a node's start.
+//! Startup steps: the first log lines, checks of system settings, and the pid file.
 
 use std::path::PathBuf;
 
 use shoal_config::{Config, REDIS_VERSION};
-use shoal_platform::{fs, system_text};
+use shoal_platform::{error_text, fs};
 
 use crate::context::controls;
 use crate::working_dir::resolve;
 use crate::{ProcessControl, descriptors, log};
 
-/// Logs the version and the warnings about the configuration, which are `None` if there is none.
-pub(crate) fn announce(warnings: Option<&[String]>) {
+/// Logs the version and the warnings from reading the configuration. `warnings` is `None` if the
+/// server was started without any configuration.
+pub(crate) fn log_banner(warnings: Option<&[String]>) {
     let (version, pid) = (env!("CARGO_PKG_VERSION"), std::process::id());
     log::notice("oO0OoO0OoO0Oo Shoal is starting oO0OoO0OoO0Oo");
     let bits = usize::BITS;
@@ -31,7 +32,7 @@ pub(crate) fn announce(warnings: Option<&[String]>) {
 }
 
 /// Lowers `maxclients` to fit the limit on open files, as Redis does.
-pub(crate) fn fit_descriptors(config: &mut Config) {
+pub(crate) fn fit_maxclients(config: &mut Config) {
     let wanted = config.maxclients();
     if let Err(shortage) = descriptors::raise_limit(config) {
         let possible = shortage.maxclients;
@@ -43,7 +44,7 @@ pub(crate) fn fit_descriptors(config: &mut Config) {
             "Current maximum open files limits maxclients to {possible}."
         ));
         let value = possible.to_string();
-        // The value is a number within the option's bounds.
+        // The update cannot fail, because the value is a number within the bounds of `maxclients`.
         let _ = config.update(
             &[(b"maxclients", value.as_bytes())],
             shoal_config::SetContext::default(),
@@ -58,14 +59,14 @@ pub(crate) fn check_backlog(config: &Config) {
     let possible = possible.trim().parse::<u32>().ok();
     if let Some(possible) = possible.filter(|possible| *possible < wanted) {
         log::warning(&format!(
-            "WARNING: The system lets only {possible} connections wait to be accepted (net.core.somaxconn), and not the {wanted} of \
-             'tcp-backlog'."
+            "WARNING: 'tcp-backlog' is {wanted}, but the kernel limits the listen backlog to \
+             {possible}. Raise net.core.somaxconn."
         ));
     }
 }
 
 /// Logs a warning if snapshots are configured but the directory is not writable. The node starts
-/// anyway, as Redis does, because caches are run on read-only file systems.
+/// anyway, as Redis does, because some users run a pure cache on a read-only file system.
 pub(crate) fn check_directory(config: &Config) {
     let directory = config.dir();
     let Err(error) = rustix::fs::access(resolve("."), rustix::fs::Access::WRITE_OK) else {
@@ -73,9 +74,10 @@ pub(crate) fn check_directory(config: &Config) {
     };
     if !config.save_points().is_empty() {
         log::warning(&format!(
-            "WARNING: The working directory {directory} cannot be written to: {}. Every snapshot that 'save' asks for will fail, and \
-             writes will be refused then, unless 'stop-writes-on-bgsave-error' is off.",
-            system_text(&error.into())
+            "WARNING: The working directory {directory} cannot be written to: {}. \
+             RDB snapshots ('save') will fail, and write commands will then be rejected unless \
+             'stop-writes-on-bgsave-error' is 'no'.",
+            error_text(&error.into())
         ));
     }
 }
@@ -87,16 +89,14 @@ pub(crate) fn pidfile(config: &Config) -> Option<PathBuf> {
     config.pidfile().or(default).map(resolve)
 }
 
-/// Writes the pid file. Called after binding, so that an accidental second start leaves it alone.
+/// Writes the pid file. It is called after the ports are bound, so that a second server started by
+/// mistake fails before it overwrites the first one's file.
 pub(crate) fn write_pidfile(config: &Config) {
     let Some(path) = pidfile(config) else {
         return;
     };
     let text = format!("{}\n", std::process::id());
     if let Err(error) = fs::replace(&path, text.as_bytes(), false, false) {
-        log::warning(&format!(
-            "Failed to write PID file: {}",
-            system_text(&error)
-        ));
+        log::warning(&format!("Failed to write PID file: {}", error_text(&error)));
     }
 }

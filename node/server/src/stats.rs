@@ -6,8 +6,9 @@ use crate::allocator::{self, Probe};
 use crate::process::usage::{self, CpuTime};
 use crate::{ProcessControl, context};
 
-/// Returns the properties that are constant for the life of the process.
-pub(crate) fn fixed(config_file: Option<&str>) -> ProcessFacts {
+/// Returns the process information for `INFO` that never changes, such as the PID, OS and
+/// executable.
+pub(crate) fn process_info(config_file: Option<&str>) -> ProcessFacts {
     let system = rustix::system::uname();
     let word = |text: &std::ffi::CStr| text.to_string_lossy().into_owned();
     let executable = std::env::current_exe().unwrap_or_default();
@@ -28,25 +29,26 @@ pub(crate) fn fixed(config_file: Option<&str>) -> ProcessFacts {
 }
 
 /// Updates the CPU times. Must be called on the data thread.
-pub(crate) fn refresh(facts: &mut ProcessFacts) {
+pub(crate) fn refresh_cpu_time(info: &mut ProcessFacts) {
     if let Some(time) = CpuTime::of_process() {
-        (facts.cpu_user, facts.cpu_sys) = (time.user, time.system);
+        (info.cpu_user, info.cpu_sys) = (time.user, time.system);
     }
     if let Some(time) = CpuTime::of_thread() {
-        (facts.cpu_user_main_thread, facts.cpu_sys_main_thread) = (time.user, time.system);
+        (info.cpu_user_main_thread, info.cpu_sys_main_thread) = (time.user, time.system);
     }
 }
 
 /// Returns the current memory statistics. Uses the RSS if the allocator reports nothing.
 pub(crate) fn memory(probe: &Probe) -> MemoryFacts {
     if !context::controls(ProcessControl::ALLOCATOR) {
-        // The process has other users of memory, so the plane relies on its own accounting.
+        // An embedded node shares the process with other code, so process-wide statistics would be
+        // misleading. Return zeros, which makes the data plane use its own memory accounting.
         return MemoryFacts::default();
     }
-    let mut facts = probe.read();
-    facts.rss = usage::resident_memory().unwrap_or(0);
-    if facts.allocated == 0 {
-        (facts.allocated, facts.active, facts.resident) = (facts.rss, facts.rss, facts.rss);
+    let mut stats = probe.read();
+    stats.rss = usage::resident_memory().unwrap_or(0);
+    if stats.allocated == 0 {
+        (stats.allocated, stats.active, stats.resident) = (stats.rss, stats.rss, stats.rss);
     }
-    facts
+    stats
 }

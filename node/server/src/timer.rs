@@ -1,7 +1,8 @@
-//! The deadline timer of a plane.
+//! The timer that wakes the data thread or the control thread at its state machine's next deadline.
 //!
-//! An idle node mostly waits for deadlines. A tokio timer costs two wake-ups and a write per wait,
-//! and a timerfd costs one wake-up, so tokio's is used only where timerfd is unavailable.
+//! An idle node does little but wait for deadlines. Each wait on a tokio timer costs two thread
+//! wake-ups and a `write` system call, whereas a timerfd costs one wake-up. The tokio timer is
+//! therefore used only where timerfd is unavailable.
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -27,7 +28,7 @@ impl Timer {
     }
 
     /// Waits until `deadline`, or for a day if there is none. May return early, which is harmless
-    /// because a plane ignores a timeout call when nothing is due.
+    /// because the state machines ignore a timeout call when nothing is due.
     pub(crate) async fn wait(&self, deadline: Option<Instant>) {
         let Some(fd) = &self.fd else {
             tokio::time::sleep_until(self.clock.deadline(deadline)).await;
@@ -38,7 +39,8 @@ impl Timer {
         let wait = deadline.map_or(FAR, |deadline| deadline.since(now).min(FAR));
         kernel::set(fd.get_ref(), wait);
         if let Ok(mut ready) = fd.readable().await {
-            // No read is needed, because setting the timer resets its expiration count.
+            // The timerfd does not need to be read, because the next `timerfd_settime` resets its
+            // expiration count.
             ready.clear_ready();
         }
     }

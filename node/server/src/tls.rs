@@ -91,7 +91,7 @@ impl Tls {
         let Some(contexts) = state.contexts.filter(|_| wanted) else {
             return Ok(Stream::Plain(stream));
         };
-        tls::begin(&contexts.connector, host, stream).await
+        tls::connect(&contexts.connector, host, stream).await
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 
 use rustix::io::Errno;
 use shoal_config::{Host, read_text};
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 
 use crate::context::{self, lock};
 
@@ -18,7 +18,8 @@ pub(crate) enum WorkingDir {
     /// The node uses and changes the working directory of the process.
     #[default]
     Process,
-    /// The node has its own. The path is empty until the first change, and absolute after it.
+    /// The node has its own working directory, independent of the process's. The path is empty
+    /// until the first change, and absolute after it.
     Private(Mutex<PathBuf>),
 }
 
@@ -32,7 +33,8 @@ impl WorkingDir {
         Self::Private(Mutex::default())
     }
 
-    /// Returns the prefix for relative paths. It is empty if the kernel resolves them.
+    /// Returns the directory to prepend to relative paths. It is empty if the node uses the working
+    /// directory of the process.
     pub(crate) fn base(&self) -> PathBuf {
         match self {
             Self::Process => PathBuf::new(),
@@ -58,7 +60,8 @@ impl WorkingDir {
             return Err(Errno::NOENT.into());
         }
         let new = self.base().join(path).canonicalize()?;
-        // Only a directory with search permission has this entry.
+        // Fail as `chdir` would: looking up `.` succeeds only in a directory with search
+        // permission.
         new.join(".").metadata()?;
         *lock(dir) = new;
         Ok(())
@@ -68,7 +71,7 @@ impl WorkingDir {
 impl Host for WorkingDir {
     fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
         let read = |path: &Path| {
-            let bytes = std::fs::read(path).map_err(|error| system_text(&error))?;
+            let bytes = std::fs::read(path).map_err(|error| error_text(&error))?;
             // Decode each file separately, because their encodings may differ.
             let text = read_text(&bytes).map_err(|error| format!("{}: {error}", path.display()))?;
             Ok::<_, String>(text.into_owned())
@@ -76,7 +79,8 @@ impl Host for WorkingDir {
         if !path.iter().any(|byte| matches!(byte, b'*' | b'?' | b'[')) {
             return read(&self.base().join(OsStr::from_bytes(path)));
         }
-        // No match is no error, so that an empty conf.d directory can be included.
+        // A glob pattern that matches no file is not an error, so that an empty conf.d directory
+        // can be included.
         let base = glob::Pattern::escape(&self.base().to_string_lossy());
         let pattern = Path::new(&base).join(OsStr::from_bytes(path));
         let mut text = Vec::new();
@@ -92,7 +96,7 @@ impl Host for WorkingDir {
 
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
         self.change(Path::new(OsStr::from_bytes(path)))
-            .map_err(|error| system_text(&error))?;
+            .map_err(|error| error_text(&error))?;
         Ok(self.absolute())
     }
 

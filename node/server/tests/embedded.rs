@@ -16,7 +16,7 @@ use shoal_server::{Builder, Exit, Server, StartErrorKind};
 use tempfile::TempDir;
 
 #[test]
-fn three_nodes_form_cluster_and_redirect() {
+fn three_embedded_nodes_form_cluster_and_reply_with_moved() {
     let test = Test::new();
     let nodes = ["a", "b", "c"].map(|name| test.start(name, "cluster-enabled yes"));
     let (first, bus) = (port(&nodes[0]), nodes[0].addresses().bus[0].port());
@@ -69,7 +69,7 @@ fn nodes_in_one_process_have_separate_directories_and_logs() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn default_node_leaves_process_unchanged() {
+fn embedded_node_by_default_leaves_signals_limits_and_process_title_unchanged() {
     let test = Test::new();
     let state = || {
         let read = |file| fs::read_to_string(format!("/proc/self/{file}")).unwrap();
@@ -85,7 +85,7 @@ fn default_node_leaves_process_unchanged() {
 }
 
 #[test]
-fn config_rewrite_updates_file_of_builder() {
+fn config_rewrite_updates_file_passed_to_builder_from_file() {
     let test = Test::new();
     let (dir, file) = (test.path(""), test.path("redis.conf"));
     fs::write(&file, format!("dir {dir:?}\nbind 127.0.0.1\nlogfile log")).unwrap();
@@ -97,7 +97,7 @@ fn config_rewrite_updates_file_of_builder() {
 }
 
 #[test]
-fn maxmemory_counts_only_own_node() {
+fn maxmemory_ignores_memory_of_other_nodes_in_same_process() {
     let test = Test::new();
     let (small, large) = (test.start("a", "maxmemory 4mb"), test.start("b", ""));
     ok(&large, "DEBUG POPULATE 100 key 100000");
@@ -130,7 +130,7 @@ fn failed_shutdown_leaves_node_running() {
 }
 
 #[tokio::test]
-async fn exit_reason_is_reported_inside_runtime() {
+async fn wait_async_returns_exit_reason_for_shutdown_restart_and_panic() {
     let test = Test::new();
     for (command, exit) in [
         ("SHUTDOWN", Exit::Shutdown),
@@ -178,12 +178,13 @@ fn failed_start_returns_typed_error() {
 }
 
 #[test]
-fn drop_and_failed_start_release_all_resources() {
+fn dropped_server_and_failed_start_release_threads_descriptors_and_memory() {
     let test = Test::new();
     let options =
         "cluster-enabled yes\nappendonly yes\nio-threads 3\nmetrics-port 1\nunixsocket socket";
     let usage = || (node_threads(), fs::read_dir("/dev/fd").unwrap().count());
-    // tokio keeps a pipe for signals after its first runtime.
+    // Start and drop one node before taking the baseline, because tokio's first runtime opens a
+    // signal pipe that is never closed.
     drop(test.start("b", ""));
     let (descriptors, memory) = (usage().1, ALLOCATED.load(Ordering::Relaxed));
 
@@ -196,7 +197,8 @@ fn drop_and_failed_start_release_all_resources() {
     let (config, metrics) = (node.config().clone(), node.addresses().metrics[0]);
     drop((node, idle));
 
-    // The metrics port is bound last, when all other threads are running.
+    // Occupy the metrics port. It is bound last, so the start fails when all other threads are
+    // already running.
     let occupant = TcpListener::bind(metrics).unwrap();
     let error = Server::start(config.clone()).unwrap_err();
     let source: &io::Error = error.source().unwrap().downcast_ref().unwrap();
@@ -205,14 +207,15 @@ fn drop_and_failed_start_release_all_resources() {
     drop(occupant);
 
     assert_eq!(usage().1, descriptors);
-    // The kernel lists a joined thread for a moment longer.
+    // Poll, because `/proc` may still list a thread briefly after it has been joined.
     wait_until(|| node_threads() == 0);
     assert!(ALLOCATED.load(Ordering::Relaxed) < memory + 200_000);
     assert!(!test.path("a/socket").exists());
     Server::start(config).unwrap().shutdown().unwrap();
 }
 
-/// A temporary directory. Tests run one at a time, because one measures the whole process.
+/// A test fixture with a temporary directory. It also holds a lock that runs the tests one at a
+/// time, because one test measures the threads, descriptors and memory of the whole process.
 struct Test {
     root: TempDir,
     _serial: MutexGuard<'static, ()>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use shoal_core::{ClientId, PeerInfo, Rejected};
 use shoal_platform::gate::{Gate, pool_size};
-use shoal_platform::tls::HANDSHAKE_MAX;
+use shoal_platform::tls::HANDSHAKE_TIMEOUT;
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
 
@@ -19,7 +19,7 @@ use crate::{neighbors, socket};
 /// Time after which a TLS handshake can be evicted in favor of a new client. It is long enough that
 /// real clients that connect in a burst do not evict each other.
 const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
-/// The peer in the log line of a failed `accept`.
+/// The description of the peer in the log line for a failed `accept`.
 const CLIENT: &str = "a client connection";
 
 /// Registers a connection with the data plane, or sends the error reply if it is rejected.
@@ -45,8 +45,9 @@ fn serve(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {
     }
 }
 
-/// Serves an in-process connection that sends commands on behalf of `peer`.
-pub(crate) fn serve_own(data: &Rc<Data>, stream: DuplexStream, peer: PeerInfo) {
+/// Serves an in-memory connection, through which the metrics thread sends commands on behalf of the
+/// HTTP client `peer`.
+pub(crate) fn serve_internal(data: &Rc<Data>, stream: DuplexStream, peer: PeerInfo) {
     let (now, stream) = (data.clock.now(), Box::new(stream));
     match data.call(|plane| plane.connect_own(now, peer)) {
         Ok(client) => data.io.connections.borrow_mut().add(client, stream),
@@ -67,7 +68,7 @@ pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
     loop {
         let stream = next_client(&data, &listener).await;
         let peer = peer_info(&stream, false);
-        if !io_threads.borrow().are_on() {
+        if !io_threads.borrow().has_active_workers() {
             serve(&data, stream, peer);
         } else if let Some((client, stream)) = admit(&data, stream, peer) {
             match stream.into_std() {
@@ -81,20 +82,23 @@ pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
 /// Accepts TLS clients. Handshakes run concurrently, so a slow one blocks no other client.
 pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
     let io_threads = &data.io.io_threads;
-    let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_MAX);
+    let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_TIMEOUT);
     loop {
         let stream = next_client(&data, &listener).await;
         let peer = peer_info(&stream, true);
         let permit = handshakes.admit(pool_size()).await;
-        if io_threads.borrow().are_on() {
+        if io_threads.borrow().has_active_workers() {
             if let Ok(stream) = stream.into_std() {
-                io_threads.borrow_mut().secure(stream, peer, permit);
+                io_threads
+                    .borrow_mut()
+                    .start_handshake(stream, peer, permit);
             }
             continue;
         }
         let data = data.clone();
         spawn_local(async move {
-            // A failure has already been logged, and reported to the client by a TLS alert.
+            // A failed handshake needs no handling here. It has already been logged, and reported
+            // to the client by a TLS alert.
             if let Some(Ok(stream)) = permit.run(data.io.tls.accept(stream)).await {
                 serve(&data, stream, peer);
             }

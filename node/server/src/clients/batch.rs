@@ -4,19 +4,22 @@ use std::ops::Range;
 
 use shoal_core::{ClientId, ClientInput};
 
-/// Bytes at which a batch is full: enough for deep pipelines, yet within the CPU cache.
+/// Input size in bytes at which a batch stops reading. It is large enough for deep pipelines, and
+/// small enough to stay in the CPU cache.
 const BYTES_MAX: usize = 48 * 1024;
 /// Number of reads at which a batch is full.
 pub(super) const INPUTS_MAX: usize = 128;
 
-/// A sequence of reads in one shared buffer. Connections have no read buffers of their own.
+/// The input read from several clients, stored in one shared buffer. Connections have no read
+/// buffers of their own.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     buffer: Vec<u8>,
     /// Bytes of `buffer` in use, including the gaps that io_uring reads leave.
     used: usize,
     received: usize,
-    /// An empty range marks a disconnection.
+    /// The client and the buffer range of each read. An empty range means that the client
+    /// disconnected.
     inputs: Vec<ClientInput>,
 }
 
@@ -34,17 +37,22 @@ impl Batch {
     }
 
     /// Returns whether the batch contains a disconnection.
-    pub(crate) fn has_ends(&self) -> bool {
-        self.inputs.iter().any(is_end)
+    pub(crate) fn has_disconnect(&self) -> bool {
+        self.inputs.iter().any(is_disconnect)
     }
 
-    /// Splits the inputs at each disconnection, and pairs each part with the client that left.
-    /// Later commands must see that client as closed.
-    pub(crate) fn runs(&self) -> impl Iterator<Item = (&[ClientInput], Option<ClientId>)> {
-        self.inputs.split_inclusive(is_end).map(|run| match run {
-            [before @ .., last] if is_end(last) => (before, Some(last.client)),
-            _ => (run, None),
-        })
+    /// Splits the inputs at each disconnection. Yields each group of inputs with the client, if
+    /// any, that disconnected after it. The caller must close that client before it executes the
+    /// next group, so that later commands see the client as gone.
+    pub(crate) fn split_at_disconnects(
+        &self,
+    ) -> impl Iterator<Item = (&[ClientInput], Option<ClientId>)> {
+        self.inputs
+            .split_inclusive(is_disconnect)
+            .map(|run| match run {
+                [before @ .., last] if is_disconnect(last) => (before, Some(last.client)),
+                _ => (run, None),
+            })
     }
 
     pub(crate) fn clear(&mut self) {
@@ -53,7 +61,7 @@ impl Batch {
     }
 
     /// Records that a client has disconnected.
-    pub(crate) fn push_end(&mut self, client: ClientId) {
+    pub(crate) fn push_disconnect(&mut self, client: ClientId) {
         self.push(client, 0..0);
     }
 
@@ -67,7 +75,7 @@ impl Batch {
     }
 
     /// Returns the next `len` unused bytes of the buffer, growing it if necessary.
-    pub(super) fn room(&mut self, len: usize) -> &mut [u8] {
+    pub(super) fn spare_mut(&mut self, len: usize) -> &mut [u8] {
         let end = self.used + len;
         if self.buffer.len() < end {
             self.buffer.resize(end, 0);
@@ -75,7 +83,8 @@ impl Batch {
         &mut self.buffer[self.used..end]
     }
 
-    /// Marks `len` bytes of the [spare space](Self::room) as used and returns their range.
+    /// Marks `len` bytes of the [unused buffer space](Self::spare_mut) as used and returns their
+    /// range.
     pub(super) const fn advance(&mut self, len: usize) -> Range<usize> {
         self.used += len;
         self.used - len..self.used
@@ -88,6 +97,6 @@ impl Batch {
     }
 }
 
-fn is_end(input: &ClientInput) -> bool {
+fn is_disconnect(input: &ClientInput) -> bool {
     input.range.is_empty()
 }

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 
 use shoal_core::{ClientId, LogLevel};
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::runtime::Handle;
 
@@ -21,11 +21,15 @@ use super::{Batch, ClientStream, ClientTable};
 use crate::fairness::continue_after_others;
 use crate::log;
 
-/// Bytes read from a connection before the next is served. Small, because commands may be slow.
+/// Maximum bytes read from one connection before the next connection is served. The limit is small
+/// because executing the commands in those bytes may be slow, which delays the other clients.
 const READ_PER_POLL: usize = 16 * 1024;
-/// The limit within one large argument. Each new page can take 15 µs to map in a virtual machine.
+/// The higher read limit that applies while a client is sending one large argument. It is still
+/// bounded because storing the bytes touches new memory pages, and each page fault can take 15 µs
+/// in a virtual machine.
 const READ_PER_POLL_MAX: usize = 64 * 1024;
-/// Buffer size of each io_uring read. Not a power of two, to avoid CPU cache set conflicts.
+/// Buffer size of each io_uring read. The buffers are adjacent, so a power of two would map them
+/// all to the same CPU cache sets.
 const SHORT_READ: usize = 1024 + 64;
 /// Minimum number of sockets for which io_uring beats one system call per socket.
 const RING_SOCKETS_MIN: usize = 3;
@@ -60,7 +64,8 @@ pub(crate) struct Connections {
     to_write: Vec<ClientId>,
     closed: Vec<ClientId>,
     ring: Option<Ring>,
-    /// Scratch space for the client and byte count of each io_uring operation.
+    /// Reusable buffers that hold the client (`ring_clients`) and the byte count (`lens`) of each
+    /// io_uring operation.
     ring_clients: Vec<ClientId>,
     lens: Vec<usize>,
 }
@@ -68,8 +73,8 @@ pub(crate) struct Connections {
 impl Connections {
     /// Applies the `io-uring` option. Must be called on the thread that owns the connections.
     pub(crate) fn use_ring(&mut self, io_uring: bool) {
-        let refused = |error: &io::Error| {
-            let reason = system_text(error);
+        let log_unavailable = |error: &io::Error| {
+            let reason = error_text(error);
             log::log(
                 LogLevel::Verbose,
                 &format!("Serving clients without io_uring: {reason}"),
@@ -78,7 +83,7 @@ impl Connections {
         if !io_uring {
             self.ring = None;
         } else if self.ring.is_none() {
-            self.ring = Ring::new().inspect_err(refused).ok();
+            self.ring = Ring::new().inspect_err(log_unavailable).ok();
         }
     }
 
@@ -90,36 +95,39 @@ impl Connections {
             stream,
             waker,
             close: None,
-            has_ended: false,
-            reads_little: false,
+            read_closed: false,
+            last_read_was_small: false,
             is_blocked: false,
-            will_read: false,
-            will_write: false,
+            in_read_queue: false,
+            in_write_queue: false,
         };
         self.table.insert(client, connection);
     }
 
-    /// Removes a connection and registers it with `runtime`. Returns `None`, and keeps the
-    /// connection, if it is closing or the registration fails.
+    /// Removes a connection so that another thread can take it over, and registers its socket with
+    /// that thread's `runtime`. Returns `None`, and keeps the connection, if it is closing or the
+    /// registration fails.
     pub(crate) fn release(
         &mut self,
         client: ClientId,
         runtime: &Handle,
     ) -> Option<Box<dyn ClientStream>> {
-        let connection = self.table.get_mut(client).filter(|it| it.is_read())?;
+        let connection = self.table.get_mut(client).filter(|it| it.accepts_input())?;
         connection.stream.move_to(runtime).ok()?;
-        // The connection may migrate back, and must not then be queued twice.
-        if connection.will_read {
+        // Remove the client from both queues. If the connection later migrates back to this thread,
+        // a stale entry would queue it twice.
+        if connection.in_read_queue {
             self.to_read.retain(|queued| *queued != client);
         }
-        if connection.will_write {
+        if connection.in_write_queue {
             self.to_write.retain(|queued| *queued != client);
         }
         Some(self.table.remove(client)?.stream)
     }
 
-    /// Queues a write. Like the methods below, ignores clients of other threads.
-    pub(crate) fn announce(&mut self, client: ClientId) {
+    /// Queues a client for the next [`Self::write`]. Does nothing if another thread serves the
+    /// client.
+    pub(crate) fn schedule_write(&mut self, client: ClientId) {
         if let Some(connection) = self.table.get_mut(client) {
             if self.to_write.is_empty() {
                 self.woken.wake_task();
@@ -128,9 +136,10 @@ impl Connections {
         }
     }
 
-    /// Queues a replica's output ahead of all replies, which may acknowledge the writes in it.
-    pub(crate) fn announce_first(&mut self, client: ClientId) {
-        self.announce(client);
+    /// Queues a replica for the next [`Self::write`], ahead of all other clients. A write command
+    /// is then sent to the replica before the client that issued it receives its reply.
+    pub(crate) fn schedule_write_first(&mut self, client: ClientId) {
+        self.schedule_write(client);
         if let Some(index) = self.to_write.iter().rposition(|queued| *queued == client) {
             self.to_write[..=index].rotate_right(1);
         }
@@ -140,26 +149,27 @@ impl Connections {
     pub(crate) fn close(&mut self, client: ClientId, close: Close) {
         if let Some(connection) = self.table.get_mut(client) {
             connection.close = connection.close.max(Some(close));
-            self.announce(client);
+            self.schedule_write(client);
         }
     }
 
     /// Disables `TCP_NODELAY`, so that the kernel can coalesce small writes.
     pub(crate) fn merge_writes(&self, client: ClientId) {
         if let Some(tcp) = self.table.get(client).and_then(|it| it.stream.tcp()) {
-            // A failure only costs extra packets.
+            // Ignore a failure, which only results in more TCP packets.
             let _ = tcp.set_nodelay(false);
         }
     }
 
-    /// Queues the connections that have been woken since the last call.
-    pub(crate) fn take_woken(&mut self) {
+    /// Moves the connections that tokio has reported ready since the last call to the read queue.
+    /// Those with blocked output also go to the write queue.
+    pub(crate) fn queue_ready(&mut self) {
         self.woken.drain_into(&mut self.to_read, |client| {
             self.table.get_mut(*client).is_some_and(|connection| {
                 if connection.is_blocked {
                     connection.queue_write(&mut self.to_write);
                 }
-                !std::mem::replace(&mut connection.will_read, true)
+                !std::mem::replace(&mut connection.in_read_queue, true)
             })
         });
     }
@@ -178,7 +188,8 @@ impl Connections {
     }
 
     /// Reads from the queued connections in order until the batch is full. `missing` returns the
-    /// number of bytes outstanding in a client's current argument.
+    /// number of bytes that a client has yet to send to complete its current argument, which allows
+    /// larger reads for large arguments.
     pub(crate) fn read(&mut self, batch: &mut Batch, missing: impl Fn(ClientId) -> usize) {
         while batch.reads_left() > 0 {
             if self.read_with_ring(batch) {
@@ -188,19 +199,20 @@ impl Connections {
                 return;
             };
             if let Some(connection) = self.table.get_mut(client) {
-                connection.will_read = false;
-                let share = if connection.reads_little {
+                connection.in_read_queue = false;
+                let limit = if connection.last_read_was_small {
                     READ_PER_POLL
                 } else {
                     missing(client).clamp(READ_PER_POLL, READ_PER_POLL_MAX)
                 };
-                connection.read(batch, 0, share);
+                connection.read(batch, 0, limit);
             }
         }
     }
 
-    /// Reads the leading run of queued small-read connections with one io_uring call. Returns
-    /// `false` if the run is too short or io_uring is off.
+    /// Reads from several connections with one io_uring call. It takes connections from the front
+    /// of the read queue as long as they are plain TCP and their previous read was small. Returns
+    /// `false` if there are too few of them or io_uring is disabled.
     fn read_with_ring(&mut self, batch: &mut Batch) -> bool {
         let Some(ring) = &mut self.ring else {
             return false;
@@ -208,21 +220,23 @@ impl Connections {
         let queued = self.to_read.iter().take(batch.reads_left());
         let sockets = queued.map_while(|client| {
             let connection = self.table.get(*client)?;
-            let fits = connection.reads_little && connection.is_read();
+            let fits = connection.last_read_was_small && connection.accepts_input();
             connection.socket().filter(|_| fits)
         });
         let count = sockets.clone().count();
         if count < RING_SOCKETS_MIN {
             return false;
         }
-        let rooms = batch.room(count * SHORT_READ).chunks_exact_mut(SHORT_READ);
-        ring.read(sockets.zip(rooms), &mut self.lens);
+        let buffers = batch
+            .spare_mut(count * SHORT_READ)
+            .chunks_exact_mut(SHORT_READ);
+        ring.read(sockets.zip(buffers), &mut self.lens);
         let starts = batch.advance(count * SHORT_READ).step_by(SHORT_READ);
         for ((client, &len), start) in self.to_read.drain(..count).zip(&self.lens).zip(starts) {
             let Some(connection) = self.table.get_mut(client) else {
                 continue;
             };
-            connection.will_read = false;
+            connection.in_read_queue = false;
             if len > 0 {
                 batch.push(client, start..start + len);
             }
@@ -230,7 +244,7 @@ impl Connections {
                 1..SHORT_READ => connection.wait_for_input(),
                 _ if batch.reads_left() > 0 => connection.read(batch, len, READ_PER_POLL),
                 _ => {
-                    connection.reads_little = false;
+                    connection.last_read_was_small = false;
                     connection.waker.wake_by_ref();
                 }
             }
@@ -247,18 +261,18 @@ impl Connections {
                 let Some(connection) = self.table.get_mut(client) else {
                     continue;
                 };
-                connection.will_write = false;
+                connection.in_write_queue = false;
                 let written = connection.poll_write(outputs);
                 connection.is_blocked = written.is_pending();
                 if connection.is_blocked {
                     outputs.blocked(client);
                 }
-                let is_over = match written {
+                let should_close = match written {
                     Poll::Ready(Ok(())) => connection.close.is_some(),
                     Poll::Ready(Err(_)) => true,
                     Poll::Pending => connection.close == Some(Close::Now),
                 };
-                if is_over {
+                if should_close {
                     let cx = &mut Context::from_waker(&connection.waker);
                     connection.stream.send_close_notify(cx);
                     self.table.remove(client);
@@ -270,7 +284,8 @@ impl Connections {
         self.to_write = to_write;
     }
 
-    /// Makes the first write to each client with one io_uring call. Most need no second write.
+    /// Writes the pending output of several clients with one io_uring call. The caller writes any
+    /// remainder with ordinary system calls, which is rarely necessary.
     fn write_with_ring(&mut self, clients: &[ClientId], outputs: &mut impl Outputs) {
         let Some(ring) = self
             .ring
@@ -307,19 +322,20 @@ struct Connection {
     waker: Waker,
     close: Option<Close>,
     /// A read hit EOF or failed. A half-closed client may still wait for its last replies.
-    has_ended: bool,
-    /// The last read was shorter than [`SHORT_READ`].
-    reads_little: bool,
+    read_closed: bool,
+    /// The last read was shorter than [`SHORT_READ`], so the next one will probably fit in an
+    /// io_uring read buffer.
+    last_read_was_small: bool,
     /// The last write left output pending.
     is_blocked: bool,
     /// Whether the connection is in the read queue and the write queue, respectively.
-    will_read: bool,
-    will_write: bool,
+    in_read_queue: bool,
+    in_write_queue: bool,
 }
 
 impl Connection {
-    const fn is_read(&self) -> bool {
-        !self.has_ended && self.close.is_none()
+    const fn accepts_input(&self) -> bool {
+        !self.read_closed && self.close.is_none()
     }
 
     /// Returns the socket if io_uring can use it, which requires plain TCP.
@@ -328,19 +344,20 @@ impl Connection {
     }
 
     fn queue_write(&mut self, queue: &mut Vec<ClientId>) {
-        if !std::mem::replace(&mut self.will_write, true) {
+        if !std::mem::replace(&mut self.in_write_queue, true) {
             queue.push(self.client);
         }
     }
 
-    /// Reads at most `share` bytes, of which `got` have already been read.
-    fn read(&mut self, batch: &mut Batch, got: usize, share: usize) {
-        if !self.is_read() {
+    /// Reads from the socket into `batch` until it has no more data or `limit` bytes have been
+    /// read. The `already_read` bytes that io_uring has just read count toward the limit.
+    fn read(&mut self, batch: &mut Batch, already_read: usize, limit: usize) {
+        if !self.accepts_input() {
             return;
         }
         let cx = &mut Context::from_waker(&self.waker);
-        let mut room = ReadBuf::new(batch.room(share - got));
-        while !self.has_ended {
+        let mut room = ReadBuf::new(batch.spare_mut(limit - already_read));
+        while !self.read_closed {
             let left = room.remaining();
             if left == 0 {
                 // More input may be pending, but other connections go first.
@@ -348,30 +365,32 @@ impl Connection {
                 break;
             }
             match Pin::new(&mut self.stream).poll_read(cx, &mut room) {
-                Poll::Ready(read) => self.has_ended = read.is_err() || room.remaining() == left,
+                Poll::Ready(read) => self.read_closed = read.is_err() || room.remaining() == left,
                 Poll::Pending => break,
             }
         }
         let len = room.filled().len();
         if len > 0 {
-            self.reads_little = got + len < SHORT_READ;
+            self.last_read_was_small = already_read + len < SHORT_READ;
             let range = batch.advance(len);
             batch.push(self.client, range);
         }
-        if self.has_ended {
-            batch.push_end(self.client);
+        if self.read_closed {
+            batch.push_disconnect(self.client);
         }
     }
 
-    /// Clears tokio's read readiness after io_uring has drained the socket. No event is lost,
-    /// because tokio polls for events later on this same thread.
+    /// Clears tokio's read readiness after io_uring has drained the socket without tokio's
+    /// knowledge. Data that arrives in between is not missed, because tokio polls for new events
+    /// later, on this same thread.
     fn wait_for_input(&self) {
         let Some(tcp) = self.stream.plain_tcp() else {
             return;
         };
         let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
         let _ = tcp.try_io(Interest::READABLE, drained);
-        // A half-closed socket stays ready.
+        // Register the waker again. If the client has half-closed the socket, it is still ready, so
+        // schedule another read to see the EOF.
         let ready = tcp.poll_read_ready(&mut Context::from_waker(&self.waker));
         if ready.is_ready() {
             self.waker.wake_by_ref();
@@ -383,7 +402,8 @@ impl Connection {
         loop {
             let output = outputs.output(self.client);
             if output.is_empty() {
-                // A TLS stream may still buffer accepted bytes.
+                // Flush, because a TLS stream may still buffer bytes that `poll_write` has
+                // accepted.
                 return Pin::new(&mut self.stream).poll_flush(cx);
             }
             match ready!(Pin::new(&mut self.stream).poll_write(cx, output))? {

@@ -12,7 +12,8 @@ use crate::data::Data;
 
 /// Serves the data thread's clients until the node stops.
 pub(crate) async fn serve(data: Rc<Data>) {
-    // tokio's cooperative budget suits one connection per task, and this task serves all.
+    // Disable tokio's cooperative scheduling budget. It is sized for one connection per task,
+    // whereas this task serves all connections of the thread.
     unconstrained(poll_fn(|cx| {
         serve_ready(&data);
         data.io.connections.borrow().wait(cx.waker());
@@ -25,15 +26,15 @@ pub(crate) async fn serve(data: Rc<Data>) {
 pub(crate) fn serve_ready(data: &Rc<Data>) {
     let connections = &data.io.connections;
     let mut batch = data.io.batch.borrow_mut();
-    connections.borrow_mut().take_woken();
+    connections.borrow_mut().queue_ready();
     write(data);
     while connections.borrow().has_reads() {
         let missing = |client| data.plane.lock().missing_of(client);
         connections.borrow_mut().read(&mut batch, missing);
-        for (inputs, ended) in batch.runs() {
+        for (inputs, ended) in batch.split_at_disconnects() {
             data.execute(batch.buffer(), inputs);
             for input in inputs {
-                connections.borrow_mut().announce(input.client);
+                connections.borrow_mut().schedule_write(input.client);
             }
             if let Some(client) = ended {
                 connections.borrow_mut().close(client, Close::Now);

@@ -1,9 +1,13 @@
 //! Client connections, on both the data thread and the I/O threads.
 //!
 //! A thread reads all ready [`Connections`] into one [`Batch`], executes the batch in one call to
-//! the data plane, and then writes the replies. The plane can thus prefetch keys for all commands,
-//! system calls can be batched, and a local client that a reply wakes does not evict the CPU caches
-//! between two commands.
+//! the data plane (the state machine that executes commands), and then writes the replies. Batching
+//! has three benefits:
+//!
+//! - The data plane can prefetch the keys of all commands.
+//! - Several reads or writes can share one system call.
+//! - A reply may wake a client process on the same CPU, which evicts the server's data from the CPU
+//!   caches. With batching, that cannot happen between two commands of a batch.
 
 mod accept;
 mod batch;
@@ -15,7 +19,7 @@ mod ring;
 mod stream;
 mod table;
 
-pub(crate) use accept::{accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_own};
+pub(crate) use accept::{accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_internal};
 pub(crate) use batch::Batch;
 pub(crate) use connections::{Close, Connections, Outputs};
 pub(crate) use data_thread::{serve, serve_ready, write};

@@ -15,7 +15,8 @@ pub(super) struct ReadyList(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     clients: Vec<ClientId>,
-    /// The serving task while it is idle. A self-wake would rerun it before tokio polls for I/O.
+    /// The waker of the task that serves the connections, set only while that task is idle. Waking
+    /// the task while it runs would make tokio run it again before polling for I/O.
     task: Option<Waker>,
 }
 

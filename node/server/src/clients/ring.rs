@@ -83,8 +83,8 @@ impl Ring {
             if let Err(error) = ring.submit_and_wait(open)
                 && !matches!(error.raw_os_error(), Some(libc::EINTR | libc::EAGAIN))
             {
-                // The entries are still queued and point to buffers that unwinding frees. Closing
-                // the ring discards them.
+                // The submitted entries are still queued and point to buffers that will be freed
+                // when `crash` unwinds the stack. Close the ring first, which discards the entries.
                 self.0 = None;
                 context::crash(format!(
                     "io_uring failed: {error}. Start with `io-uring no`"

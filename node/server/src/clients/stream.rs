@@ -10,7 +10,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::runtime::Handle;
 use tokio_rustls::server::TlsStream;
 
-/// TCP, TLS, a Unix socket, or a pipe within the process.
+/// The byte stream of a client: TCP, TLS, a Unix socket, or an in-memory pipe.
 pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     /// Signals the end of output, on transports that need more than closing the socket.
     fn send_close_notify(&mut self, _cx: &mut Context<'_>) {}
@@ -37,7 +37,9 @@ impl ClientStream for TcpStream {
     }
 
     fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
-        // Duplicate the descriptor: TLS only lends its socket, and the original survives a failure.
+        // Register a duplicate of the descriptor. A TLS stream exposes its socket only by
+        // reference, so the socket cannot be moved out. This also leaves the original intact if the
+        // registration fails.
         let socket = self.as_fd().try_clone_to_owned()?;
         let _entered = runtime.enter();
         *self = Self::from_std(socket.into())?;
@@ -51,8 +53,8 @@ impl ClientStream for DuplexStream {}
 
 impl ClientStream for TlsStream<TcpStream> {
     fn send_close_notify(&mut self, cx: &mut Context<'_>) {
-        // `close_notify` distinguishes a clean close from truncation. Do not wait for a full
-        // socket.
+        // Send the TLS `close_notify` alert, which lets the client distinguish a clean close from
+        // truncation. Try only once, and give up if the socket's send buffer is full.
         let _ = Pin::new(self).poll_shutdown(cx);
     }
 

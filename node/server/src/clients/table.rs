@@ -2,7 +2,8 @@
 
 use shoal_core::ClientId;
 
-/// A vector indexed by [`ClientId::index`]. Indices are reused, so entries store the full ID.
+/// A map keyed by client ID, stored as a vector indexed by [`ClientId::index`]. A new client can
+/// reuse the index of a closed one, so each entry also stores the full ID.
 #[derive(Debug)]
 pub(crate) struct ClientTable<T>(Vec<Option<(ClientId, T)>>);
 

@@ -1,4 +1,6 @@
-//! One disk thread per [`Lane`]. Operations are ordered within a lane, but not across lanes.
+//! The disk threads. There is one for each [`Lane`], which is an independent queue of file
+//! operations, such as those for snapshots or for loading. Operations run in order within a lane,
+//! but not across lanes.
 
 use std::fs::File;
 use std::io;
@@ -25,7 +27,8 @@ pub(crate) struct Lanes {
     clock: Clock,
 }
 
-/// A disk request with its file, resolved at submission because another lane may close it.
+/// A disk request together with its open file. The file is looked up when the request is submitted,
+/// because another disk thread may close it before the request runs.
 #[derive(Debug)]
 struct Job {
     request: DiskRequest,
@@ -60,8 +63,9 @@ impl Lanes {
         Ok((lanes, answered))
     }
 
-    /// Queues a request. For [`Lane::Now`], executes it synchronously and returns the result.
-    pub(crate) fn ask(&self, request: DiskRequest) -> Option<DiskAnswer> {
+    /// Queues a request for its disk thread and returns `None`. A request for [`Lane::Now`] is
+    /// executed on the calling thread instead, and its result is returned.
+    pub(crate) fn submit(&self, request: DiskRequest) -> Option<DiskAnswer> {
         let file = request.operation.open_file();
         let file = file.and_then(|key| self.files.get(key));
         let clock = self.clock;
@@ -77,7 +81,7 @@ impl Lanes {
             Lane::Snapshot => &self.snapshot,
             Lane::Load => &self.load,
         };
-        // A thread is gone only if the node is stopping.
+        // Ignore a send error, because a disk thread exits only when the node is stopping.
         let _ = lane.send(job);
         None
     }

@@ -1,7 +1,9 @@
-//! Locking and saving of nodes.conf. Two nodes that used one file would share a node ID.
+//! Locking and saving of nodes.conf. The lock keeps two nodes from using the same file, which would
+//! give them the same node ID.
 //!
-//! Redis keeps its lock on the inode that the first save replaces. Here, each new file is locked
-//! before it is renamed into place.
+//! Each save replaces the file by renaming a new one. Redis locks only the original file, so its
+//! lock no longer protects the path after the first save. Shoal locks each new file before the
+//! rename.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -23,12 +25,14 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// An open nodes.conf, locked until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct NodesFile {
-    /// Resolved at each save, because `CONFIG SET dir` moves the file, as in Redis.
+    /// The configured path. It is resolved against the working directory at each save, so after
+    /// `CONFIG SET dir` the file is written to the new directory, as in Redis.
     path: PathBuf,
-    /// Holds the lock.
+    /// The current file, kept open because closing it would release the `flock`.
     locked: File,
-    /// Two descriptors that are released if a save finds none free: one for the new file and one
-    /// for its directory. A node that cannot save nodes.conf has to exit.
+    /// Two spare file descriptors, which are closed if a save fails because the process has run out
+    /// of descriptors. The save can then open the new file and its directory. This matters because
+    /// a node that cannot save nodes.conf has to exit.
     reserve: Option<(UnixStream, UnixStream)>,
 }
 
@@ -45,7 +49,7 @@ impl NodesFile {
         while locked.is_none() && waited < timeout {
             if waited.is_zero() {
                 crate::log::notice(&format!(
-                    "{path} is used by another process: waiting up to {} s for its end.",
+                    "{path} is locked by another process: waiting up to {} s for it to exit.",
                     timeout.as_secs()
                 ));
             }
@@ -95,15 +99,18 @@ impl NodesFile {
     fn save_from_reserve(&mut self, text: &str, sync: bool) -> io::Result<()> {
         self.reserve = None;
         match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
-            // Another thread took the released descriptors.
+            // Another thread took the spare descriptors that were just closed, so overwrite the
+            // file in place.
             Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
-            // Closes the old file now, because its descriptor is needed to refill the reserve.
+            // The assignment closes the old file immediately, which frees a descriptor for
+            // reopening the spare ones.
             result => result.map(|new| self.locked = new),
         }
     }
 
-    /// Writes through the open descriptor. This is the last resort, because a power cut can tear
-    /// the write. Padding with empty lines keeps the file valid until it is truncated.
+    /// Overwrites nodes.conf in place, which needs no new descriptor. This is the last resort,
+    /// because a power failure can leave the file half written. Shorter text is first padded with
+    /// empty lines to the old length, so that the file is valid even before it is truncated.
     fn overwrite(&self, text: &str, sync: bool) -> io::Result<()> {
         let old_len = usize::try_from(self.locked.metadata()?.len()).map_err(io::Error::other)?;
         let mut padded = text.as_bytes().to_vec();
@@ -152,8 +159,8 @@ fn open_locked(path: &str) -> Result<Option<File>, StartError> {
     }
 }
 
-/// Returns whether `path` now names a different file. Checks both the link count and the inode,
-/// because shared folders may report either one incorrectly.
+/// Returns whether `path` no longer refers to the open `file`. Requires both a link count of zero
+/// and a different inode number, because shared folders may report either one incorrectly.
 fn is_replaced(file: &File, path: &str) -> bool {
     let (Ok(ours), Ok(named)) = (file.metadata(), resolve(path).metadata()) else {
         return true;
@@ -166,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lock_is_still_held_after_save() {
+    fn nodes_conf_stays_locked_after_save() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory
             .path()
@@ -188,7 +195,7 @@ mod tests {
         assert_eq!(
             std::fs::read_dir(directory.path()).unwrap().count(),
             1,
-            "nothing is left beside the file"
+            "no temporary file may remain"
         );
     }
 

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use shoal_core::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey};
+use shoal_platform::error_text;
 use shoal_platform::fs::{FILE_MODE, create_to_replace, make_directories, sync_directory_of};
-use shoal_platform::system_text;
 
 use crate::context::lock;
 
@@ -19,19 +19,20 @@ use crate::context::lock;
 pub(super) struct OpenFiles(Arc<Mutex<BTreeMap<FileKey, Arc<File>>>>);
 
 impl OpenFiles {
-    /// Executes an operation. `file` is its target, if that was open at submission.
+    /// Executes a file operation. `file` is the file that it applies to, if that file was already
+    /// open when the operation was submitted.
     pub(super) fn execute(
         &self,
         operation: DiskOperation,
         file: Option<Arc<File>>,
     ) -> Result<DiskDone, DiskError> {
         let done = match operation.open_file() {
-            Some(key) => self.attempt(operation, key, file),
-            None => self.attempt_on_closed(operation),
+            Some(key) => self.execute_on_open_file(operation, key, file),
+            None => self.execute_by_path(operation),
         };
         done.map_err(|error| DiskError {
             kind: kind_of(&error),
-            text: system_text(&error),
+            text: error_text(&error),
         })
     }
 
@@ -39,13 +40,14 @@ impl OpenFiles {
         lock(&self.0).get(&file).cloned()
     }
 
-    fn attempt(
+    fn execute_on_open_file(
         &self,
         operation: DiskOperation,
         key: FileKey,
         file: Option<Arc<File>>,
     ) -> io::Result<DiskDone> {
-        // The `open` may have completed after this operation was submitted.
+        // If the file was not open when this operation was submitted, look it up again, because a
+        // queued open operation may have completed since.
         let file = file.or_else(|| self.get(key));
         let file = file.ok_or_else(|| io::Error::from(ErrorKind::NotFound));
         match operation {
@@ -64,7 +66,7 @@ impl OpenFiles {
         Ok(DiskDone::Done)
     }
 
-    fn attempt_on_closed(&self, operation: DiskOperation) -> io::Result<DiskDone> {
+    fn execute_by_path(&self, operation: DiskOperation) -> io::Result<DiskDone> {
         let mut options = OpenOptions::new();
         options.mode(FILE_MODE);
         match operation {
@@ -85,7 +87,7 @@ impl OpenFiles {
                 self.open(file, options.append(true).create(true), &path)
             }
             DiskOperation::OpenRead { file, path } => self.open(file, options.read(true), &path),
-            other => on_closed(other),
+            other => execute_without_opening(other),
         }
     }
 
@@ -98,7 +100,7 @@ impl OpenFiles {
 }
 
 /// Executes an operation that needs no open file.
-fn on_closed(operation: DiskOperation) -> io::Result<DiskDone> {
+fn execute_without_opening(operation: DiskOperation) -> io::Result<DiskDone> {
     match operation {
         DiskOperation::Rename { from, to } => {
             fs::rename(from, &to)?;
@@ -106,8 +108,9 @@ fn on_closed(operation: DiskOperation) -> io::Result<DiskDone> {
         }
         DiskOperation::Remove { path } => remove(&path)?,
         DiskOperation::Discard { path } => {
-            // Shrinking is only an optimization.
-            let _ = shorten(&path);
+            // Ignore a failure. Truncating in steps only avoids a long stall when the file is
+            // removed.
+            let _ = truncate_in_steps(&path);
             remove(&path)?;
         }
         DiskOperation::MakeDirectory { path } => match make_directories(Path::new(&path), false) {
@@ -144,14 +147,15 @@ fn remove(path: &str) -> io::Result<()> {
     }
 }
 
-/// Truncates a large file in steps. The kernel does not yield the CPU while it frees a file's
-/// pages, which is slow for an AOF of several gigabytes.
-fn shorten(path: &str) -> io::Result<()> {
-    const PIECE: u64 = 4 * 1024 * 1024;
+/// Truncates a large file 4 MiB at a time, in preparation for removing it. The kernel does not
+/// yield the CPU while it frees a file's pages, so removing an AOF of several gigabytes at once
+/// would stall other threads.
+fn truncate_in_steps(path: &str) -> io::Result<()> {
+    const STEP: u64 = 4 * 1024 * 1024;
     let file = OpenOptions::new().write(true).open(path)?;
     let mut len = file.metadata()?.len();
-    while len > PIECE {
-        len -= PIECE;
+    while len > STEP {
+        len -= STEP;
         file.set_len(len)?;
     }
     Ok(())
@@ -275,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn write_submitted_before_close_succeeds() {
+    fn write_submitted_before_close_succeeds_even_if_executed_after_it() {
         in_directory(|files, path| {
             let (file, path) = (FileKey(1), path("log"));
             let open = DiskOperation::OpenAppend {
@@ -296,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn discard_removes_large_file() {
+    fn discard_operation_removes_large_file() {
         in_directory(|files, path| {
             let path = path("log");
             File::create(&path).unwrap().set_len(10_000_001).unwrap();
@@ -307,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_file_is_not_found_but_removal_succeeds() {
+    fn missing_file_fails_length_query_but_not_remove_or_discard() {
         in_directory(|files, path| {
             let missing = execute(files, DiskOperation::Length { path: path("x") });
             let error = missing.unwrap_err();

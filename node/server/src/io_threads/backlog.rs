@@ -1,17 +1,17 @@
-//! Client output that a worker holds until the socket accepts it.
+//! Client output that an I/O thread buffers until the socket accepts it.
 
 use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes, BytesMut};
 use shoal_core::ClientId;
 
-use super::WINDOW;
+use super::OUTPUT_WINDOW;
 use crate::clients::{ClientTable, Outputs};
 
 /// Chunks are merged up to this many bytes, so that a slow client needs fewer writes.
 const JOINED_MAX: usize = 16 * 1024;
 
-/// The backlogs of all clients of a worker.
+/// The unsent output of all clients of one I/O thread.
 #[derive(Debug, Default)]
 pub(super) struct Backlogs {
     table: ClientTable<Backlog>,
@@ -23,18 +23,20 @@ pub(super) struct Backlogs {
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     chunks: VecDeque<Bytes>,
-    /// Bytes of the client's [`WINDOW`] that the data thread counts as in use.
-    owed: usize,
+    /// Bytes received from the data thread that have not yet been reported back as written. They
+    /// count against the client's [`OUTPUT_WINDOW`].
+    unreported_bytes: usize,
     /// The backlog size last reported to the data thread, in bytes.
     reported: usize,
 }
 
-/// A report on the state of a client's output.
+/// A flow control report from an I/O thread to the data thread about one client's output.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Progress {
-    /// The socket is full, and this many bytes are pending.
+    /// The socket is full. The value is the number of bytes that the I/O thread still buffers.
     Blocked(usize),
-    /// The backlog is empty, and this many bytes of the window are free again.
+    /// All buffered output has been written. The value is the number of bytes that the data thread
+    /// may stop counting against the client's [`OUTPUT_WINDOW`].
     Done(usize),
 }
 
@@ -47,7 +49,8 @@ impl Backlogs {
         self.table.remove(client).unwrap_or_default()
     }
 
-    /// Appends output without counting it against the window, as for inline replies.
+    /// Appends output without counting it against the client's [`OUTPUT_WINDOW`]. This is for
+    /// replies to commands that the I/O thread executed inline, which the data thread never saw.
     pub(super) fn push(&mut self, client: ClientId, bytes: Bytes) {
         let Some(Backlog { chunks, .. }) = self.table.get_mut(client) else {
             return;
@@ -62,10 +65,10 @@ impl Backlogs {
         }
     }
 
-    /// Appends output that the data thread counts against the client's window.
+    /// Appends output from the data thread, and counts it against the client's [`OUTPUT_WINDOW`].
     pub(super) fn push_counted(&mut self, client: ClientId, bytes: Bytes) {
         if let Some(backlog) = self.table.get_mut(client) {
-            backlog.owed += bytes.len();
+            backlog.unreported_bytes += bytes.len();
             self.push(client, bytes);
         }
     }
@@ -85,7 +88,7 @@ impl Outputs for Backlogs {
     fn written(&mut self, client: ClientId, len: usize) {
         let Some(Backlog {
             chunks,
-            owed,
+            unreported_bytes,
             reported,
         }) = self.table.get_mut(client)
         else {
@@ -95,9 +98,12 @@ impl Outputs for Backlogs {
             chunk.advance(len);
             chunk.is_empty()
         });
-        // Each report wakes the data thread, so small ones are accumulated.
-        if chunks.is_empty() && (std::mem::take(reported) > 0 || *owed >= WINDOW / 4) {
-            let progress = Progress::Done(std::mem::take(owed));
+        // Each report wakes the data thread. Report only if the client was reported as blocked, or
+        // once a quarter of its output window has been written.
+        if chunks.is_empty()
+            && (std::mem::take(reported) > 0 || *unreported_bytes >= OUTPUT_WINDOW / 4)
+        {
+            let progress = Progress::Done(std::mem::take(unreported_bytes));
             self.reports.push_back((client, progress));
         }
     }

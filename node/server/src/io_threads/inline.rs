@@ -1,7 +1,8 @@
-//! Inline execution: an I/O thread executes its own batch if the data plane is free.
+//! Inline execution: an I/O thread locks the data plane and executes its clients' commands itself.
 //!
-//! Waking the data thread and being woken for the reply takes longer than most commands. The data
-//! thread is therefore used only for deferred work, or when the plane is already busy.
+//! Waking the data thread and being woken for the reply takes longer than most commands. A batch is
+//! therefore sent to the data thread only if it cannot run inline, for example because another
+//! thread holds the lock. Follow-up work that only the data thread can do is deferred to it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -10,22 +11,25 @@ use shoal_core::DataPlane;
 use shoal_platform::clock::Clock;
 use tokio::sync::Notify;
 
-use super::WINDOW;
+use super::OUTPUT_WINDOW;
 use super::backlog::Backlogs;
 use crate::clients::{Batch, Outputs};
 use crate::driver::Shared;
 
-/// Number of `try_lock` attempts. Most calls to the plane are shorter than a thread wake-up.
+/// Number of attempts to lock the data plane before the batch is sent to the data thread. Spinning
+/// pays off because the lock is usually held for less time than it takes to wake a thread.
 const LOCK_SPINS: u32 = 100;
 
-/// Notifications to the data thread about activity and deferred work.
+/// Wakes the data thread when an idle node becomes active, and when an I/O thread has executed
+/// commands that need follow-up work on the data thread.
 #[derive(Debug, Default)]
 pub(crate) struct Notifier {
-    /// Whether the plane has been active since memory statistics were last read.
+    /// Whether the data plane has been active since memory statistics were last read.
     active: AtomicBool,
     /// Notified when `active` becomes true.
     activated: Notify,
-    /// Notified when inline execution defers work to the data thread.
+    /// Notified when an I/O thread has executed commands that need follow-up work on the data
+    /// thread.
     deferred: Notify,
 }
 
@@ -36,7 +40,7 @@ impl Notifier {
         }
     }
 
-    /// Waits until the plane is marked active.
+    /// Waits until the data plane is marked active.
     pub(crate) async fn active(&self) {
         self.activated.notified().await;
     }
@@ -46,13 +50,13 @@ impl Notifier {
         self.active.store(false, Ordering::Relaxed);
     }
 
-    /// Waits until inline execution has deferred work.
+    /// Waits until an I/O thread has executed commands that need follow-up work on the data thread.
     pub(crate) async fn deferred(&self) {
         self.deferred.notified().await;
     }
 }
 
-/// An I/O thread's handle for executing commands inline.
+/// The handle through which an I/O thread executes commands itself, without the data thread.
 #[derive(Clone)]
 pub(crate) struct InlineExecutor {
     pub(crate) plane: Shared<DataPlane>,
@@ -61,15 +65,17 @@ pub(crate) struct InlineExecutor {
 }
 
 impl InlineExecutor {
-    /// Executes a batch inline and takes the replies, unless they must wait for the AOF or a replica.
+    /// Executes a batch on the calling I/O thread, and moves the replies to `backlogs` unless they
+    /// must wait for the AOF or a replica. Returns `false` if the batch was not executed.
     ///
-    /// `unanswered` counts the answers in transit from the data thread to this worker, which later
-    /// replies must not overtake. Returns `false` if the batch was not executed.
+    /// `pending_replies` counts the reply messages in transit from the data thread to this I/O
+    /// thread. While there are any, the batch is not executed, because its replies would overtake
+    /// them.
     pub(super) fn execute(
         &self,
         batch: &Batch,
         backlogs: &mut Backlogs,
-        unanswered: &AtomicUsize,
+        pending_replies: &AtomicUsize,
     ) -> bool {
         let try_lock = |_| {
             let plane = self.plane.try_lock();
@@ -81,17 +87,18 @@ impl InlineExecutor {
         let Some(mut plane) = (0..LOCK_SPINS).find_map(try_lock) else {
             return false;
         };
-        if unanswered.load(Ordering::Relaxed) > 0 || !plane.accepts_visitors() {
+        if pending_replies.load(Ordering::Relaxed) > 0 || !plane.accepts_visitors() {
             return false;
         }
         let now = self.clock.now();
         let mut has_deferred = plane.handle_inputs_as_visitor(now, batch.buffer(), batch.inputs());
         let may_reply = plane.may_reply_inline();
         for client in batch.inputs().iter().map(|input| input.client) {
-            // The data thread sends the remaining output as the client's window allows.
+            // Take at most one output window, and only if the client has no unsent output. The data
+            // thread sends the rest later, subject to flow control.
             if may_reply
                 && backlogs.output(client).is_empty()
-                && let Some(bytes) = plane.take_output(client, WINDOW)
+                && let Some(bytes) = plane.take_output(client, OUTPUT_WINDOW)
             {
                 backlogs.push(client, bytes);
             }

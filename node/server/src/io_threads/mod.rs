@@ -1,15 +1,18 @@
-//! The I/O threads (`io-threads`), which read, write and encrypt for clients.
+//! The I/O threads (`io-threads`), also called workers, which read, write and encrypt for clients.
 //!
-//! Each connection belongs to one [worker]. If the data plane is free, the worker executes a batch
-//! [inline](mod@inline). Otherwise the data thread executes it and returns it with the replies.
+//! Each connection belongs to one [worker]. If the data plane is not locked, the worker executes a
+//! batch of client input itself ([inline](mod@inline)). Otherwise it sends the batch to the data
+//! thread, which executes it and returns it with the replies.
 //!
-//! Both queues are bounded by credit. A worker has a few batches, and stops reading while the data
-//! thread holds them all. At most one [`WINDOW`] of a client's output is in transit. The rest stays
-//! in the data plane, which counts both parts toward the output buffer limit.
+//! Flow control bounds the traffic in both directions. A worker owns a few batch buffers, and stops
+//! reading while the data thread holds them all. At most [`OUTPUT_WINDOW`] bytes of a client's
+//! output are in transit to its worker or buffered there. The rest stays in the data plane, which
+//! counts both amounts toward the client's output buffer limit.
 //!
-//! The number of active workers follows the load ([`scaling`]). A connection migrates to its
-//! assigned worker when it next has output: the old worker reports it, and the data thread pauses
-//! its output, requests the connection, and passes it to the new worker.
+//! The number of active workers follows the load ([`scaling`]), and determines which worker each
+//! client is assigned to. A connection migrates to its assigned worker when it next has output: the
+//! old worker reports the mismatch, and the data thread pauses the client's output, requests the
+//! connection, and passes it to the new worker.
 //!
 //! Replica connections migrate to the data thread in the same way. That thread writes the AOF and
 //! the replication stream before it sends replies to the workers, so a write is never acknowledged
@@ -32,50 +35,56 @@ use backlog::{Backlog, Progress};
 pub(crate) use inline::{InlineExecutor, Notifier};
 pub(crate) use pool::{IoThreads, serve};
 
-/// Maximum bytes of a client's output that are in transit to its worker or buffered there.
-const WINDOW: usize = 1024 * 1024;
+/// Maximum bytes of one client's output that may be in transit to its I/O thread or buffered there.
+/// Further output stays in the data plane until the I/O thread reports progress.
+const OUTPUT_WINDOW: usize = 1024 * 1024;
 
 /// A message from a worker to the data thread.
-enum Report {
+enum FromWorker {
     /// Client input to execute.
     Batch(Batch),
     Progress(ClientId, Progress),
     /// The worker's recent CPU usage, in percent.
     Load(usize),
-    /// The client is assigned to another worker and should migrate.
-    Misplaced(ClientId),
-    /// The response to [`Part::Leave`]. `None` means that the connection stays.
-    Left(ClientId, Option<MovedConnection>),
-    /// A connection has completed its TLS handshake and awaits admission.
-    Secured(Box<dyn ClientStream>, PeerInfo),
+    /// The number of active workers has changed, so that this client is now assigned to another
+    /// worker and should migrate there.
+    NeedsMigration(ClientId),
+    /// The connection that [`ClientAction::Release`] requested for migration, or `None` if the
+    /// worker keeps it.
+    Released(ClientId, Option<MovedConnection>),
+    /// A connection has completed its TLS handshake and must be registered as a client.
+    HandshakeDone(Box<dyn ClientStream>, PeerInfo),
 }
 
 /// A message from the data thread to a worker.
-enum Order {
+enum ToWorker {
     /// Serve the connection of an admitted client.
     Serve(ClientId, std::net::TcpStream),
     /// Perform the TLS handshake for a new connection.
     Handshake(std::net::TcpStream, PeerInfo, Permit),
-    /// Take over a connection after [`Report::Secured`] or [`Report::Left`].
+    /// Take over a connection that has just completed its TLS handshake or is migrating from
+    /// another worker.
     Adopt(ClientId, MovedConnection),
-    /// The number of active workers.
+    /// The new number of active workers, from which a worker computes where each client belongs.
     ActiveCount(usize),
     /// The value of the option `io-uring`.
     UseRing(bool),
-    /// Output and instructions for clients, and an executed batch to reuse.
-    Answer(Vec<(ClientId, Part)>, Option<Batch>),
+    /// Replies and instructions for clients. If the data thread has executed one of the worker's
+    /// batches, the batch is returned so that its buffer can be reused.
+    Replies(Vec<(ClientId, ClientAction)>, Option<Batch>),
 }
 
-/// Output or an instruction for one client.
-enum Part {
+/// Output or an instruction that the data thread sends to a worker for one client.
+enum ClientAction {
     Output(Bytes),
     Close(Close),
     /// Disable `TCP_NODELAY`.
     MergeWrites,
     /// Release the connection for migration to the worker with this runtime.
-    Leave(Handle),
-    /// Release the connection to the data thread, but only if it has no unsent output.
-    LeaveWithoutBacklog(Handle),
+    Release(Handle),
+    /// Release a replica's connection for migration to the data thread, but only if it has no
+    /// unsent output.
+    ReleaseIfDrained(Handle),
 }
 
 /// A migrating connection, already registered with the runtime of its destination.

@@ -16,7 +16,9 @@ use tokio::sync::oneshot;
 
 use super::backlog::{Backlog, Progress};
 use super::scaling::{ActiveWorkers, assigned_worker};
-use super::{InlineExecutor, MovedConnection, Order, Part, Report, WINDOW, worker};
+use super::{
+    ClientAction, FromWorker, InlineExecutor, MovedConnection, OUTPUT_WINDOW, ToWorker, worker,
+};
 use crate::clients::{self, Batch, ClientTable, Close, Connections};
 use crate::data::Data;
 use crate::fairness::continue_after_others;
@@ -25,16 +27,18 @@ use crate::tls::Tls;
 
 /// Maximum number of worker reports handled before other tasks run.
 const REPORTS_PER_POLL: usize = 16;
-/// Maximum output for the final write to a closing client. Exceeds what a socket accepts at once.
-const LAST_WRITE_MAX: usize = 8 * WINDOW;
+/// Maximum bytes of output passed to a worker for a client that is being closed immediately. Such a
+/// client gets only one more write attempt, and no socket accepts this much at once.
+const LAST_WRITE_MAX: usize = 8 * OUTPUT_WINDOW;
 
 /// Returns the thread count for `io-threads auto`, including the data thread.
 ///
-/// One CPU is left to the kernel, the bus and the disk. A single worker would gain nothing.
-fn count_for(processors: usize) -> usize {
-    match processors {
+/// One CPU is left to the kernel, the cluster bus and the disk threads. With fewer than four CPUs,
+/// that would leave room for at most one I/O thread, which would gain nothing, so none is used.
+fn auto_thread_count(cpus: usize) -> usize {
+    match cpus {
         0..4 => 1,
-        _ => (processors - 1).min(8),
+        _ => (cpus - 1).min(8),
     }
 }
 
@@ -45,27 +49,28 @@ pub(crate) struct IoThreads {
     /// Number of TLS handshakes dispatched, for round-robin assignment.
     handshakes: usize,
     clients: ClientTable<RemoteClient>,
-    /// Clients that may have output.
-    announced: Vec<ClientId>,
-    /// Closed clients that have not yet been reported to the plane.
-    ended: Vec<ClientId>,
-    reporter: UnboundedSender<(usize, Report)>,
-    reports: UnboundedReceiver<(usize, Report)>,
-    /// Wakes [`serve`].
+    /// Clients for which the data plane may have output to pass to their workers.
+    output_queue: Vec<ClientId>,
+    /// Closed clients that have not yet been reported to the data plane.
+    closed: Vec<ClientId>,
+    reporter: UnboundedSender<(usize, FromWorker)>,
+    reports: UnboundedReceiver<(usize, FromWorker)>,
+    /// Wakes the [`serve`] task when a client has output.
     waker: TaskWaker,
     tls: Tls,
     executor: InlineExecutor,
 }
 
 struct Thread {
-    orders: UnboundedSender<Order>,
+    to_worker: UnboundedSender<ToWorker>,
     runtime: Handle,
-    /// Dropping it stops the worker.
+    /// Dropping this sender stops the worker.
     _stop: oneshot::Sender<()>,
-    /// The contents of the next [`Order::Answer`].
-    parts: Vec<(ClientId, Part)>,
-    /// Number of non-empty [`Order::Answer`] messages that the worker has not yet processed.
-    unanswered: Arc<AtomicUsize>,
+    /// The client output and instructions collected for the worker's next [`ToWorker::Replies`]
+    /// message.
+    actions: Vec<(ClientId, ClientAction)>,
+    /// Number of non-empty [`ToWorker::Replies`] messages that the worker has not yet processed.
+    pending_replies: Arc<AtomicUsize>,
 }
 
 /// A client whose connection belongs to a worker.
@@ -77,9 +82,10 @@ struct RemoteClient {
     is_blocked: bool,
     /// The thread that the connection is migrating to.
     moves_to: Option<Destination>,
-    /// The client is a replica, and its migration to the data thread has been attempted.
+    /// The client is a replica, and its migration to the data thread has been attempted. The flag
+    /// prevents a second attempt.
     is_replica: bool,
-    is_announced: bool,
+    is_queued: bool,
     /// A close request not yet sent to the worker.
     close: Option<Close>,
     merges_writes: bool,
@@ -100,8 +106,8 @@ impl IoThreads {
             active: ActiveWorkers::default(),
             handshakes: 0,
             clients: ClientTable::default(),
-            announced: Vec::new(),
-            ended: Vec::new(),
+            output_queue: Vec::new(),
+            closed: Vec::new(),
             reporter,
             reports,
             waker: TaskWaker::default(),
@@ -110,20 +116,21 @@ impl IoThreads {
         }
     }
 
-    /// Applies `io-threads` and related options. Returns the thread count including the data
-    /// thread, which serves new clients only if the count is 1. Fails if a thread cannot start.
-    pub(crate) fn follow(&mut self, config: &Config) -> io::Result<usize> {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let io_threads = config.io_threads().unwrap_or(count_for(processors));
+    /// Applies `io-threads` and related options, and returns the thread count including the data
+    /// thread. With a count of 1 there are no active workers, and the data thread serves new
+    /// clients itself. Fails if a thread cannot be started.
+    pub(crate) fn configure(&mut self, config: &Config) -> io::Result<usize> {
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let io_threads = config.io_threads().unwrap_or(auto_thread_count(cpus));
         let workers = io_threads.saturating_sub(1);
         self.start_workers(workers)?;
         if config.io_threads_always_active() {
-            self.active.fix(workers);
+            self.active.keep_all_active(workers);
         } else {
-            self.active.follow_load(workers, processors);
+            self.active.scale_with_load(workers, cpus);
         }
         for thread in &self.threads {
-            thread.order(Order::UseRing(config.io_uring()));
+            thread.send(ToWorker::UseRing(config.io_uring()));
         }
         self.send_active_count();
         Ok(io_threads)
@@ -131,31 +138,31 @@ impl IoThreads {
 
     fn start_workers(&mut self, count: usize) -> io::Result<()> {
         while self.threads.len() < count {
-            let (orders, receiver) = unbounded_channel();
-            let unanswered = Arc::<AtomicUsize>::default();
+            let (to_worker, receiver) = unbounded_channel();
+            let pending_replies = Arc::<AtomicUsize>::default();
             let queues = worker::Queues {
                 number: self.threads.len(),
-                orders: receiver,
+                to_worker: receiver,
                 reports: self.reporter.clone(),
-                unanswered: unanswered.clone(),
+                pending_replies: pending_replies.clone(),
             };
             let (_stop, stopped) = oneshot::channel();
             let runtime = worker::start(queues, self.tls.clone(), self.executor.clone(), stopped)?;
             self.threads.push(Thread {
-                orders,
+                to_worker,
                 runtime,
                 _stop,
-                parts: Vec::new(),
-                unanswered,
+                actions: Vec::new(),
+                pending_replies,
             });
         }
         Ok(())
     }
 
-    fn note_load(&mut self, thread: usize, percent: usize) {
+    fn record_load(&mut self, thread: usize, percent: usize) {
         let before = self.active.size();
         self.active
-            .note_load(thread, percent, self.executor.clock.instant());
+            .record_load(thread, percent, self.executor.clock.instant());
         if self.active.size() != before {
             self.send_active_count();
         }
@@ -163,52 +170,59 @@ impl IoThreads {
 
     fn send_active_count(&self) {
         for thread in &self.threads {
-            thread.order(Order::ActiveCount(self.active.size()));
+            thread.send(ToWorker::ActiveCount(self.active.size()));
         }
     }
 
     /// Returns whether workers serve new clients.
-    pub(crate) const fn are_on(&self) -> bool {
+    pub(crate) const fn has_active_workers(&self) -> bool {
         self.active.size() > 0
     }
 
     /// Returns whether replies are in transit to a worker.
     pub(crate) fn has_output(&self) -> bool {
-        let waits = |thread: &Thread| thread.unanswered.load(Ordering::Relaxed) > 0;
+        let waits = |thread: &Thread| thread.pending_replies.load(Ordering::Relaxed) > 0;
         self.threads.iter().any(waits)
     }
 
-    /// Passes an admitted client to its worker. Requires [`Self::are_on`].
+    /// Passes a new client's connection to its worker. At least one worker must be active.
     pub(crate) fn serve(&mut self, client: ClientId, stream: std::net::TcpStream) {
         let thread = assigned_worker(client, self.active.size());
-        self.add(client, thread.unwrap_or(0), Order::Serve(client, stream));
+        self.add(client, thread.unwrap_or(0), ToWorker::Serve(client, stream));
     }
 
-    /// Dispatches a TLS handshake round-robin, because the connection has no client ID yet.
-    pub(crate) fn secure(&mut self, stream: std::net::TcpStream, peer: PeerInfo, permit: Permit) {
+    /// Passes a new connection to a worker for its TLS handshake. Workers are normally chosen by
+    /// client ID, which the connection does not have yet, so this uses round-robin.
+    pub(crate) fn start_handshake(
+        &mut self,
+        stream: std::net::TcpStream,
+        peer: PeerInfo,
+        permit: Permit,
+    ) {
         self.handshakes = self.handshakes.wrapping_add(1);
         self.threads[self.handshakes % self.active.size()]
-            .order(Order::Handshake(stream, peer, permit));
+            .send(ToWorker::Handshake(stream, peer, permit));
     }
 
-    fn add(&mut self, client: ClientId, thread: usize, order: Order) {
-        self.threads[thread].order(order);
+    fn add(&mut self, client: ClientId, thread: usize, message: ToWorker) {
+        self.threads[thread].send(message);
         let remote = RemoteClient {
             thread,
             in_flight: 0,
             is_blocked: false,
             moves_to: None,
             is_replica: false,
-            is_announced: false,
+            is_queued: false,
             close: None,
             merges_writes: false,
         };
         self.clients.insert(client, remote);
     }
 
-    /// Queues a client that has output. Like the methods below, ignores data-thread clients.
-    pub(crate) fn announce(&mut self, client: ClientId) {
-        if self.queue(client) && self.announced.len() == 1 {
+    /// Schedules a client's output to be passed to its worker. Does nothing if the data thread
+    /// serves the client itself.
+    pub(crate) fn schedule_write(&mut self, client: ClientId) {
+        if self.queue(client) && self.output_queue.len() == 1 {
             self.waker.wake();
         }
     }
@@ -216,27 +230,30 @@ impl IoThreads {
     pub(crate) fn close(&mut self, client: ClientId, close: Close) {
         if let Some(remote) = self.clients.get_mut(client) {
             remote.close = remote.close.max(Some(close));
-            self.announce(client);
+            self.schedule_write(client);
         }
     }
 
     pub(crate) fn merge_writes(&mut self, client: ClientId) {
         if let Some(remote) = self.clients.get_mut(client) {
             remote.merges_writes = true;
-            self.announce(client);
+            self.schedule_write(client);
         }
     }
 
-    /// Queues a client for output collection. Returns whether it was newly queued.
+    /// Adds a client to those whose output [`Self::collect`] will take. Returns `false` if the
+    /// client was already queued or belongs to no worker.
     fn queue(&mut self, client: ClientId) -> bool {
         let remote = self.clients.get_mut(client);
-        let is_new = remote.is_some_and(|it| !std::mem::replace(&mut it.is_announced, true));
-        self.announced.extend(is_new.then_some(client));
+        let is_new = remote.is_some_and(|it| !std::mem::replace(&mut it.is_queued, true));
+        self.output_queue.extend(is_new.then_some(client));
         is_new
     }
 
-    /// Applies a progress report. Returns the worker's backlog size if the plane needs an update.
-    fn note_progress(&mut self, client: ClientId, progress: Progress) -> Option<usize> {
+    /// Applies a worker's flow control report. If the client's socket is full or has just drained,
+    /// returns the number of bytes that the worker buffers, which the caller must report to the
+    /// data plane.
+    fn record_progress(&mut self, client: ClientId, progress: Progress) -> Option<usize> {
         let remote = self.clients.get_mut(client)?;
         match progress {
             Progress::Blocked(waiting) => {
@@ -252,7 +269,8 @@ impl IoThreads {
         }
     }
 
-    /// Starts migrating a client to its assigned worker, after the output already sent.
+    /// Asks a client's current worker to release the connection for migration to its assigned
+    /// worker. The request is queued behind the output already collected for the client.
     fn start_migration(&mut self, client: ClientId) {
         if let Some(remote) = self.clients.get_mut(client)
             && let Some(target) = assigned_worker(client, self.active.size())
@@ -261,7 +279,7 @@ impl IoThreads {
         {
             remote.moves_to = Some(Destination::Worker(target));
             let runtime = self.threads[target].runtime.clone();
-            self.threads[remote.thread].push(client, Part::Leave(runtime));
+            self.threads[remote.thread].push(client, ClientAction::Release(runtime));
         }
     }
 
@@ -280,11 +298,11 @@ impl IoThreads {
         match remote.moves_to.take().zip(moved) {
             Some((Destination::Worker(target), moved)) => {
                 remote.thread = target;
-                self.threads[target].order(Order::Adopt(client, moved));
+                self.threads[target].send(ToWorker::Adopt(client, moved));
             }
             Some((Destination::DataThread, moved)) => {
                 local.add(client, moved.stream);
-                local.announce(client);
+                local.schedule_write(client);
                 if remote.merges_writes {
                     local.merge_writes(client);
                 }
@@ -298,13 +316,14 @@ impl IoThreads {
         self.queue(client);
     }
 
-    /// Takes the output of queued clients from the plane, up to each client's window.
+    /// Moves the output of the queued clients from the data plane into the next message for their
+    /// workers, up to [`OUTPUT_WINDOW`] bytes in transit per client.
     fn collect(&mut self, plane: &mut DataPlane) {
-        for client in self.announced.drain(..) {
+        for client in self.output_queue.drain(..) {
             let Some(remote) = self.clients.get_mut(client) else {
                 continue;
             };
-            remote.is_announced = false;
+            remote.is_queued = false;
             if remote.moves_to.is_some() {
                 continue;
             }
@@ -312,41 +331,43 @@ impl IoThreads {
             if !remote.is_replica && remote.close.is_none() && plane.is_replica_client(client) {
                 remote.is_replica = true;
                 remote.moves_to = Some(Destination::DataThread);
-                thread.push(client, Part::LeaveWithoutBacklog(Handle::current()));
+                thread.push(client, ClientAction::ReleaseIfDrained(Handle::current()));
                 continue;
             }
             if std::mem::take(&mut remote.merges_writes) {
-                thread.push(client, Part::MergeWrites);
+                thread.push(client, ClientAction::MergeWrites);
             }
             let is_last = remote.close == Some(Close::Now);
             let window = match (is_last, remote.is_blocked) {
                 (true, _) => LAST_WRITE_MAX,
                 (false, true) => 0,
-                (false, false) => WINDOW,
+                (false, false) => OUTPUT_WINDOW,
             };
             while let Some(bytes) =
                 plane.take_output(client, window.saturating_sub(remote.in_flight))
             {
                 remote.in_flight += bytes.len();
-                thread.push(client, Part::Output(bytes));
+                thread.push(client, ClientAction::Output(bytes));
             }
             if let Some(close) = remote
                 .close
                 .take_if(|_| is_last || plane.output(client).is_empty())
             {
-                thread.push(client, Part::Close(close));
+                thread.push(client, ClientAction::Close(close));
             }
-            // The next command must see the client as closed, as it would without I/O threads.
+            // Remove the client now, without waiting for its worker to close the socket. The next
+            // command must see the client as closed, as it would without I/O threads.
             if is_last {
                 self.clients.remove(client);
-                self.ended.push(client);
+                self.closed.push(client);
             }
         }
     }
 
     /// Handles a client's EOF: sends the pending output and closes the connection.
-    fn end(&mut self, client: ClientId) {
-        // A worker never releases a disconnected client, so cancel any migration.
+    fn handle_disconnect(&mut self, client: ClientId) {
+        // A worker never releases the connection of a disconnected client, so a pending migration
+        // would never complete. Cancel it.
         if let Some(remote) = self.clients.get_mut(client) {
             remote.moves_to = None;
         }
@@ -354,30 +375,33 @@ impl IoThreads {
     }
 
     /// Sends the collected output to the workers, and returns an executed batch to its owner.
-    fn answer(&mut self, mut executed: Option<(usize, Batch)>) {
+    fn send_replies(&mut self, mut executed: Option<(usize, Batch)>) {
         for (number, thread) in self.threads.iter_mut().enumerate() {
             let batch = executed.take_if(|(owner, _)| *owner == number);
-            if batch.is_some() || !thread.parts.is_empty() {
-                let parts = std::mem::take(&mut thread.parts);
-                thread.order(Order::Answer(parts, batch.map(|(_, batch)| batch)));
+            if batch.is_some() || !thread.actions.is_empty() {
+                let actions = std::mem::take(&mut thread.actions);
+                thread.send(ToWorker::Replies(actions, batch.map(|(_, batch)| batch)));
             }
         }
     }
 }
 
 impl Thread {
-    fn order(&self, order: Order) {
-        // A worker exits only when the node stops.
-        let _ = self.orders.send(order);
+    fn send(&self, message: ToWorker) {
+        // Ignore a send error, because a worker exits only when the node is stopping.
+        let _ = self.to_worker.send(message);
     }
 
-    /// Queues a part. Output is queued under the plane's lock, so inline execution sees
-    /// `unanswered` before it can take later output of the same client.
-    fn push(&mut self, client: ClientId, part: Part) {
-        if self.parts.is_empty() {
-            self.unanswered.fetch_add(1, Ordering::Relaxed);
+    /// Adds output or an instruction to the worker's next message.
+    ///
+    /// Output is added while the data plane is locked. A worker that then takes the lock sees that
+    /// `pending_replies` is nonzero and does not execute commands inline, so the replies of a
+    /// client stay in order.
+    fn push(&mut self, client: ClientId, action: ClientAction) {
+        if self.actions.is_empty() {
+            self.pending_replies.fetch_add(1, Ordering::Relaxed);
         }
-        self.parts.push((client, part));
+        self.actions.push((client, action));
     }
 }
 
@@ -389,35 +413,35 @@ pub(crate) async fn serve(data: Rc<Data>) {
         for _ in 0..REPORTS_PER_POLL {
             let Poll::Ready(Some((thread, report))) = pool.borrow_mut().reports.poll_recv(cx)
             else {
-                answer(&data, None);
+                send_replies(&data, None);
                 return Poll::Pending;
             };
             match report {
-                Report::Batch(batch) => execute(&data, thread, batch),
-                Report::Progress(client, progress) => {
-                    let waiting = pool.borrow_mut().note_progress(client, progress);
+                FromWorker::Batch(batch) => execute(&data, thread, batch),
+                FromWorker::Progress(client, progress) => {
+                    let waiting = pool.borrow_mut().record_progress(client, progress);
                     if let Some(len) = waiting {
                         let now = data.clock.now();
                         data.call(|plane| plane.output_waits(now, client, len));
                     }
                 }
-                Report::Load(percent) => pool.borrow_mut().note_load(thread, percent),
-                Report::Misplaced(client) => pool.borrow_mut().start_migration(client),
-                Report::Left(client, moved) => {
+                FromWorker::Load(percent) => pool.borrow_mut().record_load(thread, percent),
+                FromWorker::NeedsMigration(client) => pool.borrow_mut().start_migration(client),
+                FromWorker::Released(client, moved) => {
                     let connections = &mut data.io.connections.borrow_mut();
                     pool.borrow_mut()
                         .finish_migration(client, moved, connections);
                 }
-                Report::Secured(stream, peer) => {
+                FromWorker::HandshakeDone(stream, peer) => {
                     if let Some((client, stream)) = clients::admit(&data, stream, peer) {
                         let backlog = Backlog::default();
-                        let order = Order::Adopt(client, MovedConnection { stream, backlog });
-                        pool.borrow_mut().add(client, thread, order);
+                        let message = ToWorker::Adopt(client, MovedConnection { stream, backlog });
+                        pool.borrow_mut().add(client, thread, message);
                     }
                 }
             }
         }
-        answer(&data, None);
+        send_replies(&data, None);
         continue_after_others(cx);
         Poll::Pending
     })
@@ -426,33 +450,34 @@ pub(crate) async fn serve(data: Rc<Data>) {
 
 fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
     let pool = &data.io.io_threads;
-    for (inputs, ended) in batch.runs() {
+    for (inputs, closed) in batch.split_at_disconnects() {
         for input in inputs {
             pool.borrow_mut().queue(input.client);
         }
         data.execute(batch.buffer(), inputs);
-        if let Some(client) = ended {
-            pool.borrow_mut().end(client);
+        if let Some(client) = closed {
+            pool.borrow_mut().handle_disconnect(client);
             collect(data);
         }
     }
-    answer(data, Some((thread, batch)));
+    send_replies(data, Some((thread, batch)));
 }
 
-fn answer(data: &Rc<Data>, executed: Option<(usize, Batch)>) {
+fn send_replies(data: &Rc<Data>, executed: Option<(usize, Batch)>) {
     collect(data);
-    // The collected replies may acknowledge writes, which go to the replicas first.
+    // Write to the replicas, which the data thread serves, before passing the replies to the
+    // workers. A client then never sees a write acknowledged before it was sent to the replicas.
     clients::write(data);
-    data.io.io_threads.borrow_mut().answer(executed);
+    data.io.io_threads.borrow_mut().send_replies(executed);
 }
 
 /// Collects all queued output. Loops, because closing a client may produce output for others.
 fn collect(data: &Rc<Data>) {
     let pool = &data.io.io_threads;
-    while !pool.borrow().announced.is_empty() {
+    while !pool.borrow().output_queue.is_empty() {
         data.take_output(|plane| pool.borrow_mut().collect(plane));
-        let next_ended = || pool.borrow_mut().ended.pop();
-        while let Some(client) = next_ended() {
+        let next_closed = || pool.borrow_mut().closed.pop();
+        while let Some(client) = next_closed() {
             data.closed(client);
         }
     }
@@ -461,8 +486,8 @@ fn collect(data: &Rc<Data>) {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn auto_thread_count_is_one_below_four_cpus_and_at_most_eight() {
-        let counts = [1, 2, 3, 4, 8, 64].map(super::count_for);
+    fn io_threads_auto_uses_one_thread_below_four_cpus_and_at_most_eight() {
+        let counts = [1, 2, 3, 4, 8, 64].map(super::auto_thread_count);
         assert_eq!(counts, [1, 1, 1, 3, 7, 8]);
     }
 }

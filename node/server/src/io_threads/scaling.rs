@@ -16,15 +16,17 @@ const PERIOD: Duration = Duration::from_millis(100);
 const IDLE_AFTER: Duration = Duration::from_millis(300);
 /// Average CPU percentage above which another worker is activated.
 const SCALE_UP: usize = 75;
-/// A worker is deactivated if the rest would stay below this percentage. The gap avoids flapping.
+/// A worker is deactivated if the average CPU percentage of the remaining workers would stay below
+/// this value. It is well below [`SCALE_UP`] so that the count does not oscillate.
 const SCALE_DOWN: usize = 50;
 
-/// Returns a client's worker among `size` active ones. Client indices are dense, so this is even.
+/// Returns the index of the worker that should serve a client when `size` workers are active, or
+/// `None` if none is. Client indices are consecutive, so the remainder spreads clients evenly.
 pub(super) const fn assigned_worker(client: ClientId, size: usize) -> Option<usize> {
     client.index().checked_rem(size)
 }
 
-/// The number of active workers, which are those with indices below `size`.
+/// The number of active I/O threads. The threads with an index below `size` are active.
 #[derive(Debug, Default)]
 pub(super) struct ActiveWorkers {
     size: usize,
@@ -40,20 +42,21 @@ impl ActiveWorkers {
         self.size
     }
 
-    /// Scales with the load, up to `workers`. One of the CPUs is left to the data thread.
-    pub(super) fn follow_load(&mut self, workers: usize, processors: usize) {
+    /// Lets the number of active workers vary with the load, up to `workers`. The maximum is also
+    /// limited so that one CPU is left to the data thread.
+    pub(super) fn scale_with_load(&mut self, workers: usize, cpus: usize) {
         self.min = workers.min(1);
-        self.max = workers.min(processors.saturating_sub(1)).max(self.min);
+        self.max = workers.min(cpus.saturating_sub(1)).max(self.min);
         self.size = self.size.clamp(self.min, self.max);
     }
 
     /// Keeps all `workers` active regardless of the load.
-    pub(super) const fn fix(&mut self, workers: usize) {
+    pub(super) const fn keep_all_active(&mut self, workers: usize) {
         (self.size, self.min, self.max) = (workers, workers, workers);
     }
 
     /// Records a worker's recent CPU usage and recomputes the number of active workers.
-    pub(super) fn note_load(&mut self, worker: usize, percent: usize, now: Instant) {
+    pub(super) fn record_load(&mut self, worker: usize, percent: usize, now: Instant) {
         if self.loads.len() <= worker {
             self.loads.resize(worker + 1, (0, now));
         }
@@ -96,22 +99,23 @@ impl LoadMeter {
 mod tests {
     use super::*;
 
-    /// Spreads `work` percent of a CPU over the active workers. Returns the size after each period.
+    /// Simulates five measurement periods in which a total load of `work` percent of one CPU is
+    /// spread over the active workers. Returns the number of active workers after each period.
     fn sizes(active: &mut ActiveWorkers, now: &mut Instant, work: usize) -> [usize; 5] {
         std::array::from_fn(|_| {
             *now += PERIOD;
             let size = active.size();
             for worker in 0..size {
-                active.note_load(worker, (work / size).min(100), *now);
+                active.record_load(worker, (work / size).min(100), *now);
             }
             active.size()
         })
     }
 
     #[test]
-    fn active_workers_grow_and_shrink_with_load() {
+    fn active_io_thread_count_grows_and_shrinks_with_load() {
         let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
-        active.follow_load(7, 16);
+        active.scale_with_load(7, 16);
         assert_eq!(sizes(&mut active, &mut now, 70), [1; 5]);
         assert_eq!(sizes(&mut active, &mut now, 360), [2, 3, 4, 5, 5]);
         assert_eq!(sizes(&mut active, &mut now, 250), [5; 5]);
@@ -120,21 +124,21 @@ mod tests {
     }
 
     #[test]
-    fn workers_without_recent_report_count_as_idle() {
+    fn io_threads_without_recent_load_report_count_as_idle() {
         let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
-        active.follow_load(3, 8);
+        active.scale_with_load(3, 8);
         assert_eq!(sizes(&mut active, &mut now, 300)[4], 3);
-        active.note_load(2, 0, now + Duration::from_secs(60));
+        active.record_load(2, 0, now + Duration::from_secs(60));
         assert_eq!(active.size(), 1);
     }
 
     #[test]
-    fn cpu_count_limits_active_workers_unless_fixed() {
-        for (workers, processors, size) in [(3, 1, 1), (3, 2, 1), (3, 3, 2), (3, 9, 3), (0, 9, 0)] {
+    fn cpu_count_limits_active_io_threads_unless_always_active() {
+        for (workers, cpus, size) in [(3, 1, 1), (3, 2, 1), (3, 3, 2), (3, 9, 3), (0, 9, 0)] {
             let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
-            active.follow_load(workers, processors);
+            active.scale_with_load(workers, cpus);
             assert_eq!(sizes(&mut active, &mut now, 1000)[4], size);
-            active.fix(workers);
+            active.keep_all_active(workers);
             assert_eq!(sizes(&mut active, &mut now, 0), [workers; 5]);
         }
     }

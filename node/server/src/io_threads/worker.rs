@@ -15,24 +15,26 @@ use tokio::task::coop::unconstrained;
 
 use super::backlog::{Backlog, Backlogs};
 use super::scaling::{LoadMeter, assigned_worker};
-use super::{InlineExecutor, MovedConnection, Order, Part, Report};
+use super::{ClientAction, FromWorker, InlineExecutor, MovedConnection, ToWorker};
 use crate::clients::{Batch, ClientStream, Connections, Outputs};
 use crate::context::{self, supervise};
 use crate::fairness::continue_after_others;
 use crate::tls::Tls;
 
-/// Number of batches per worker, so that one can be filled while others are executed.
+/// Number of input batch buffers per worker, so that the worker can fill one while the data thread
+/// executes others.
 const BATCHES: usize = 4;
 /// Maximum number of messages from the data thread handled between reads.
-const ORDERS_PER_POLL: usize = 64;
+const MESSAGES_PER_POLL: usize = 64;
 
 /// The channels between a worker and the data thread.
 pub(super) struct Queues {
     pub(super) number: usize,
-    pub(super) orders: UnboundedReceiver<Order>,
-    pub(super) reports: UnboundedSender<(usize, Report)>,
-    /// Number of non-empty [`Order::Answer`] messages that are queued or being assembled.
-    pub(super) unanswered: Arc<AtomicUsize>,
+    pub(super) to_worker: UnboundedReceiver<ToWorker>,
+    pub(super) reports: UnboundedSender<(usize, FromWorker)>,
+    /// Number of non-empty [`ToWorker::Replies`] messages that the data thread is assembling or has
+    /// sent, and that this worker has not yet processed.
+    pub(super) pending_replies: Arc<AtomicUsize>,
 }
 
 /// Starts a worker that runs until `stopped` is closed, and returns its runtime.
@@ -59,7 +61,8 @@ pub(super) fn start(
                 .collect(),
             closed: Vec::new(),
         };
-        // tokio's cooperative budget suits one connection per task, and this task serves all.
+        // Disable tokio's cooperative scheduling budget. It is sized for one connection per task,
+        // whereas this task serves all connections of the thread.
         runtime.spawn(supervise(unconstrained(poll_fn(move |cx| worker.poll(cx)))));
         let _ = runtime.block_on(stopped);
     };
@@ -73,7 +76,7 @@ struct Worker {
     executor: InlineExecutor,
     connections: Connections,
     backlogs: Backlogs,
-    /// The batches that are not with the data thread.
+    /// Empty batch buffers. The others have been sent to the data thread for execution.
     spare: Vec<Batch>,
     /// Disconnected clients to report in the next batch.
     closed: Vec<ClientId>,
@@ -83,94 +86,105 @@ struct Worker {
 
 impl Worker {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.connections.take_woken();
-        self.take_orders(cx);
+        self.connections.queue_ready();
+        self.handle_messages(cx);
         while (self.connections.has_reads() || !self.closed.is_empty())
             && let Some(batch) = self.spare.pop()
         {
             self.process_batch(batch);
-            self.take_orders(cx);
+            self.handle_messages(cx);
         }
         if let Some(percent) = self.load.read(self.executor.clock.instant()) {
-            self.report(Report::Load(percent));
+            self.report(FromWorker::Load(percent));
         }
         self.connections.wait(cx.waker());
         Poll::Pending
     }
 
-    /// Reads a batch, and executes it inline or sends it to the data thread.
+    /// Reads client input into `batch`. Executes the batch on this thread if possible, and
+    /// otherwise sends it to the data thread.
     fn process_batch(&mut self, mut batch: Batch) {
         for client in self.closed.drain(..) {
-            batch.push_end(client);
+            batch.push_disconnect(client);
         }
-        // Only the plane knows about large arguments, and that hint is not worth taking the lock.
+        // Always use the default read size. Only the data plane knows whether a client is in the
+        // middle of a large argument, and larger reads are not worth locking it.
         self.connections.read(&mut batch, |_| 0);
-        // Inline execution must not overtake batches that were sent to the data thread.
-        let may_inline = self.spare.len() + 1 == BATCHES && !batch.has_ends();
-        let unanswered = &self.queues.unanswered;
+        // Execute on this thread only if none of this worker's earlier batches is still with the
+        // data thread, or commands would run out of order. Disconnections always go to the data
+        // thread.
+        let may_inline = self.spare.len() + 1 == BATCHES && !batch.has_disconnect();
+        let pending_replies = &self.queues.pending_replies;
         if batch.is_empty()
             || may_inline
                 && self
                     .executor
-                    .execute(&batch, &mut self.backlogs, unanswered)
+                    .execute(&batch, &mut self.backlogs, pending_replies)
         {
             for input in batch.inputs() {
-                self.announce(input.client);
+                self.schedule_write(input.client);
             }
             batch.clear();
             self.spare.push(batch);
         } else {
-            self.report(Report::Batch(batch));
+            self.report(FromWorker::Batch(batch));
         }
     }
 
     /// Handles queued messages from the data thread, then writes all output.
-    fn take_orders(&mut self, cx: &mut Context<'_>) {
-        let mut answers = 0;
-        for left in (0..ORDERS_PER_POLL).rev() {
-            let Poll::Ready(Some(order)) = self.queues.orders.poll_recv(cx) else {
+    fn handle_messages(&mut self, cx: &mut Context<'_>) {
+        let mut reply_messages = 0;
+        for left in (0..MESSAGES_PER_POLL).rev() {
+            let Poll::Ready(Some(message)) = self.queues.to_worker.poll_recv(cx) else {
                 break;
             };
-            answers += usize::from(matches!(&order, Order::Answer(parts, _) if !parts.is_empty()));
-            self.execute(order);
+            reply_messages += usize::from(
+                matches!(&message, ToWorker::Replies(actions, _) if !actions.is_empty()),
+            );
+            self.execute(message);
             if left == 0 {
                 continue_after_others(cx);
             }
         }
         self.write();
-        // Decrement only after the write, because shutdown waits for this counter.
-        if answers > 0 {
-            self.queues.unanswered.fetch_sub(answers, Ordering::Relaxed);
+        // Decrement only after writing the replies. Shutdown waits for this counter to reach zero,
+        // so that the last replies are not lost.
+        if reply_messages > 0 {
+            self.queues
+                .pending_replies
+                .fetch_sub(reply_messages, Ordering::Relaxed);
         }
     }
 
-    fn execute(&mut self, order: Order) {
-        match order {
-            Order::Serve(client, stream) => match TcpStream::from_std(stream) {
+    fn execute(&mut self, message: ToWorker) {
+        match message {
+            ToWorker::Serve(client, stream) => match TcpStream::from_std(stream) {
                 Ok(stream) => self.serve(client, Box::new(stream), Backlog::default()),
                 Err(_) => self.closed.push(client),
             },
-            Order::Handshake(stream, peer, permit) => {
+            ToWorker::Handshake(stream, peer, permit) => {
                 let (tls, reports) = (self.tls.clone(), self.queues.reports.clone());
                 let number = self.queues.number;
                 tokio::spawn(supervise(async move {
-                    // A failure has already been logged, and reported to the client by a TLS alert.
+                    // A failed handshake needs no handling here. It has already been logged, and
+                    // reported to the client by a TLS alert.
                     if let Ok(stream) = TcpStream::from_std(stream)
                         && let Some(Ok(stream)) = permit.run(tls.accept(stream)).await
                     {
-                        let _ = reports.send((number, Report::Secured(Box::new(stream), peer)));
+                        let _ = reports
+                            .send((number, FromWorker::HandshakeDone(Box::new(stream), peer)));
                     }
                 }));
             }
-            Order::Adopt(client, MovedConnection { stream, backlog }) => {
+            ToWorker::Adopt(client, MovedConnection { stream, backlog }) => {
                 self.serve(client, stream, backlog);
-                self.connections.announce(client);
+                self.connections.schedule_write(client);
             }
-            Order::ActiveCount(size) => self.active_count = size,
-            Order::UseRing(io_uring) => self.connections.use_ring(io_uring),
-            Order::Answer(parts, batch) => {
-                for (client, part) in parts {
-                    self.take_part(client, part);
+            ToWorker::ActiveCount(size) => self.active_count = size,
+            ToWorker::UseRing(io_uring) => self.connections.use_ring(io_uring),
+            ToWorker::Replies(actions, batch) => {
+                for (client, action) in actions {
+                    self.apply_action(client, action);
                 }
                 if let Some(mut batch) = batch {
                     batch.clear();
@@ -180,21 +194,21 @@ impl Worker {
         }
     }
 
-    fn take_part(&mut self, client: ClientId, part: Part) {
-        match part {
-            Part::Output(bytes) => {
+    fn apply_action(&mut self, client: ClientId, action: ClientAction) {
+        match action {
+            ClientAction::Output(bytes) => {
                 self.backlogs.push_counted(client, bytes);
-                self.announce(client);
+                self.schedule_write(client);
             }
-            Part::Close(close) => self.connections.close(client, close),
-            Part::MergeWrites => self.connections.merge_writes(client),
-            Part::Leave(runtime) => self.release(client, &runtime),
-            Part::LeaveWithoutBacklog(runtime) => {
+            ClientAction::Close(close) => self.connections.close(client, close),
+            ClientAction::MergeWrites => self.connections.merge_writes(client),
+            ClientAction::Release(runtime) => self.release(client, &runtime),
+            ClientAction::ReleaseIfDrained(runtime) => {
                 self.write();
                 if self.backlogs.output(client).is_empty() {
                     self.release(client, &runtime);
                 } else {
-                    self.report(Report::Left(client, None));
+                    self.report(FromWorker::Released(client, None));
                 }
             }
         }
@@ -206,21 +220,23 @@ impl Worker {
             stream,
             backlog: self.backlogs.remove(client),
         });
-        self.report(Report::Left(client, moved));
+        self.report(FromWorker::Released(client, moved));
     }
 
-    /// Queues a write, and requests migration if needed. Idle clients cost nothing, so they stay.
-    fn announce(&mut self, client: ClientId) {
-        self.connections.announce(client);
+    /// Queues a write to the client, and requests its migration if it is now assigned to another
+    /// worker. Only clients with output migrate, because idle ones add no load.
+    fn schedule_write(&mut self, client: ClientId) {
+        self.connections.schedule_write(client);
         if assigned_worker(client, self.active_count)
             .is_some_and(|target| target != self.queues.number)
         {
-            self.report(Report::Misplaced(client));
+            self.report(FromWorker::NeedsMigration(client));
         }
     }
 
     fn serve(&mut self, client: ClientId, stream: Box<dyn ClientStream>, backlog: Backlog) {
-        // The previous client with this index may still have its final write pending.
+        // Write first. The new client may reuse the table index of a closed client whose final
+        // output is still pending, and would replace its entry.
         self.write();
         self.backlogs.add(client, backlog);
         self.connections.add(client, stream);
@@ -233,12 +249,12 @@ impl Worker {
             self.closed.push(client);
         }
         while let Some((client, progress)) = self.backlogs.next_progress() {
-            self.report(Report::Progress(client, progress));
+            self.report(FromWorker::Progress(client, progress));
         }
     }
 
-    fn report(&self, report: Report) {
-        // The data thread is gone only if the node is stopping.
+    fn report(&self, report: FromWorker) {
+        // Ignore a send error, which occurs only while the node is stopping.
         let _ = self.queues.reports.send((self.queues.number, report));
     }
 }

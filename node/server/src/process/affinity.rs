@@ -4,13 +4,13 @@
 #[cfg(target_os = "linux")]
 pub(crate) fn pin(list: Option<&str>) {
     use rustix::thread::{CpuSet, sched_setaffinity};
-    use shoal_platform::system_text;
+    use shoal_platform::error_text;
 
     let Some(list) = list else {
         return;
     };
     let Some(processors) = shoal_config::processors(list) else {
-        crate::log::warning(&format!("Not a list of processors: {list}"));
+        crate::log::warning(&format!("Invalid CPU list: {list}"));
         return;
     };
     let mut set = CpuSet::new();
@@ -18,8 +18,8 @@ pub(crate) fn pin(list: Option<&str>) {
         set.set(processor);
     }
     if let Err(error) = sched_setaffinity(None, &set) {
-        let reason = system_text(&error.into());
-        crate::log::warning(&format!("Cannot run on the processors {list}: {reason}"));
+        let reason = error_text(&error.into());
+        crate::log::warning(&format!("Cannot set the CPU affinity to {list}: {reason}"));
     }
 }
 

@@ -10,9 +10,9 @@ static WITH_CORE: AtomicBool = AtomicBool::new(true);
 
 /// Installs a panic hook that applies `crash-log-enabled` and `use-exit-on-panic`.
 ///
-/// A panic may leave a plane inconsistent, so the process must exit. The cluster tolerates a dead
-/// node, but not a corrupt one.
-pub(crate) fn describe_crashes(config: &Config) {
+/// A panic may leave the dataset or the cluster state inconsistent, so the hook terminates the
+/// process. The cluster tolerates a dead node, but not a corrupt one.
+pub(crate) fn install_panic_hook(config: &Config) {
     if !context::controls(ProcessControl::EXIT) {
         return;
     }
@@ -20,7 +20,8 @@ pub(crate) fn describe_crashes(config: &Config) {
     let full_report = config.crash_log_enabled();
     WITH_CORE.store(!config.use_exit_on_panic(), Ordering::Relaxed);
     std::panic::set_hook(Box::new(move |panic| {
-        // The panic may be on a thread that does not belong to the node.
+        // Switch to the node's context, so that the report goes to the node's log even if the
+        // panicking thread does not belong to the node.
         context::enter(node.clone());
         if full_report {
             let trace = std::backtrace::Backtrace::force_capture();

@@ -37,7 +37,7 @@ pub(crate) fn start(directory: &std::path::Path, stdin: &[u8]) -> ExitCode {
     match started {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            log::warning(&format!("Cannot start in the background: {error}"));
+            log::warning(&format!("Cannot daemonize: {error}"));
             ExitCode::FAILURE
         }
     }

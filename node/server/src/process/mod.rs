@@ -12,10 +12,10 @@ pub(crate) mod usage;
 use std::path::Path;
 
 use shoal_config::Config;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 
 pub(crate) use affinity::pin;
-pub(crate) use crash::{describe_crashes, exit};
+pub(crate) use crash::{exit, install_panic_hook};
 pub(crate) use restart::Launch;
 pub(crate) use supervisor::Supervisor;
 pub(crate) use title::show_title;
@@ -24,9 +24,11 @@ use crate::context::{self, controls};
 use crate::{allocator, log};
 
 bitflags::bitflags! {
-    /// The aspects of the process that a node may control. Give each to one node at most.
+    /// The process-wide settings that a node may change. Give each flag to at most one node of a
+    /// process.
     ///
-    /// Without the flag, the options that it lists are accepted and have no effect.
+    /// If a flag is not set, the options listed in its documentation are accepted but have no
+    /// effect.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct ProcessControl: u32 {
         /// Shut down on SIGTERM and SIGINT (`shutdown-on-sigterm`, `shutdown-on-sigint`), and
@@ -45,28 +47,29 @@ bitflags::bitflags! {
         /// `disable-thp`.
         const LIMITS = 1 << 3;
         /// Exit or abort the process on a fatal error or any panic (`crash-log-enabled`,
-        /// `use-exit-on-panic`), and replace it on `DEBUG RESTART`.
+        /// `use-exit-on-panic`), and re-execute the binary on `DEBUG RESTART`.
         ///
-        /// After a shutdown the node leaves its memory and threads to the exit of the process,
-        /// which is faster than freeing each key.
+        /// After a shutdown the node neither frees its memory nor joins its threads. The caller is
+        /// expected to exit the process, which is faster than freeing each key.
         const EXIT = 1 << 4;
     }
 }
 
-/// Applies the options of the process. Called before the node starts any thread.
-pub(crate) fn begin(config: &Config, file: Option<&Path>) {
-    describe_crashes(config);
+/// Applies the process-wide options. Must be called before the node starts any thread.
+pub(crate) fn configure(config: &Config, file: Option<&Path>) {
+    install_panic_hook(config);
     if config.disable_thp() && controls(ProcessControl::LIMITS) {
         disable_huge_pages();
     }
-    title::make_room(config);
+    title::init(config);
     show_title(config, file);
     allocator::work_in_background(config.jemalloc_bg_thread());
     // A failure is logged and does not prevent the start.
     let _ = change_role(config, config.replicaof().is_some());
 }
 
-/// Sets the log's role letter and the OOM score. The error is the reply for `CONFIG SET`.
+/// Updates the role letter in log lines and the OOM score after the node becomes a primary or a
+/// replica. On failure, returns the error text for the `CONFIG SET` reply.
 pub(crate) fn change_role(config: &Config, is_replica: bool) -> Result<(), String> {
     context::current()
         .log
@@ -75,7 +78,7 @@ pub(crate) fn change_role(config: &Config, is_replica: bool) -> Result<(), Strin
         return Ok(());
     }
     oom::set_score(config.oom_scores(), is_replica).map_err(|error| {
-        let reason = system_text(&error);
+        let reason = error_text(&error);
         log::warning(&format!("Unable to write oom_score_adj: {reason}"));
         "Failed to set current oom_score_adj. Check server logs.".to_owned()
     })
@@ -84,8 +87,8 @@ pub(crate) fn change_role(config: &Config, is_replica: bool) -> Result<(), Strin
 #[cfg(target_os = "linux")]
 fn disable_huge_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        let reason = system_text(&error.into());
-        log::warning(&format!("Cannot do without huge pages: {reason}"));
+        let reason = error_text(&error.into());
+        log::warning(&format!("Cannot disable transparent huge pages: {reason}"));
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 
 /// The running binary, even if it has been unlinked. Exists only on Linux.
 const RUNNING_BINARY: &str = "/proc/self/exe";
@@ -25,7 +25,8 @@ impl Launch {
     pub(crate) fn capture() -> Self {
         let directory = std::env::current_dir().unwrap_or_default();
         let called = std::env::args_os().next().unwrap_or_default();
-        // A name without a slash was found in PATH.
+        // If `argv[0]` has no slash, the shell found it in `PATH`, so it is not relative to the
+        // working directory.
         let named = called.as_bytes().contains(&b'/');
         let named = named.then(|| directory.join(&called));
         let program = match named.filter(|program| program.is_file()) {
@@ -35,8 +36,8 @@ impl Launch {
         Self { program, directory }
     }
 
-    /// Re-executes the binary with the same arguments after `pause`, which closes all sockets and
-    /// releases all file locks. Returns only on failure, with the reason.
+    /// Sleeps for `pause`, and then re-executes the binary with the same arguments. The `exec`
+    /// closes all sockets and releases all file locks. Returns only on failure, with the reason.
     pub(crate) fn exec(&self, pause: Duration) -> String {
         std::thread::sleep(pause);
         let exec = |program: &Path| {
@@ -47,8 +48,8 @@ impl Launch {
                 .exec()
         };
         let error = exec(&self.program);
-        // The file may have been deleted without a replacement.
+        // The binary may have been deleted from its path. Fall back to the running executable.
         exec(Path::new(RUNNING_BINARY));
-        format!("Can't restart: {}", system_text(&error))
+        format!("Can't restart: {}", error_text(&error))
     }
 }

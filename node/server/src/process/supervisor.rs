@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 use shoal_config::{Config, Supervised};
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 
 use crate::log;
 
@@ -82,8 +82,10 @@ impl Supervisor {
 
 fn notify_systemd(text: &str) {
     if let Err(error) = send(text) {
-        let reason = system_text(&error);
-        log::warning(&format!("Cannot tell systemd how we are: {reason}"));
+        let reason = error_text(&error);
+        log::warning(&format!(
+            "Cannot send a status notification to systemd: {reason}"
+        ));
     }
 }
 

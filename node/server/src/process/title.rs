@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use shoal_config::Config;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 
 use crate::ProcessControl;
 use crate::context::controls;
@@ -17,22 +17,23 @@ use crate::context::controls;
 /// Size of the title buffer, including two terminating bytes.
 const LEN: usize = 2048;
 
-/// The NUL-terminated title. The buffer's last byte is nonzero, which the kernel takes as the sign
-/// of a title. It is on the heap, because the kernel does not show file-backed memory.
+/// The buffer that holds the NUL-terminated process title. Its last byte is nonzero, which makes
+/// Linux treat the buffer as a title and show it only up to the first NUL. The buffer is on the
+/// heap because the kernel does not read a title from file-backed memory, such as a static.
 static TITLE: OnceLock<Box<[AtomicU8]>> = OnceLock::new();
 
 /// Allocates the title buffer and registers it with the kernel, if titles are enabled.
-pub(super) fn make_room(config: &Config) {
+pub(super) fn init(config: &Config) {
     let Some(title) = title(config, None) else {
         return;
     };
-    let room = TITLE.get_or_init(|| (0..LEN).map(|_| AtomicU8::new(0)).collect());
+    let buffer = TITLE.get_or_init(|| (0..LEN).map(|_| AtomicU8::new(0)).collect());
     write(&title);
-    if let Err(error) = system::show(room) {
-        let reason = system_text(&error);
+    if let Err(error) = system::show(buffer) {
+        let reason = error_text(&error);
         crate::log::log(
             shoal_core::LogLevel::Verbose,
-            &format!("The process has no title: {reason}"),
+            &format!("Cannot set the process title: {reason}"),
         );
     }
 }
@@ -55,8 +56,8 @@ fn title(config: &Config, file: Option<&Path>) -> Option<Vec<u8>> {
 
 fn write(title: &[u8]) {
     let title = title.iter().copied().chain(std::iter::repeat(0));
-    let room = TITLE.get().into_iter().flatten();
-    for (cell, byte) in room.zip(title.take(LEN - 2).chain([0, 1])) {
+    let buffer = TITLE.get().into_iter().flatten();
+    for (cell, byte) in buffer.zip(title.take(LEN - 2).chain([0, 1])) {
         cell.store(byte, Ordering::Relaxed);
     }
 }
@@ -71,7 +72,8 @@ mod system {
     /// Points the process's argument range at `memory`.
     pub(super) fn show(memory: &'static [AtomicU8]) -> io::Result<()> {
         let stat = std::fs::read_to_string("/proc/self/stat")?;
-        // The name in parentheses may contain spaces. The text after it starts at field 3.
+        // In `/proc/self/stat`, the command name (field 2) is in parentheses and may contain
+        // spaces. Split after it, so that the remaining text starts at field 3.
         let fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let fields: Vec<u64> = fields
             .split_whitespace()
