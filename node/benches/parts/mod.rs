@@ -2,6 +2,7 @@
 #![allow(dead_code, reason = "every bench uses its own part")]
 
 pub(crate) mod cluster;
+pub(crate) mod comparison;
 pub(crate) mod connection;
 pub(crate) mod prober;
 pub(crate) mod process;
@@ -26,11 +27,13 @@ pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> E
         println!("skipped: redis-server is not installed");
         return ExitCode::SUCCESS;
     }
-    let Some(peer) = Program::peer().version() else {
-        eprintln!("the server of SIDE_BY_SIDE_PEER is not installed");
-        return ExitCode::FAILURE;
-    };
-    println!("peer: {peer}\n");
+    for peer in Program::peers() {
+        let Some(version) = peer.version() else {
+            eprintln!("{peer:?}, which SIDE_BY_SIDE_PEER names, is not installed");
+            return ExitCode::FAILURE;
+        };
+        println!("peer: {version}");
+    }
     let is_measured = std::env::args().any(|argument| argument == "--bench");
     match compare(is_measured) {
         Ok(()) => ExitCode::SUCCESS,
@@ -64,9 +67,10 @@ pub(crate) fn for_each<T: Sync>(
     })
 }
 
-/// Returns the median (the upper one for an even count), or NaN if there are no values.
+/// Returns the median (the upper one for an even count), or NaN if there are no values. NaN values,
+/// which stand for failed runs, are ignored.
 pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut sorted: Vec<f64> = values.collect();
+    let mut sorted: Vec<f64> = values.filter(|value| !value.is_nan()).collect();
     sorted.sort_by(f64::total_cmp);
     sorted.get(sorted.len() / 2).copied().unwrap_or(f64::NAN)
 }

@@ -35,7 +35,7 @@ impl Server {
         server
             .connect()?
             .ask(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])?;
-        server.wait_until("a cluster that is up", |admin| {
+        server.wait_until("cluster_state:ok", |admin| {
             reply_contains(admin, &["CLUSTER", "INFO"], "cluster_state:ok")
         })?;
         Ok(server)
@@ -148,7 +148,7 @@ impl Server {
             std::thread::sleep(INTERVAL);
         }
         Err(format!(
-            "{:?} on port {}: no sign of {what}",
+            "{:?} on port {}: timed out waiting for {what}",
             self.program, self.port
         )
         .into())

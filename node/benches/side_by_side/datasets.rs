@@ -16,7 +16,7 @@ pub(crate) struct Dataset {
 
 const MEMBERS_PER_STEP: u32 = 100;
 
-pub(crate) const DATASETS: [Dataset; 8] = [
+pub(crate) const DATASETS: [Dataset; 10] = [
     small("string 16+16", |key, out| {
         command(
             out,
@@ -28,6 +28,16 @@ pub(crate) const DATASETS: [Dataset; 8] = [
             out,
             &["SET", &format!("key:{key:012}"), &format!("val:{key:096}")],
         );
+    }),
+    small("string 16+1000", |key, out| {
+        command(
+            out,
+            &["SET", &format!("key:{key:012}"), &format!("val:{key:0996}")],
+        );
+    }),
+    small("string 16+16 with TTL", |key, out| {
+        let (key, value) = (format!("key:{key:012}"), format!("val:{key:012}"));
+        command(out, &["SET", &key, &value, "EX", "3600"]);
     }),
     small("hash of 5", |key, out| {
         let fields = (0..5).flat_map(|nth| [format!("f{nth}"), format!("{:08x}", mix(key, nth))]);
@@ -107,7 +117,7 @@ fn aggregate(
     command(out, &args);
 }
 
-/// Returns a deterministic pseudorandom number, so that both servers get the same data.
+/// Returns a deterministic pseudorandom number, so that all servers get the same data.
 fn mix(a: u32, b: u32) -> u32 {
     let mixed = ((u64::from(a) << 32) | (u64::from(b) + 1)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     (mixed >> 32) as u32 ^ mixed as u32

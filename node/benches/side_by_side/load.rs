@@ -100,7 +100,7 @@ impl Load {
     }
 }
 
-/// A deterministic xorshift generator, so that both servers get the same keys.
+/// A deterministic xorshift generator, so that all servers get the same keys.
 pub(crate) struct Random(u64);
 
 impl Default for Random {

@@ -1,4 +1,4 @@
-//! Compares Shoal with redis-server on loopback.
+//! Compares Shoal with Redis and Valkey on loopback.
 //!
 //! The scenarios in `scenarios/` and the I/O thread benchmark in `threads.rs` run first, on all
 //! cores, followed by the memory benchmark.
@@ -6,19 +6,23 @@
 //! For the command benchmarks, the servers and the load generator share one core. The generator
 //! writes one pipeline to every connection and then reads all replies, so the server always finds
 //! all connections ready. The metric is the CPU time of all server threads as reported by the
-//! kernel, not latency. Runs are interleaved, so that changes in machine speed affect both servers
+//! kernel, not latency. Runs are interleaved, so that changes in machine speed affect all servers
 //! equally.
 //!
 //! `cargo bench -p shoal-node --bench side_by_side` prints the tables, and `cargo test --benches`
 //! runs one short round. Environment variables:
 //!
-//! - `SIDE_BY_SIDE=GET,zset` filters rows by name.
+//! - `SIDE_BY_SIDE=GET,zset` selects rows by a part of their name. The filters `commands`,
+//!   `memory`, `threads` and `scenarios` each select a whole section.
 //! - `SIDE_BY_SIDE_SHOAL=path` measures another build.
-//! - `SIDE_BY_SIDE_PEER=valkey`, `redis8` or a path replaces redis-server.
+//! - `SIDE_BY_SIDE_PEER=redis8,valkey` lists the servers to compare with. Each is `redis` (the
+//!   default), `redis8`, `valkey` or a path.
+//! - `SIDE_BY_SIDE_CHART=path` writes an SVG chart of the command benchmarks.
 
 #![allow(clippy::print_stdout)]
 
 mod affinity;
+mod chart;
 mod clients;
 mod datasets;
 mod load;
@@ -26,7 +30,6 @@ mod operations;
 #[path = "../parts/mod.rs"]
 mod parts;
 mod proxy;
-mod report;
 mod scenarios;
 mod sessions;
 mod threads;
@@ -37,13 +40,14 @@ use std::thread;
 use std::time::Duration;
 
 use affinity::OneCore;
+use chart::Chart;
 use datasets::{DATASETS, Dataset};
 use load::Load;
 use operations::{OPERATIONS, Operation};
+use parts::comparison::Comparison;
 use parts::program::Program;
 use parts::server::Server;
 use parts::{connection, median, prober, program, server};
-use report::Row;
 use sessions::{SESSIONS, Session};
 
 /// The parameters of a full run or a smoke test.
@@ -108,17 +112,20 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
 
 /// Compares memory use, with a new server for each dataset.
 fn compare_memory(scale: Scale) -> Result<(), Box<dyn Error>> {
-    println!("{}", report::MEMORY_HEADER);
+    println!(
+        "\n{}",
+        Comparison::header("Resident bytes per key or member")
+    );
     let mut datasets = DATASETS.to_vec();
-    datasets.retain(|dataset| chosen(dataset.name));
+    datasets.retain(|dataset| chosen("memory", dataset.name));
     parts::for_each(&datasets, scale.concurrency, |dataset| {
-        let peer = measure_memory(Program::peer(), dataset, scale)?;
-        let shoal = measure_memory(Program::Shoal, dataset, scale)?;
-        println!("{}", report::memory(dataset.name, peer, shoal));
+        let mut programs: Vec<Program> = Program::all().collect();
+        let bytes = Comparison::measure(&mut programs, 1, |program| {
+            Ok(vec![measure_memory(*program, dataset, scale)?])
+        })?;
+        println!("{}", bytes[0].row(dataset.name));
         Ok(())
-    })?;
-    println!();
-    Ok(())
+    })
 }
 
 /// Returns the RSS growth per key or member of a dataset, in bytes, after an idle period.
@@ -140,68 +147,87 @@ fn measure_memory(
     Ok(grown as f64 / f64::from(steps * dataset.items_per_step))
 }
 
-/// Compares the CPU time per command, using the same two servers for all operations.
+/// Compares the CPU time per command, using the same servers for all operations.
 fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
-    let mut peer = Side::start(Program::peer(), scale)?;
-    let mut shoal = Side::start(Program::Shoal, scale)?;
-    println!("{}", report::HEADER);
-    let mut ratios = PIPELINES.map(|_| Vec::new());
-    for operation in OPERATIONS.iter().filter(|operation| chosen(operation.name)) {
-        peer.load.prepare(operation)?;
-        shoal.load.prepare(operation)?;
-        for (pipeline, ratios) in PIPELINES.into_iter().zip(&mut ratios) {
-            let row = compare_at(&mut peer, &mut shoal, operation, pipeline, scale)?;
-            ratios.push(row.ratio);
-            println!("{row}");
+    let sides = Program::all().map(|program| Side::start(program, scale));
+    let mut sides = sides.collect::<Result<Vec<_>, _>>()?;
+    println!("\n{}", Comparison::header("CPU µs per command"));
+    let mut rows = Vec::new();
+    for operation in OPERATIONS
+        .iter()
+        .filter(|operation| chosen("commands", operation.name))
+    {
+        for side in &mut sides {
+            side.load.prepare(operation)?;
         }
+        rows.push((
+            operation.name,
+            compare_pipelines(&mut sides, operation, scale)?,
+        ));
     }
     for session in SESSIONS
         .iter()
-        .filter(|session| chosen(session.operation.name))
+        .filter(|session| chosen("commands", session.operation.name))
     {
-        peer.begin(session, scale)?;
-        shoal.begin(session, scale)?;
+        for side in &mut sides {
+            side.begin(session, scale)?;
+        }
         let scale = Scale {
             commands: scale.commands / session.weight,
             ..scale
         };
-        for pipeline in PIPELINES {
-            let row = compare_at(&mut peer, &mut shoal, &session.operation, pipeline, scale)?;
-            println!("{row}");
-        }
+        compare_pipelines(&mut sides, &session.operation, scale)?;
     }
-    let medians = ratios.map(|ratios| median(ratios.into_iter()));
-    println!("median of the ratios at pipeline {PIPELINES:?}: {medians:.3?}");
+    println!();
+    for (index, pipeline) in PIPELINES.into_iter().enumerate() {
+        let ratio = median(rows.iter().map(|(_, ratios)| ratios[index]));
+        println!("median ratio to the fastest peer at pipeline {pipeline}: {ratio:.3}");
+    }
+    let chart = Chart {
+        peers: Program::peers().map(Program::label).collect(),
+        pipelines: &PIPELINES,
+        rows: &rows,
+    };
+    // Drawn even if it is not saved, so that the smoke test covers the drawing code.
+    let svg = chart.to_string();
+    if let Some(path) = std::env::var_os("SIDE_BY_SIDE_CHART") {
+        std::fs::write(path, svg)?;
+    }
     Ok(())
 }
 
-/// Measures one operation at one pipeline depth, alternating between the servers.
-fn compare_at(
-    peer: &mut Side,
-    shoal: &mut Side,
+/// Measures one operation at each pipeline depth, alternating between the servers. Prints the
+/// results, and returns Shoal's ratio to the fastest peer at each depth.
+fn compare_pipelines(
+    sides: &mut [Side],
     operation: &Operation,
-    pipeline: usize,
     scale: Scale,
-) -> Result<Row, Box<dyn Error>> {
-    let mut pairs = Vec::new();
-    for _ in 0..scale.runs {
-        let a = peer.cpu_per_command(operation, pipeline, scale.commands)?;
-        let b = shoal.cpu_per_command(operation, pipeline, scale.commands)?;
-        pairs.push((a, b));
+) -> Result<Vec<f64>, Box<dyn Error>> {
+    let mut ratios = Vec::new();
+    for pipeline in PIPELINES {
+        let cpu = Comparison::measure(sides, scale.runs, |side| {
+            Ok(vec![side.cpu_per_command(
+                operation,
+                pipeline,
+                scale.commands,
+            )?])
+        })?;
+        println!(
+            "{}",
+            cpu[0].row(&format!("{operation}, pipeline {pipeline}"))
+        );
+        ratios.push(cpu[0].ratio_to_best());
     }
-    Ok(Row {
-        name: operation.name,
-        pipeline,
-        peer_us: median(pairs.iter().map(|pair| pair.0)),
-        shoal_us: median(pairs.iter().map(|pair| pair.1)),
-        ratio: median(pairs.iter().map(|pair| pair.1 / pair.0)),
-    })
+    Ok(ratios)
 }
 
-/// Returns `true` if `SIDE_BY_SIDE` is unset, or `name` contains one of its comma-separated words.
-fn chosen(name: &str) -> bool {
+/// Returns `true` if `SIDE_BY_SIDE` is unset, or if one of its comma-separated filters equals
+/// `section` or is contained in `name`.
+fn chosen(section: &str, name: &str) -> bool {
     std::env::var("SIDE_BY_SIDE").map_or(true, |filters| {
-        filters.split(',').any(|word| name.contains(word))
+        filters
+            .split(',')
+            .any(|filter| filter == section || name.contains(filter))
     })
 }
 
@@ -236,7 +262,7 @@ impl Side {
         pipeline: usize,
         commands: u64,
     ) -> Result<f64, Box<dyn Error>> {
-        // Warm up the caches and the branch predictor, which the other server has just used.
+        // Warm up the caches and the branch predictor, which another server has just used.
         self.load.run(operation, pipeline, commands / 20)?;
         let before = self.server.cpu_nanos()?;
         let done = self.load.run(operation, pipeline, commands)?;

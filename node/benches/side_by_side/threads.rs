@@ -17,8 +17,8 @@ use crate::server::Server;
 use crate::{Scale, chosen};
 
 const HEADER: &str =
-    "                                 CPU µs per command          1000 requests/s       prober, ms
-                               first  busiest      all   measured  projected     median    p99.9";
+    "                                 CPU µs per command          1000 requests/s      latency, ms
+                                main  busiest      all   measured  projected     median    p99.9";
 
 const SERVERS: [(Program, &[&str]); 9] = [
     (Program::Redis, &[]),
@@ -52,7 +52,9 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
             pipeline,
         })
     });
-    let cases: Vec<Case> = cases.filter(|case| chosen(&case.name())).collect();
+    let cases: Vec<Case> = cases
+        .filter(|case| chosen("threads", &case.name()))
+        .collect();
     if cases.is_empty() {
         return Ok(());
     }
@@ -67,7 +69,7 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
             servers.push((format!("{program:?} {options}"), server));
         }
     }
-    println!("{HEADER}");
+    println!("\n{HEADER}");
     for case in cases {
         println!("{}", case.name());
         let mut runs = vec![Vec::new(); servers.len()];
@@ -85,7 +87,6 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
             );
         }
     }
-    println!();
     Ok(())
 }
 

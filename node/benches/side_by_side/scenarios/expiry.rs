@@ -13,7 +13,7 @@ use crate::prober::Prober;
 use crate::program::Program;
 use crate::server::Server;
 
-const MEASURES: &[&str] = &["s until gone", "longest wait ms"];
+const MEASURES: &[&str] = &["s until deleted", "max latency ms"];
 /// The TTL of the first fields written, which must be long enough to write all the others.
 const LEAD: Duration = Duration::from_secs(8);
 

@@ -30,7 +30,7 @@ pub(super) const BY_REFUSALS: Scenario = Scenario {
     run: |program, scale| {
         let options: &[&str] = match program {
             Program::Redis | Program::Redis8 | Program::Valkey => &[],
-            Program::Shoal | Program::Other => &["--cluster-refused-timeout", "400"],
+            Program::Shoal | Program::Other(_) => &["--cluster-refused-timeout", "400"],
         };
         failovers(program, scale, "2000", options)
     },

@@ -18,9 +18,8 @@ use std::error::Error;
 
 use crate::datasets::Dataset;
 use crate::load::Load;
-use crate::parts::{self, median};
+use crate::parts::{self, comparison::Comparison};
 use crate::program::Program;
-use crate::report;
 use crate::server::Server;
 use crate::{DATASETS, Scale, chosen};
 
@@ -59,32 +58,21 @@ const SCENARIOS: [Scenario; 21] = [
     failover::SHORT,
 ];
 
-/// Runs the selected scenarios on both servers, and prints the results.
+/// Runs the selected scenarios on all servers, and prints the results.
 pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
-    println!("{}", report::SCENARIO_HEADER);
+    println!("\n{}", Comparison::header("Scenario"));
     let mut scenarios = SCENARIOS.to_vec();
-    scenarios.retain(|scenario| chosen(scenario.name));
+    scenarios.retain(|scenario| chosen("scenarios", scenario.name));
     parts::for_each(&scenarios, scale.concurrency, |scenario| {
-        let mut pairs = Vec::new();
-        for _ in 0..scale.scenarios {
-            let peer = (scenario.run)(Program::peer(), scale)?;
-            pairs.push((peer, (scenario.run)(Program::Shoal, scale)?));
-        }
-        for (nth, measure) in scenario.measures.iter().enumerate() {
-            let column: Vec<(f64, f64)> = pairs
-                .iter()
-                .filter_map(|(peer, shoal)| Some((*peer.get(nth)?, *shoal.get(nth)?)))
-                .collect();
-            let peer = median(column.iter().map(|pair| pair.0));
-            let shoal = median(column.iter().map(|pair| pair.1));
-            let ratio = median(column.iter().map(|pair| pair.1 / pair.0));
-            let line = report::scenario(scenario.name, measure, peer, shoal, ratio);
-            println!("{line}");
+        let mut programs: Vec<Program> = Program::all().collect();
+        let metrics = Comparison::measure(&mut programs, scale.scenarios, |program| {
+            (scenario.run)(*program, scale)
+        })?;
+        for (metric, name) in metrics.iter().zip(scenario.measures) {
+            println!("{}", metric.row(&format!("{}: {name}", scenario.name)));
         }
         Ok(())
-    })?;
-    println!();
-    Ok(())
+    })
 }
 
 /// Starts a server and loads `dataset` into it.

@@ -16,7 +16,12 @@ use crate::prober::Prober;
 use crate::program::Program;
 use crate::server::Server;
 
-const MEASURES: &[&str] = &["s", "p99.9 ms, source", "p99.9 ms, target"];
+const MEASURES: &[&str] = &[
+    "s",
+    "p99.9 ms, source",
+    "p99.9 ms, target",
+    "extra MiB, source",
+];
 const KEYS_PER_SLOT: u32 = 200;
 const SLOTS_MAX: u32 = 1000;
 /// The number of empty slots moved to measure the per-slot overhead, with and without replicas.
@@ -30,11 +35,13 @@ pub(super) const STEP_BY_STEP: Scenario = Scenario {
 };
 
 pub(super) const FASTEST_METHOD: Scenario = Scenario {
-    name: "reshard at its best",
+    name: "reshard, fastest method",
     measures: MEASURES,
     run: |program, scale| match program {
-        Program::Redis | Program::Redis8 | Program::Valkey => moved(program, scale, reshard),
-        Program::Shoal | Program::Other => moved(program, scale, migrate_slots),
+        Program::Redis | Program::Redis8 => moved(program, scale, reshard),
+        Program::Valkey | Program::Shoal | Program::Other(_) => {
+            moved(program, scale, migrate_slots)
+        }
     },
 };
 
@@ -63,7 +70,7 @@ fn moved(program: Program, scale: Scale, migrate: Migrate) -> Measured {
     let slots = SLOTS_MAX.min(scale.keys / KEYS_PER_SLOT);
     let servers = cluster::create(program, &[], 2, 0)?;
     let [source, target] = &servers[..] else {
-        return Err("two were wanted".into());
+        return Err("expected a cluster of two nodes".into());
     };
     let tags = tags(slots);
     Load::connect(source.port(), 1, scale.keys)?.write_all(slots * KEYS_PER_SLOT, |key, out| {
@@ -71,6 +78,7 @@ fn moved(program: Program, scale: Scale, migrate: Migrate) -> Measured {
         let value = format!("{key:016}");
         command(out, &["SET", &format!("{{{tag}}}:{key}"), &value])
     })?;
+    let resident = source.resident_bytes()?;
     let probers = (Prober::start(source.port())?, Prober::start(target.port())?);
     let began = Instant::now();
     migrate(source, target, slots)?;
@@ -78,7 +86,8 @@ fn moved(program: Program, scale: Scale, migrate: Migrate) -> Measured {
     let latencies = (probers.0.stop()?, probers.1.stop()?);
     target.wait_for_keys(slots * KEYS_PER_SLOT)?;
     let p999 = (latencies.0.per_mille(999), latencies.1.per_mille(999));
-    Ok(vec![took, p999.0, p999.1])
+    let extra = source.peak_bytes()?.saturating_sub(resident) as f64 / f64::from(1 << 20);
+    Ok(vec![took, p999.0, p999.1, extra])
 }
 
 /// Returns a hash tag for each slot below `slots`.
@@ -127,7 +136,7 @@ fn migrate_slots(source: &Server, target: &Server, slots: u32) -> Result<(), Box
         "NODE",
         &target,
     ]])?;
-    source.wait_until("the slots to be there", |admin| {
+    source.wait_until("the migration to succeed", |admin| {
         let jobs = format!("{:?}", admin.ask(&["CLUSTER", "GETSLOTMIGRATIONS"])?);
         Ok(jobs.contains("success"))
     })

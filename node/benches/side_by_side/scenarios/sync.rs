@@ -32,7 +32,7 @@ pub(super) const FULL: Scenario = Scenario {
 
 pub(super) const PARTIAL: Scenario = Scenario {
     name: "partial sync",
-    measures: &["s after a cut"],
+    measures: &["s after reconnecting"],
     run: partial,
 };
 
@@ -48,7 +48,7 @@ pub(super) fn pair(program: Program, scale: Scale) -> Result<(Server, Server), B
 pub(super) fn attach(replica: &Server, port: u16, keys: u32) -> Result<(), Box<dyn Error>> {
     let mut admin = replica.connect()?;
     admin.ask(&["REPLICAOF", "127.0.0.1", &port.to_string()])?;
-    replica.wait_until("a link that is up", |admin| {
+    replica.wait_until("the replication link to come up", |admin| {
         Ok(admin.info("replication", "master_link_status")? == "up")
     })?;
     replica.wait_for_keys(keys)
@@ -79,12 +79,12 @@ fn partial(program: Program, scale: Scale) -> Measured {
     let began = Instant::now();
     let mut admin = primary.connect()?;
     let target = admin.info_number("replication", "master_repl_offset")?;
-    replica.wait_until("what it missed", |admin| {
+    replica.wait_until("the replica to catch up", |admin| {
         Ok(admin.info_number("replication", "slave_repl_offset")? >= target)
     })?;
     let took = began.elapsed().as_secs_f64();
     match admin.info_number("stats", "sync_full")? {
         1 => Ok(vec![took]),
-        n => Err(format!("{program:?} made {n} full synchronisations").into()),
+        n => Err(format!("{program:?} performed {n} full resyncs").into()),
     }
 }
