@@ -562,7 +562,7 @@ impl Cluster {
         let open = &self.slots.open;
         let with_index = |(slot, id): (&Slot, &NodeId)| Some((*slot, index_of(id)?));
         let importing = open.importing().iter().chain(open.atomic_imports());
-        table.set_marks(
+        table.set_migration_states(
             open.migrating().iter().filter_map(with_index),
             importing.filter_map(with_index),
         );

@@ -21,12 +21,6 @@ pub use shoal_slots::ClusterAuth as AuthMode;
 #[deprecated = "renamed to `UnresolvedAddress`"]
 pub type NamedPlace = UnresolvedAddress;
 
-impl Capabilities {
-    #[doc(hidden)]
-    #[deprecated = "renamed to `RECEIVER_ID_IN_MAC`"]
-    pub const NAMED_SEALS: Self = Self::RECEIVER_ID_IN_MAC;
-}
-
 impl Cluster {
     #[doc(hidden)]
     #[deprecated = "renamed to `suspected_or_failed`"]

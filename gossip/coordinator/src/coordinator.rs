@@ -9,8 +9,8 @@ use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::wire::{Dialect, PacketError};
 use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, Peer, UnresolvedAddress, VoteRequest};
 use shoal_replication::{
-    Election, ElectionHandler, ElectionRefusal, ManualEnd, ManualFailover, ManualHandler,
-    ManualKind, Migration, PrimaryLink, VoteRefusal, Voter, VoterAction,
+    Election, ElectionError, ElectionHandler, ManualEnd, ManualFailover, ManualHandler, ManualKind,
+    Migration, PrimaryLink, VoteError, Voter, VoterAction,
 };
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, Role, SlotSet};
 
@@ -99,7 +99,7 @@ impl Coordinator {
 
     /// Returns why this replica last could not run for election or did not win.
     #[must_use]
-    pub const fn last_refusal(&self) -> Option<ElectionRefusal> {
+    pub const fn last_refusal(&self) -> Option<ElectionError> {
         self.election.last_refusal()
     }
 
@@ -421,7 +421,7 @@ impl Coordinator {
         }
     }
 
-    fn election_context(&self) -> shoal_replication::ElectionFacts {
+    fn election_context(&self) -> shoal_replication::ElectionContext {
         let manual = self.manual.may_start();
         failover_context::election(&self.gossip, self.data.link, self.offset(), manual)
     }
@@ -431,7 +431,7 @@ impl Coordinator {
     /// slots have changed.
     fn migrate_if_due(&mut self) {
         let changed = core::mem::take(&mut self.view_changed);
-        if self.gossip.my_role() == Role::Primary || !(changed || self.migration.sees_orphans()) {
+        if self.gossip.my_role() == Role::Primary || !(changed || self.migration.has_orphans()) {
             return;
         }
         // A primary's last replica never migrates, so skip the scan of all shards.
@@ -536,7 +536,8 @@ impl EventHandler for Handler<'_> {
 
     fn vote_requested(&mut self, request: &VoteRequest) {
         let node = &mut *self.0;
-        node.election.rival_asked(request.current_epoch);
+        node.election
+            .competing_request_received(request.current_epoch);
         if node.is_stuck() {
             return;
         }
@@ -549,9 +550,9 @@ impl EventHandler for Handler<'_> {
         };
         // Vote requests are broadcast to all nodes. Do not log a denied vote if the only reason is
         // that this node is not a primary with slots.
-        let considered = node.voter.consider(node.now, &asked, &context);
+        let considered = node.voter.handle_request(node.now, &asked, &context);
         let refusal = considered.err();
-        if let Some(why) = refusal.filter(|why| *why != VoteRefusal::NotVoting) {
+        if let Some(why) = refusal.filter(|why| *why != VoteError::NotVoting) {
             let to = request.from;
             node.notify(Notice::VoteDenied { to, why });
         }
@@ -568,7 +569,7 @@ impl EventHandler for Handler<'_> {
     fn manual_failover_requested(&mut self, from: NodeId) {
         let node = &mut *self.0;
         let context = failover_context::pause(&node.gossip, &from);
-        let accepted = node.manual.start_received(node.now, from, &context);
+        let accepted = node.manual.mfstart_received(node.now, from, &context);
         node.notify(match accepted {
             Ok(()) => Notice::ManualRequested { by: from },
             Err(why) => Notice::ManualIgnored { by: from, why },

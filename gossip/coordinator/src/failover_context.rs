@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use shoal_gossip::{Gossip, Liveness, VoteRequest};
 use shoal_replication::{
-    Candidate, ElectionFacts, ManualFacts, MigrationFacts, PauseFacts, PrimaryFacts, PrimaryLink,
-    ReplicaFacts, Sibling, VoterFacts,
+    Candidate, ElectionContext, ManualFailoverContext, MigrationContext, PauseContext, PrimaryLink,
+    PrimaryState, ReplicaHealth, Sibling, VoterContext,
 };
 use shoal_slots::{ClusterState, NodeId, ReplOffset};
 
@@ -17,7 +17,7 @@ pub(crate) fn election(
     link: PrimaryLink,
     offset: ReplOffset,
     manual: bool,
-) -> ElectionFacts {
+) -> ElectionContext {
     let primary = gossip.my_primary();
     let primary_failed = primary.is_some_and(|primary| primary.is_failed());
     let siblings = gossip.siblings().map(|sibling| Sibling {
@@ -27,7 +27,7 @@ pub(crate) fn election(
         failed: sibling.is_failed(),
         no_failover: sibling.nofailover,
     });
-    ElectionFacts {
+    ElectionContext {
         myself: gossip.my_id(),
         primary: primary.map(|primary| primary.id),
         failed_since: primary.and_then(|primary| match primary.liveness {
@@ -51,7 +51,7 @@ pub(crate) fn election(
     }
 }
 
-pub(crate) fn vote(gossip: &Gossip, request: &VoteRequest) -> VoterFacts {
+pub(crate) fn vote(gossip: &Gossip, request: &VoteRequest) -> VoterContext {
     let candidate = gossip.node(&request.from).map(|node| {
         let primary = node.primary.and_then(|primary| gossip.node(&primary));
         Candidate {
@@ -65,7 +65,7 @@ pub(crate) fn vote(gossip: &Gossip, request: &VoteRequest) -> VoterFacts {
         let owner = gossip.node(&gossip.slot_owner(slot)?)?;
         Some((slot, owner.id, owner.config_epoch))
     });
-    VoterFacts {
+    VoterContext {
         voting_primary: gossip.is_voter(&gossip.my_id()),
         current_epoch: gossip.current_epoch(),
         candidate,
@@ -73,9 +73,9 @@ pub(crate) fn vote(gossip: &Gossip, request: &VoteRequest) -> VoterFacts {
     }
 }
 
-pub(crate) fn manual(gossip: &Gossip) -> ManualFacts {
+pub(crate) fn manual(gossip: &Gossip) -> ManualFailoverContext {
     let primary = gossip.my_primary();
-    ManualFacts {
+    ManualFailoverContext {
         is_replica: gossip.myself().is_replica(),
         primary: primary.map(|primary| primary.id),
         primary_failed: primary.is_some_and(|primary| primary.is_failed()),
@@ -83,19 +83,19 @@ pub(crate) fn manual(gossip: &Gossip) -> ManualFacts {
     }
 }
 
-pub(crate) fn pause(gossip: &Gossip, from: &NodeId) -> PauseFacts {
+pub(crate) fn pause(gossip: &Gossip, from: &NodeId) -> PauseContext {
     let me = gossip.myself();
-    PauseFacts {
+    PauseContext {
         is_primary: me.is_primary(),
         from_my_replica: me.replicas.contains(from),
     }
 }
 
 /// Builds the inputs of replica migration. `barrier` is `cluster-migration-barrier`.
-pub(crate) fn migration(gossip: &Gossip, link: PrimaryLink, barrier: usize) -> MigrationFacts {
+pub(crate) fn migration(gossip: &Gossip, link: PrimaryLink, barrier: usize) -> MigrationContext {
     let replica = |id: &NodeId| {
         let replica = gossip.node(id)?;
-        Some(ReplicaFacts {
+        Some(ReplicaHealth {
             id: replica.id,
             failed: replica.is_failed(),
             suspected: replica.is_suspected(),
@@ -104,14 +104,14 @@ pub(crate) fn migration(gossip: &Gossip, link: PrimaryLink, barrier: usize) -> M
     let primaries = gossip
         .nodes()
         .filter(|node| node.is_primary() && !node.handshake);
-    let primaries = primaries.map(|primary| PrimaryFacts {
+    let primaries = primaries.map(|primary| PrimaryState {
         id: primary.id,
         failed: primary.is_failed(),
         has_slots: gossip.slot_count_of(&primary.id) > 0,
         migrate_to: primary.migrate_to,
         replicas: primary.replicas.iter().filter_map(replica).collect(),
     });
-    MigrationFacts {
+    MigrationContext {
         myself: gossip.my_id(),
         primary: gossip.my_primary().map(|primary| primary.id),
         cluster_ok: gossip.state() == ClusterState::Ok,

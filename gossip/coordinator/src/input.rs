@@ -10,7 +10,7 @@ use shoal_gossip::{
     MeetError, ReplicateError, ResetError, SetConfigEpochError, SetSlot, SetSlotError, SlotsError,
     UnknownNode, UnresolvedAddress,
 };
-use shoal_replication::{ManualKind, ManualRefusal, PrimaryLink, Timing};
+use shoal_replication::{ManualFailoverError, ManualKind, PrimaryLink, Timing};
 use shoal_slots::{Instant, NodeId, ReplOffset, Slot, SlotSet};
 
 /// Failover settings. Membership settings are in [`Config`].
@@ -224,7 +224,7 @@ pub enum CommandError {
     Reset(#[from] ResetError),
     /// [`Command::Failover`] failed.
     #[error(transparent)]
-    Failover(#[from] ManualRefusal),
+    Failover(#[from] ManualFailoverError),
     /// [`Command::SetConfigEpoch`] failed.
     #[error(transparent)]
     SetConfigEpoch(#[from] SetConfigEpochError),

@@ -6,7 +6,7 @@ use core::fmt;
 
 use bytes::Bytes;
 use shoal_gossip::{LinkId, Transmit, UnresolvedAddress};
-use shoal_replication::{ElectionRefusal, ManualKind, ManualRefusal, PauseRefusal, VoteRefusal};
+use shoal_replication::{ElectionError, ManualFailoverError, ManualKind, PauseError, VoteError};
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, ReplOffset, SlotSet};
 
 /// An action for the driver. The enum is exhaustive because a driver must handle every variant.
@@ -111,7 +111,7 @@ pub enum Notice {
     /// This replica scheduled an election.
     ElectionScheduled,
     /// This replica cannot run for election, or did not win.
-    CannotStand(ElectionRefusal),
+    CannotStand(ElectionError),
     /// This replica requested votes.
     VotesRequested {
         /// The epoch of the election.
@@ -139,14 +139,14 @@ pub enum Notice {
         /// The candidate.
         to: NodeId,
         /// The reason for the refusal.
-        why: VoteRefusal,
+        why: VoteError,
     },
     /// This replica accepted `CLUSTER FAILOVER`.
     ManualAccepted(ManualKind),
     /// The primary is shutting down, and this replica is taking over.
     InheritanceAccepted,
     /// The primary is shutting down, but this replica cannot take over.
-    InheritanceRefused(ManualRefusal),
+    InheritanceRefused(ManualFailoverError),
     /// A replica of this primary requested a manual failover.
     ManualRequested {
         /// The replica.
@@ -157,7 +157,7 @@ pub enum Notice {
         /// The sender of the request.
         by: NodeId,
         /// The reason why the manual failover request was ignored.
-        why: PauseRefusal,
+        why: PauseError,
     },
     /// A manual failover timed out.
     ManualTimedOut,

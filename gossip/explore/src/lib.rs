@@ -23,4 +23,6 @@ pub use nodes::{A, B, C, D, E, NodeName};
 pub use scenario::{Limits, Scenario};
 pub use search::{Counterexample, Report};
 pub use shoal_replication::ManualKind;
+#[doc(hidden)]
+#[allow(deprecated, reason = "old names stay reachable")]
 pub use shoal_slots::{Rule, Rules};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use shoal_gossip::nodes_conf::{NodeLine, SlotMark};
+use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
@@ -66,11 +66,11 @@ impl ClusterView {
     fn moving(&self, member: &Member) -> Vec<Move> {
         let marks = member.view.iter().flat_map(|view| &view.marks);
         let moves = marks.filter_map(|mark| match mark {
-            SlotMark::Migrating { slot, to } => Some(Move {
+            OpenSlot::Migrating { slot, to } => Some(Move {
                 slot: slot.get(),
                 to: to.to_string(),
             }),
-            SlotMark::Importing { .. } => None,
+            OpenSlot::Importing { .. } => None,
         });
         moves.collect()
     }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use shoal_gossip::nodes_conf::{NodeLine, SlotMark};
+use shoal_gossip::nodes_conf::{NodeLine, OpenSlot};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Epoch, Instant, NodeId, Now, SlotSet};
 
@@ -62,7 +62,7 @@ pub(crate) struct SlotView {
     /// The config epoch and slot ranges of each primary.
     pub(crate) owners: BTreeMap<NodeId, (Epoch, Vec<(u16, u16)>)>,
     /// The node's own migrating and importing slots.
-    pub(crate) marks: Vec<SlotMark>,
+    pub(crate) marks: Vec<OpenSlot>,
 }
 
 impl Member {

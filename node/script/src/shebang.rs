@@ -128,5 +128,5 @@ fn split<'a>(body: &'a [u8], invalid: &str) -> Result<Option<(&'a [u8], &'a [u8]
 
 /// Splits a line into arguments, quoted as in redis.conf. Returns `None` for unbalanced quotes.
 fn tokens(line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    shoal_resp::split_words(line)
+    shoal_resp::split_args(line)
 }

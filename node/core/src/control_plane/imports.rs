@@ -9,7 +9,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
-use shoal_coordinator::Order;
+use shoal_coordinator::Command;
 use shoal_slots::{Instant, NodeId, Slot, SlotSet};
 
 use super::ControlPlane;
@@ -29,7 +29,7 @@ const COMMIT_DELAY_MAX: Duration = Duration::from_secs(2);
 pub(super) enum ImportError {
     /// The coordinator rejected the import.
     #[error("{0}")]
-    Slots(#[from] shoal_coordinator::Refusal),
+    Slots(#[from] shoal_coordinator::CommandError),
     /// Some of the slots are part of an import from another source.
     #[error("Slots are already being imported by a different migration")]
     Busy,
@@ -116,11 +116,11 @@ impl ControlPlane {
                 "The source node started a new migration of these slots",
             );
         }
-        let order = Order::BeginImport {
+        let command = Command::BeginImport {
             slots: &slots,
             source,
         };
-        self.coordinator.execute(self.now, order)?;
+        self.coordinator.execute(self.now, command)?;
         self.finish_call();
         self.barrier
             .send_to_data(ToData::DropSlots(Box::new(slots.clone())));
@@ -168,11 +168,11 @@ impl ControlPlane {
             self.undo_import(name, &ImportError::Late.to_string());
             return Err(ImportError::Late);
         }
-        let order = Order::TakeImport {
+        let command = Command::TakeImport {
             slots: &slots,
             source,
         };
-        match self.coordinator.execute(self.now, order) {
+        match self.coordinator.execute(self.now, command) {
             Ok(_) => {
                 let epoch = self.gossip().config_epoch();
                 self.notice(format!(
@@ -224,7 +224,9 @@ impl ControlPlane {
             format!("Slot import {name} aborted: {why}"),
         );
         // `EndImport` cannot fail.
-        let _ = self.coordinator.execute(self.now, Order::EndImport(&slots));
+        let _ = self
+            .coordinator
+            .execute(self.now, Command::EndImport(&slots));
         self.finish_call();
         // Delete the imported keys, except in slots that this node has come to own in some other
         // way. A replica deletes nothing, because its data comes from its primary.

@@ -1,6 +1,6 @@
 //! Hostname lookups, which the driver performs asynchronously.
 
-use shoal_gossip::NamedPlace;
+use shoal_gossip::UnresolvedAddress;
 use shoal_resp::Version;
 
 use crate::cluster_request::ClusterCall;
@@ -9,7 +9,7 @@ use crate::messages::Ticket;
 /// A request to resolve a hostname.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Lookup {
-    pub(super) place: NamedPlace,
+    pub(super) place: UnresolvedAddress,
     pub(super) meet: Option<PendingMeet>,
 }
 
@@ -25,7 +25,7 @@ pub(super) struct PendingMeet {
 impl Lookup {
     /// Creates a lookup that no client waits for. The coordinator requests it for a hostname at
     /// which it expects to find a cluster node.
-    pub(super) const fn background(place: NamedPlace) -> Self {
+    pub(super) const fn background(place: UnresolvedAddress) -> Self {
         Self { place, meet: None }
     }
 
@@ -36,9 +36,9 @@ impl Lookup {
         port: i64,
         bus_port: Option<i64>,
     ) -> Self {
-        let place = NamedPlace {
+        let place = UnresolvedAddress {
             host: host.into(),
-            ..NamedPlace::default()
+            ..UnresolvedAddress::default()
         };
         let meet = Some(PendingMeet {
             ticket: call.ticket,

@@ -103,7 +103,7 @@ timers! { |plane, now|
     // The next two timers only have to wake the data plane. Flushing the AOF and resuming writes
     // that waited for replicas happen at the end of every call (`pending_work.rs`).
     plane.aof.deadline() => {},
-    (plane.pause.for_replicas() && plane.primary.may_release_writers(plane.outbox.now)).then_some(now) => {},
+    (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
     Some(plane.next_cron) => if plane.next_cron <= now {
         plane.next_cron = now + plane.settings.cron_period;
         if !plane.cron_paused {

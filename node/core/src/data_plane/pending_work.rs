@@ -76,7 +76,7 @@ impl Step {
             // thereby makes withheld replies ready to send.
             Self::Barrier => false,
             Self::Aof => plane.aof.has_unwritten(),
-            Self::LazyFree => !plane.keyspace.graveyard().is_empty(),
+            Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
             Self::Buffers => plane.clients.sink.capacity() > SCRATCH_CAPACITY_MAX,
         }
     }
@@ -110,7 +110,7 @@ impl Step {
             Self::Aof => plane.flush_aof(),
             Self::LazyFree => {
                 if self.is_pending(plane) {
-                    let values = plane.keyspace.graveyard_mut().take();
+                    let values = plane.keyspace.lazy_free_queue_mut().take();
                     plane.outbox.push(DataEvent::Free(values));
                 }
             }

@@ -45,9 +45,13 @@ impl RdbCollection for Hash {
             HashRef::Pack(pack) => out.hash_listpack(&pack.to_listpack()),
             HashRef::Timed(timed) => {
                 let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
-                let mut writer = out.timed_hash(timed.len());
+                let mut writer = out.hash_with_ttls(timed.len());
                 for (name, field) in timed.fields() {
-                    writer.timed(name.text(&mut a), field.value.text(&mut b), field.expire_at);
+                    writer.pair_with_ttl(
+                        name.text(&mut a),
+                        field.value.text(&mut b),
+                        field.expire_at,
+                    );
                 }
             }
             HashRef::Table(table) => LargeValue::Hash(table.table()).save(out),

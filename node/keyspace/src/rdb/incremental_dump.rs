@@ -19,7 +19,7 @@ pub struct IncrementalDump(LongString);
 impl IncrementalDump {
     /// Processes the next 256 KiB of the string. Returns `true` if more remains.
     pub fn advance(&mut self) -> bool {
-        self.0.go_on()
+        self.0.step()
     }
 
     /// Finishes the `DUMP` payload and returns it as three buffers to be concatenated. Returns

@@ -1,7 +1,7 @@
 //! RDB loading and saving of lists, whose nodes are listpacks or single large elements.
 
 use shoal_rdb::listpack::{ListpackRef, framed};
-use shoal_rdb::{ListNode, RowWriter, Value as RdbValue, ValueWriter};
+use shoal_rdb::{CollectionWriter, ListNode, Value as RdbValue, ValueWriter};
 
 use super::{LargeValue, RdbCollection};
 use crate::encodings::context::EditContext;
@@ -17,7 +17,7 @@ impl RdbCollection for List {
             match node {
                 ListNode::Plain(text) => self.append_plain(&text, &limits),
                 ListNode::Listpack(bytes) => match ListpackRef::parse(&bytes) {
-                    Ok(list) => self.append_encoded(list.row(), list.len(), &limits),
+                    Ok(list) => self.append_encoded(list.body(), list.len(), &limits),
                     Err(_) => return false,
                 },
             }
@@ -35,7 +35,7 @@ impl RdbCollection for List {
     }
 }
 
-pub(super) fn write_node(node: &Node, row: &mut RowWriter<'_>) {
+pub(super) fn write_node(node: &Node, row: &mut CollectionWriter<'_>) {
     if node.is_plain() {
         row.plain(node.as_bytes());
     } else {

@@ -201,7 +201,7 @@ fn save_as<C: RdbCollection>(entry: &Entry, out: ValueWriter<'_>) {
 /// newer version, which depends on whether `family` is Redis or Valkey.
 pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     let version = if entry.has_field_ttls() {
-        family.version_with_timed_fields()
+        family.version_with_field_ttls()
     } else {
         version
     };
@@ -223,7 +223,7 @@ pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>
     // A value type that version 10 knows is encoded identically in later versions. For such a type,
     // replace only the footer, which avoids serializing and compressing the value again.
     Some(if *body.first()? <= LAST_PORTABLE_TYPE {
-        payload::seal(body.to_vec(), PORTABLE_VERSION)
+        payload::append_footer(body.to_vec(), PORTABLE_VERSION)
     } else {
         payload::write(PORTABLE_VERSION, true, |out| save(entry, out))
     })

@@ -3,7 +3,7 @@
 //! A *part* is one element of a hash, set or sorted set, or one node of a list or stream. A cursor
 //! records where to resume. It is valid only while the collection is unchanged.
 
-use shoal_rdb::{RowWriter, StreamId, StreamWriter, ValueWriter, Writer};
+use shoal_rdb::{CollectionWriter, StreamId, StreamWriter, ValueWriter, Writer};
 
 use super::stream;
 use crate::encodings::hash::{Field, Hash, field_of};
@@ -138,9 +138,9 @@ fn scan<'t>(table: &'t Table, at: u64, emit: &mut dyn FnMut(&'t Entry)) -> Optio
 
 /// Writes a value in RDB, part by part.
 pub(crate) enum PartWriter<'w> {
-    Elements(RowWriter<'w>),
+    Elements(CollectionWriter<'w>),
     /// The fields of a hash, with their expiry times.
-    TimedFields(RowWriter<'w>),
+    TimedFields(CollectionWriter<'w>),
     Stream(StreamWriter<'w>),
 }
 
@@ -149,7 +149,7 @@ impl<'w> PartWriter<'w> {
     pub(crate) fn begin(whole: LargeValue<'_>, out: ValueWriter<'w>) -> Self {
         match whole {
             LargeValue::Hash(table) if table.expiring() > 0 => {
-                Self::TimedFields(out.timed_hash(table.len()))
+                Self::TimedFields(out.hash_with_ttls(table.len()))
             }
             LargeValue::Hash(table) => Self::Elements(out.hash(table.len())),
             LargeValue::Set(table) => Self::Elements(out.set(table.len())),
@@ -163,8 +163,10 @@ impl<'w> PartWriter<'w> {
     pub(crate) fn resume(whole: LargeValue<'_>, out: &'w mut Writer) -> Self {
         match whole {
             LargeValue::Stream(_) => Self::Stream(out.resume_stream()),
-            LargeValue::Hash(table) if table.expiring() > 0 => Self::TimedFields(out.resume_row()),
-            _ => Self::Elements(out.resume_row()),
+            LargeValue::Hash(table) if table.expiring() > 0 => {
+                Self::TimedFields(out.resume_collection())
+            }
+            _ => Self::Elements(out.resume_collection()),
         }
     }
 
@@ -175,7 +177,7 @@ impl<'w> PartWriter<'w> {
             }
             (Self::TimedFields(writer), Part::Field(name, field)) => {
                 let mut digits = itoa::Buffer::new();
-                writer.timed(name, field.value.text(&mut digits), field.expire_at);
+                writer.pair_with_ttl(name, field.value.text(&mut digits), field.expire_at);
             }
             (Self::Elements(writer), Part::Member(member)) => writer.member(member),
             (Self::Elements(writer), Part::Scored(member, score)) => writer.scored(member, score),

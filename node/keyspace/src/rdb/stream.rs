@@ -1,6 +1,6 @@
 //! RDB loading and saving of streams: nodes in their in-memory format, metadata and groups.
 
-use shoal_rdb::{PendingEntry, StreamGroup, StreamNode, StreamNumbers, StreamWriter};
+use shoal_rdb::{PendingEntry, StreamGroup, StreamMetadata, StreamNode, StreamWriter};
 use shoal_rdb::{Value as RdbValue, ValueWriter};
 
 use super::{LargeValue, RdbCollection};
@@ -36,7 +36,7 @@ impl RdbCollection for Stream {
 /// Writes the metadata and the consumer groups, which follow the nodes.
 pub(super) fn save_rest(stream: &Stream, mut out: StreamWriter<'_>) {
     let groups = stream.groups();
-    out.numbers(&numbers(stream), groups.len());
+    out.metadata(&numbers(stream), groups.len());
     for (name, group) in groups {
         save_group(name, group, &mut out);
     }
@@ -72,9 +72,9 @@ fn load_group(group: &StreamGroup) -> Option<Group> {
     Some(loaded)
 }
 
-fn numbers(stream: &Stream) -> StreamNumbers {
+fn numbers(stream: &Stream) -> StreamMetadata {
     let numbers = stream.metadata();
-    StreamNumbers {
+    StreamMetadata {
         length: numbers.length,
         last_id: numbers.last_id,
         first_id: numbers.first_id,

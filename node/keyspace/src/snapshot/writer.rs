@@ -78,7 +78,7 @@ impl SnapshotWriter {
     /// value is partly written, until they can be [appended](Self::append).
     pub(super) fn aside(&self) -> Self {
         match self {
-            Self::Rdb(writer) => Self::Rdb(writer.aside()),
+            Self::Rdb(writer) => Self::Rdb(writer.side_buffer()),
             Self::Commands(_) => Self::Commands(CommandWriter::new()),
         }
     }

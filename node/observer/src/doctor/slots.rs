@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use shoal_gossip::nodes_conf::SlotMark;
+use shoal_gossip::nodes_conf::OpenSlot;
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId, SlotSet};
 
@@ -87,8 +87,8 @@ pub(super) fn open(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
         let (mut migrating, mut importing) = (SlotSet::new(), SlotSet::new());
         for mark in marks {
             match mark {
-                SlotMark::Migrating { slot, .. } => migrating.insert(*slot),
-                SlotMark::Importing { slot, .. } => importing.insert(*slot),
+                OpenSlot::Migrating { slot, .. } => migrating.insert(*slot),
+                OpenSlot::Importing { slot, .. } => importing.insert(*slot),
             };
         }
         let address = cluster.address(*id);

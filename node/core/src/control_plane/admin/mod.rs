@@ -12,7 +12,7 @@ use std::fmt::Display;
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use shoal_coordinator::{Input, Order};
+use shoal_coordinator::{Command, Input};
 use shoal_gossip::{Gossip, SetSlot, SetSlotError};
 use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, Slot};
@@ -86,9 +86,9 @@ impl ControlPlane {
     fn dispatch(&mut self, call: &ClusterCall, out: &mut ReplyWriter<'_>) -> CommandResult {
         let has_keys = call.keys > 0;
         match &call.request {
-            ClusterRequest::AddSlots(slots) => self.execute(Order::AddSlots(slots))?,
-            ClusterRequest::DelSlots(slots) => self.execute(Order::DelSlots(slots))?,
-            ClusterRequest::FlushSlots => self.execute(Order::FlushSlots { keys: call.keys })?,
+            ClusterRequest::AddSlots(slots) => self.execute(Command::AddSlots(slots))?,
+            ClusterRequest::DelSlots(slots) => self.execute(Command::DelSlots(slots))?,
+            ClusterRequest::FlushSlots => self.execute(Command::FlushSlots { keys: call.keys })?,
             ClusterRequest::SetSlot {
                 args,
                 keys_here,
@@ -131,27 +131,31 @@ impl ControlPlane {
                     self.events.push_back(ControlEvent::LookUp(lookup));
                     return Ok(());
                 }
-                self.execute(Order::Meet {
+                self.execute(Command::Meet {
                     host,
                     port,
                     bus_port,
                 })?;
             }
-            ClusterRequest::Forget(node) => self.execute(Order::Forget(node))?,
-            ClusterRequest::Replicate(node) => self.execute(Order::Replicate { node, has_keys })?,
+            ClusterRequest::Forget(node) => self.execute(Command::Forget(node))?,
+            ClusterRequest::Replicate(node) => {
+                self.execute(Command::Replicate { node, has_keys })?
+            }
             ClusterRequest::Reset { hard } => {
                 let hard = *hard;
-                self.execute(Order::Reset { hard, has_keys })?;
+                self.execute(Command::Reset { hard, has_keys })?;
                 if hard {
                     let id = self.my_id();
                     self.notice(format!("Node hard reset, now I'm {id}"));
                 }
             }
-            ClusterRequest::Failover(kind) => self.execute(Order::Failover(*kind))?,
-            ClusterRequest::SetConfigEpoch(epoch) => self.execute(Order::SetConfigEpoch(*epoch))?,
+            ClusterRequest::Failover(kind) => self.execute(Command::Failover(*kind))?,
+            ClusterRequest::SetConfigEpoch(epoch) => {
+                self.execute(Command::SetConfigEpoch(*epoch))?
+            }
             ClusterRequest::BumpEpoch => {
-                if let shoal_coordinator::Answer::Epoch(bump) =
-                    self.coordinator.execute(self.now, Order::BumpEpoch)?
+                if let shoal_coordinator::Reply::Epoch(bump) =
+                    self.coordinator.execute(self.now, Command::BumpEpoch)?
                 {
                     out.simple(&bump.to_string());
                 }
@@ -188,8 +192,8 @@ impl ControlPlane {
                 return Ok(());
             }
             ClusterRequest::Help => return help::write_reply(out),
-            ClusterRequest::DropPackets(kind) => self.execute(Order::DropPackets(*kind))?,
-            ClusterRequest::CutLinks { direction, node } => self.execute(Order::CutLinks {
+            ClusterRequest::DropPackets(kind) => self.execute(Command::DropPackets(*kind))?,
+            ClusterRequest::CutLinks { direction, node } => self.execute(Command::CutLinks {
                 node,
                 direction: *direction,
             })?,
@@ -202,8 +206,8 @@ impl ControlPlane {
         Topology::new(self.gossip(), &self.config, call)
     }
 
-    fn execute(&mut self, order: Order<'_>) -> CommandResult {
-        self.coordinator.execute(self.now, order)?;
+    fn execute(&mut self, command: Command<'_>) -> CommandResult {
+        self.coordinator.execute(self.now, command)?;
         Ok(())
     }
 
@@ -236,12 +240,12 @@ impl ControlPlane {
             && !is_migrating
             && owner.is_some_and(|owner| owner.as_str() == id)
         {
-            self.execute(Order::SetSlot { slot, action })?;
+            self.execute(Command::SetSlot { slot, action })?;
             return Ok(SetSlotOutcome::AlreadyApplied);
         }
         if replicas_know || is_between_other_nodes {
             let starts_migrating = matches!(action, SetSlot::Migrating(_));
-            if let Err(error) = self.execute(Order::SetSlot { slot, action }) {
+            if let Err(error) = self.execute(Command::SetSlot { slot, action }) {
                 self.resend_slot_state(args);
                 return Err(error);
             }
@@ -311,12 +315,12 @@ impl ControlPlane {
                 Err(format!("Invalid node address specified: {host}:{port}"))
             }
             Ok(ips) => ips.iter().try_for_each(|ip| {
-                let order = Order::Meet {
+                let command = Command::Meet {
                     host: &ip.to_string(),
                     port,
                     bus_port: meet.bus_port,
                 };
-                let met = self.coordinator.execute(self.now, order);
+                let met = self.coordinator.execute(self.now, command);
                 met.map(drop).map_err(|error| error.to_string())
             }),
         };

@@ -128,7 +128,9 @@ impl Clients {
         let number = self.new_client_number();
         self.sessions.insert(|id| {
             let mut session = Session::new(id, number, peer, user, now);
-            session.flags.set(Flags::UNAUTHENTICATED, !user.is_open());
+            session
+                .flags
+                .set(Flags::UNAUTHENTICATED, !user.accepts_any_password());
             session
         })
     }

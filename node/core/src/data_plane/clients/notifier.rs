@@ -35,7 +35,7 @@ impl Notifier<'_> {
             let text = "Data was flushed";
             self.migrations.fail_slots(text, self.outbox);
         }
-        for name in self.keyspace.take_tended(changed) {
+        for name in self.keyspace.take_metadata_touched(changed) {
             if !flushed {
                 self.migrations.touch(name.db, &name.key);
             }

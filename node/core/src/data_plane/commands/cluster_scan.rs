@@ -159,7 +159,7 @@ fn scan(
 /// Returns a nonzero fingerprint of this node's hash seed. The seed determines the order in which
 /// keys are scanned, so a cursor position is valid only on nodes with the same fingerprint.
 fn seed_fingerprint(keyspace: &Keyspace) -> u16 {
-    keyspace.know(b"").hash() as u16 | 1
+    keyspace.hash_key(b"").hash() as u16 | 1
 }
 
 /// Returns the slot of a cursor and its position within that slot. If the cursor was issued by a

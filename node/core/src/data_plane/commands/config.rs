@@ -187,7 +187,7 @@ impl DataPlane {
                     .set_default_password(password.as_deref(), clients, outbox);
             }
             let spec = change.id.definition();
-            if !spec.is_built() {
+            if !spec.is_implemented() {
                 let text = format!(
                     "CONFIG SET {}: accepted, but nothing acts on this option yet.",
                     spec.name

@@ -21,7 +21,7 @@ mod persistence;
 mod replication;
 mod server;
 
-use shoal_keyspace::command::{Attributes, NUMBERS, number_of, reply};
+use shoal_keyspace::command::{Attributes, COMMAND_COUNT, number_of, reply};
 
 use super::clients::acl::{AclFile, commands as acl};
 use super::clients::pubsub::{Topic, commands as pubsub};
@@ -84,4 +84,4 @@ macro_rules! handlers {
     clippy::useless_conversion,
     reason = "some handlers take the whole data plane"
 )]
-static HANDLERS: [Option<NodeHandler>; NUMBERS] = shoal_commands::full_table!(handlers);
+static HANDLERS: [Option<NodeHandler>; COMMAND_COUNT] = shoal_commands::full_table!(handlers);

@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_config::Config;
 use shoal_keyspace::Keyspace;
 use shoal_replication::{
-    Primary, PsyncAnswer, PsyncRefusal, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
+    Primary, PsyncError, PsyncOutcome, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
 };
 
 use crate::data_plane::clients::session::Flags;
@@ -172,13 +172,13 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(_) => Upstream::None,
         None => upstream_state(&plane.into()),
     };
-    let timed_fields = plane.keyspace.has_timed_fields();
-    plane.primary.set_timed_fields(timed_fields);
+    let timed_fields = plane.keyspace.has_field_ttls();
+    plane.primary.set_has_field_ttls(timed_fields);
     let refused = plane.primary.stats().partial_refused;
     let mut answer = plane
         .primary
         .psync(call.now, key_of(call.client), request, source);
-    if answer == PsyncAnswer::BecomePrimary {
+    if answer == PsyncOutcome::BecomePrimary {
         let replid = call.arg(1).unwrap_or_default().escape_ascii();
         let text = format!("Failover request received for replid {replid}.");
         plane.outbox.log(LogLevel::Notice, text);
@@ -210,8 +210,8 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
         return cx.clients.error(call.client, PENDING_OUTPUT);
     }
     let source = upstream_state(&cx);
-    let timed_fields = cx.keyspace.has_timed_fields();
-    cx.primary.set_timed_fields(timed_fields);
+    let timed_fields = cx.keyspace.has_field_ttls();
+    cx.primary.set_has_field_ttls(timed_fields);
     let answer = cx.primary.sync(call.now, key_of(call.client), source);
     register_replica(cx, call, answer)
 }
@@ -235,13 +235,13 @@ fn has_pending_output(clients: &Clients, call: &Call<'_>) -> bool {
     session.is_some_and(|session| session.unsent() > 0 && !session.is_replica())
 }
 
-fn register_replica(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
+fn register_replica(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncOutcome) -> Flow {
     let name = replica_name(cx.primary, cx.clients, call.client);
     match answer {
-        PsyncAnswer::Ignored | PsyncAnswer::BecomePrimary => return Flow::Next,
-        PsyncAnswer::Refused(refusal) => {
+        PsyncOutcome::Ignored | PsyncOutcome::BecomePrimary => return Flow::Next,
+        PsyncOutcome::Refused(refusal) => {
             let text = refusal.to_string();
-            if let PsyncRefusal::NeedsUpgrade(_) = refusal {
+            if let PsyncError::NeedsUpgrade(_) = refusal {
                 let why = text.trim_start_matches("NOMASTERLINK ");
                 let line = format!("Synchronization with replica {name} refused: {why}.");
                 cx.outbox.log(LogLevel::Warning, line);
@@ -251,14 +251,14 @@ fn register_replica(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncAn
             }
             return cx.clients.error(call.client, &text);
         }
-        PsyncAnswer::Continue => {
+        PsyncOutcome::Continue => {
             cx.stats.sync_partial_ok += 1;
             cx.outbox.log(
                 LogLevel::Notice,
                 format!("Partial resynchronization request from {name} accepted."),
             );
         }
-        PsyncAnswer::FullSync => {
+        PsyncOutcome::FullSync => {
             cx.stats.sync_full += 1;
             cx.outbox.log(
                 LogLevel::Notice,

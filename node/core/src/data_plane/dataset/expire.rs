@@ -108,7 +108,8 @@ impl Expiry {
         let stale_percent = STALE_PERCENT - effort;
         let behind = report.is_behind(stale_percent);
         self.fast_cycle_at = behind.then(|| now.instant + FAST_CYCLE_INTERVAL);
-        let databases = (0..keyspace.database_count()).filter(|db| keyspace.timed_hashes(*db) > 0);
+        let databases =
+            (0..keyspace.database_count()).filter(|db| keyspace.hashes_with_field_ttls(*db) > 0);
         FieldWork {
             budget: budget / KEYS_PER_FIELD,
             databases: databases.count(),

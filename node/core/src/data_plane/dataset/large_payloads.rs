@@ -6,7 +6,7 @@
 use core::time::Duration;
 
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
-use shoal_keyspace::{Keyspace, Packing, Unpacking};
+use shoal_keyspace::{IncrementalDump, IncrementalRestore, Keyspace};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
@@ -30,8 +30,8 @@ struct Job {
 
 #[derive(Debug)]
 enum Work {
-    Restore(Unpacking),
-    Dump(Packing),
+    Restore(IncrementalRestore),
+    Dump(IncrementalDump),
 }
 
 impl Work {
@@ -62,7 +62,7 @@ impl Work {
     ) -> Option<Self> {
         let key = args.get(1)?;
         if attributes(spec).contains(Attributes::RETURNS_PAYLOAD) {
-            return keyspace.begin_packing(db, key, now.unix()).map(Self::Dump);
+            return keyspace.begin_dump(db, key, now.unix()).map(Self::Dump);
         }
         let mut options = args.iter().skip(4);
         if keyspace.contains(db, key, now.unix())
@@ -70,21 +70,21 @@ impl Work {
         {
             return None;
         }
-        keyspace.begin_unpacking(args.get(3)?).map(Self::Restore)
+        keyspace.begin_restore(args.get(3)?).map(Self::Restore)
     }
 
     /// Performs one step. Returns whether more steps are needed.
     fn step(&mut self, keyspace: &Keyspace) -> bool {
         match self {
-            Self::Restore(unpacking) => keyspace.unpack_some(unpacking),
-            Self::Dump(packing) => packing.go_on(),
+            Self::Restore(unpacking) => keyspace.advance_restore(unpacking),
+            Self::Dump(packing) => packing.advance(),
         }
     }
 
     fn offer(self, keyspace: &mut Keyspace) {
         match self {
-            Self::Restore(unpacking) => keyspace.offer_unpacked(Some(unpacking)),
-            Self::Dump(packing) => keyspace.offer_packed(Some(packing)),
+            Self::Restore(unpacking) => keyspace.set_prepared_restore(Some(unpacking)),
+            Self::Dump(packing) => keyspace.set_prepared_dump(Some(packing)),
         }
     }
 }
@@ -183,7 +183,7 @@ impl LargePayloads {
     /// Drops any encoded or decoded payload that was handed to the keyspace but not used, because
     /// its `RESTORE` or `DUMP` was rejected.
     pub(crate) fn discard_unused_results(keyspace: &mut Keyspace) {
-        keyspace.offer_unpacked(None);
-        keyspace.offer_packed(None);
+        keyspace.set_prepared_restore(None);
+        keyspace.set_prepared_dump(None);
     }
 }

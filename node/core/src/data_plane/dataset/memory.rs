@@ -129,7 +129,7 @@ impl MemoryUsers<'_> {
         let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
         MemoryUsage {
             keyspace: self.keyspace.memory_used() as u64,
-            lazy_free: self.keyspace.graveyard().pending_bytes(),
+            lazy_free: self.keyspace.lazy_free_queue().pending_bytes(),
             snapshot: self.snapshots.memory(self.keyspace),
             stream,
             surplus,

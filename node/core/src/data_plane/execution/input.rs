@@ -158,12 +158,12 @@ impl DataPlane {
         parser: &mut RequestParser,
     ) -> usize {
         let input = Bytes::from(core::mem::take(&mut pending.buffer));
-        self.keyspace.lend_input(Some(input.clone()));
+        self.keyspace.share_input(Some(input.clone()));
         let rest = input.get(pending.start..).unwrap_or_default();
         let mut first = Step::Continue(0);
         if !pending.detached.is_empty() {
             let detached = pending.detached.iter().map(|(_, bytes)| bytes.clone());
-            self.keyspace.lend_arguments(detached);
+            self.keyspace.share_arguments(detached);
             first = self.run_next(client, rest, &pending.detached, parser);
         }
         if first.taken() > 0 {
@@ -175,7 +175,7 @@ impl DataPlane {
             }
             Step::End(taken) => taken,
         };
-        self.keyspace.lend_input(None);
+        self.keyspace.share_input(None);
         if done < rest.len() && input.is_unique() {
             // The keyspace stored no argument by reference to this buffer, so it can be reused for
             // the remaining input.

@@ -25,9 +25,9 @@ use shoal_keyspace::command::{
     Attributes, BeginSearch, CommandFlags, CommandSpec, FindKeys, Handler, KeyspaceHandler,
     attributes, lookup,
 };
-use shoal_keyspace::{KeyAhead, Keyspace, KnownKey};
+use shoal_keyspace::{HashedKey, Keyspace, PrefetchHint};
 use shoal_resp::Args;
-use shoal_slots::{ClusterView, Slot, plain_slot};
+use shoal_slots::{ClusterView, Slot, fast_path_slot};
 
 use super::clients::acl::Permissions;
 use super::clients::session::Flags;
@@ -69,7 +69,7 @@ pub(crate) struct Resolved {
     spec: &'static CommandSpec,
     run: KeyspaceHandler,
     /// The command's key, if it has exactly one.
-    key: Option<KnownKey>,
+    key: Option<HashedKey>,
 }
 
 impl Resolved {
@@ -100,7 +100,7 @@ impl Resolved {
         Some(Self {
             spec,
             run,
-            key: key.map(|key| keyspace.know(key)),
+            key: key.map(|key| keyspace.hash_key(key)),
         })
     }
 
@@ -111,13 +111,13 @@ impl Resolved {
         let Some(key) = self.key else {
             let mut keys = self.spec.keys(args).map(|position| position.key);
             let several = !replica_reads;
-            return several.then(|| plain_slot(view, &mut keys))?;
+            return several.then(|| fast_path_slot(view, &mut keys))?;
         };
         let slot = key.slot()?;
         let plain = if replica_reads {
-            view.serves_reads_plainly(slot)
+            view.serves_reads_unconditionally(slot)
         } else {
-            view.serves_plainly(slot)
+            view.serves_unconditionally(slot)
         };
         plain.then_some(slot)
     }
@@ -129,8 +129,8 @@ impl Resolved {
         db: usize,
         args: Args<'_>,
         keyspace: &Keyspace,
-    ) -> Option<KeyAhead> {
-        Some(keyspace.foresee(db, self.key?, self.spec, args))
+    ) -> Option<PrefetchHint> {
+        Some(keyspace.prefetch_hint(db, self.key?, self.spec, args))
     }
 }
 
@@ -213,7 +213,7 @@ impl DataPlane {
         } else {
             SlowPath::all()
         };
-        if self.slow_path.intersects(slow_conditions) || !spec.takes(args.len()) {
+        if self.slow_path.intersects(slow_conditions) || !spec.accepts_arg_count(args.len()) {
             return None;
         }
         let mut keys = KnownKeys {

@@ -5,7 +5,7 @@
 //! other checks are evaluated at execution, because earlier requests may change their outcome.
 
 use shoal_keyspace::command::{Group, lookup};
-use shoal_keyspace::{KeyAhead, Keyspace};
+use shoal_keyspace::{Keyspace, PrefetchHint};
 use shoal_resp::{Args, RequestBatch, RequestParser, WholeRequest};
 
 use super::Resolved;
@@ -19,7 +19,7 @@ pub(crate) struct Batch {
     requests: RequestBatch,
     resolved: Vec<Option<Resolved>>,
     /// The keys to prefetch.
-    keys: Vec<KeyAhead>,
+    keys: Vec<PrefetchHint>,
 }
 
 /// When the keys of several clients are prefetched together, inputs longer than this many bytes are
@@ -119,7 +119,7 @@ fn key_to_prefetch(
     db: usize,
     args: Args<'_>,
     keyspace: &Keyspace,
-) -> Option<KeyAhead> {
+) -> Option<PrefetchHint> {
     match resolved {
         Some(resolved) => resolved.prefetch_hint(db, args, keyspace),
         None => {
@@ -127,7 +127,7 @@ fn key_to_prefetch(
             // is 0, this only wastes one prefetch.
             let key = args.get(3)?;
             let spec = lookup(args.first()?).filter(|spec| spec.group == Group::Scripting)?;
-            Some(keyspace.foresee(db, keyspace.know(key), spec, args))
+            Some(keyspace.prefetch_hint(db, keyspace.hash_key(key), spec, args))
         }
     }
 }

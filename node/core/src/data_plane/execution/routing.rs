@@ -9,7 +9,7 @@ use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
 use shoal_slots::{
-    ClusterView, CommandKind, Role, Route, RouteRequest, Slot, ViewNode, plain_slot, route,
+    ClusterView, CommandKind, Role, Route, RouteRequest, Slot, ViewNode, fast_path_slot, route,
 };
 
 use super::owned_request::OwnedRequest;
@@ -77,7 +77,7 @@ impl<'a> Router<'a> {
         keys: impl Iterator<Item = &'k [u8]> + Clone,
         decide: impl FnOnce() -> Route<'v>,
     ) -> Result<Option<Slot>, String> {
-        if let Some(slot) = plain_slot(self.view, keys.clone()) {
+        if let Some(slot) = fast_path_slot(self.view, keys.clone()) {
             return Ok(Some(slot));
         }
         let decision = self.guard_imports(session.id, decide(), keys.clone());
@@ -113,7 +113,9 @@ impl<'a> Router<'a> {
         let decision = route(self.view, request, keys.clone(), present);
         if decision == Route::CrossSlot
             && self.settings.cross_slot_keys
-            && self.view.are_together(keys.clone().map(Slot::of_key))
+            && self
+                .view
+                .have_same_stable_owner(keys.clone().map(Slot::of_key))
         {
             return route(self.view, request, keys.take(1), present);
         }

@@ -104,7 +104,7 @@ impl DataPlane {
         };
         let untouched = session.flags.contains(Flags::NO_TOUCH)
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
-        self.keyspace.set_untouched(untouched);
+        self.keyspace.set_no_touch(untouched);
         let limit = self.settings.reply_limits.of_buffer(session);
         Some(Ctx {
             keyspace: &mut self.keyspace,
@@ -165,7 +165,7 @@ impl DataPlane {
         if self.effects.dirty > 0
             || !self.effects.expired.is_empty()
             || !matches!(self.effects.propagation, Propagation::Verbatim)
-            || self.keyspace.is_attended()
+            || self.keyspace.has_interests()
         {
             self.propagate_effects(client, db, spec, request);
         }

@@ -91,6 +91,6 @@ impl DataPlane {
         // itself.
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading());
-        self.keyspace.attend_moving(self.migrations.wants_touched());
+        self.keyspace.set_migrating(self.migrations.wants_touched());
     }
 }

@@ -108,7 +108,7 @@ impl LostData {
         now: Instant,
     ) -> Option<NodeId> {
         let recovery = self.recovery.as_mut()?;
-        let (port, id) = primary.introduction(replica);
+        let (port, id) = primary.announced_port_and_id(replica);
         let name = format!("{host}:{port}");
         let history = request.replid.zip(request.offset());
         let history = history.map(|(replid, offset)| History { replid, offset });
@@ -160,7 +160,7 @@ impl LostData {
                 recovery.offers.clear();
                 // The chosen replica did not win its election in time. Take a new replication ID,
                 // so that the replica cannot keep replicating from this empty node.
-                return primary.adopt_unnamed();
+                return primary.adopt_without_replid();
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
                 Some(ReplicaOffer { id: None, .. }) => {
@@ -193,7 +193,7 @@ impl LostData {
         };
         // This node may have adopted a replica's replication ID to grant it a partial resync. That
         // ID does not describe this node's empty dataset, so take a new one.
-        primary.adopt_unnamed();
+        primary.adopt_without_replid();
         if recovery.stage == Stage::Silent {
             let slots = Box::default();
             outbox.send_to_control(ToControl::Loaded { slots });

@@ -108,7 +108,7 @@ impl DataPlane {
     ) {
         let mut effects = Effects::new(false);
         effects.wanted_events = self.effects.wanted_events;
-        self.keyspace.set_untouched(false);
+        self.keyspace.set_no_touch(false);
         run(&mut Ctx {
             keyspace: &mut self.keyspace,
             args,

@@ -148,7 +148,7 @@ impl DataPlane {
             if let Some(upstream) = &mut self.upstream {
                 received.applied(&mut upstream.link);
             }
-            if alone && self.keyspace.is_attended() {
+            if alone && self.keyspace.has_interests() {
                 self.serve_ready();
             }
         }
@@ -175,7 +175,7 @@ impl ReplicaEventHandler for DataPlane {
         ) {
             // This replica's dataset has diverged from its primary's. Take a new replication ID, so
             // that its own replicas do a full resync too.
-            self.primary.adopt_unnamed();
+            self.primary.adopt_without_replid();
         }
         if let Some(upstream) = &mut self.upstream {
             upstream.disconnect(&reason, &mut self.outbox);
@@ -227,7 +227,7 @@ impl ReplicaEventHandler for DataPlane {
         if let Some(renamed) = renamed {
             let text = format!("Master replication ID changed to {renamed}");
             self.outbox.log(LogLevel::Notice, text);
-            self.primary.rename_history(renamed);
+            self.primary.switch_replid(renamed);
         }
         for text in [
             "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.",

@@ -181,7 +181,7 @@ impl PrimaryLink {
     /// Forces a full resync because the dataset has diverged, and records `why`.
     pub(crate) fn refuse(&mut self, why: String, now: Now) {
         self.failure = Some(why);
-        self.link.refuse(now);
+        self.link.command_failed(now);
     }
 
     /// Takes the buffer of commands received from the primary, so that the caller can apply them.

@@ -41,7 +41,7 @@ impl DataPlane {
                 note_offset(&mut self.clients, client, &self.primary, &self.aof);
             }
         }
-        if self.keyspace.is_attended() {
+        if self.keyspace.has_interests() {
             Notifier::of(self).touched_keys(changed, Some(client));
         }
         if let Some(damage) = self.effects.damaged.take() {
@@ -61,7 +61,7 @@ impl DataPlane {
         if self.effects.enabled {
             Propagator::of(self).expired();
         }
-        if self.keyspace.is_attended() {
+        if self.keyspace.has_interests() {
             Notifier::of(self).touched_keys(true, None);
         }
         self.effects.clear();
@@ -83,7 +83,7 @@ impl<'a> Propagator<'a> {
     /// Returns whether writes must be propagated, because the AOF is enabled or this primary has a
     /// replication backlog or a replica.
     pub(crate) fn is_recorded(&self) -> bool {
-        self.aof.is_appending() || (self.upstream.is_none() && self.primary.is_listening())
+        self.aof.is_appending() || (self.upstream.is_none() && self.primary.has_backlog())
     }
 
     /// Propagates a command that the server itself generated, such as the `DEL` of an evicted key.

@@ -22,7 +22,7 @@ impl DataPlane {
         }
         // Pause client writes while a replica lags so much that it would otherwise be disconnected
         // for exceeding its output buffer limit (`repl-lag-patience`).
-        let slow = self.primary.holds_writers(self.outbox.now);
+        let slow = self.primary.should_pause_writers(self.outbox.now);
         if slow != self.pause.for_replicas() {
             self.pause.by_replicas(slow);
             self.pause_changed();

@@ -60,7 +60,7 @@ impl Listeners<'_> {
     }
 
     fn feed_frame(&mut self, command: &[u8]) {
-        self.primary.feed_frame(command);
+        self.primary.feed_without_select(command);
         self.aof.frame(self.now, command);
     }
 }
@@ -222,7 +222,7 @@ impl Stream {
     /// Sends a command to the replicas immediately, even within a transaction, and does not append
     /// it to the AOF.
     pub(crate) fn feed_replicas(&mut self, db: usize, args: &[&[u8]], primary: &mut Primary) {
-        if !primary.is_listening() {
+        if !primary.has_backlog() {
             return;
         }
         self.has_grown = true;

@@ -46,7 +46,7 @@ fn keys_of<'a>(
     if !spec.key_specs.iter().any(is_key) {
         return reject("ERR The command has no key arguments", reply);
     }
-    if !spec.takes(request.len()) {
+    if !spec.accepts_arg_count(request.len()) {
         return reject(
             "ERR Invalid number of arguments specified for command",
             reply,

@@ -148,7 +148,7 @@ fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, ErrorReply> {
         .map_err(|error| {
             ctx.effects.damaged(error.damage(payload));
             let mut text = format!("ERR {error}");
-            if let Some(feature) = error.lack(payload) {
+            if let Some(feature) = error.unsupported_feature(payload) {
                 let key = key.escape_ascii();
                 text.push_str(&format!(
                     ": the value of key '{key}' is not supported by this server: {feature}"

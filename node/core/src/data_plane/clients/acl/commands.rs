@@ -1,6 +1,6 @@
 //! `ACL` and its subcommands.
 
-use shoal_acl::{Databases, Tokens, is_name};
+use shoal_acl::{Databases, PasswordGenerator, is_name};
 use shoal_config::Config;
 use shoal_keyspace::command::{AclCategories, commands, find};
 
@@ -137,12 +137,12 @@ pub(crate) fn genpass(access: &mut Access, call: &Call<'_>) -> Outcome {
         return Err(call.usage_error());
     }
     let bits = usize::try_from(call.optional_i64(2)?.unwrap_or(PASSWORD_BITS)).unwrap_or(0);
-    if !(1..=Tokens::BITS_MAX).contains(&bits) {
+    if !(1..=PasswordGenerator::BITS_MAX).contains(&bits) {
         let text = "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number \
              up to 4096";
         return Err(text.into());
     }
-    Ok(Reply::Bulk(access.tokens.draw(bits)))
+    Ok(Reply::Bulk(access.tokens.generate(bits)))
 }
 
 /// Handles `ACL LOG [count | RESET]`.
@@ -172,7 +172,7 @@ pub(crate) fn dryrun(cx: AclContext<'_>, call: &Call<'_>) -> Outcome {
     let user = user.ok_or_else(|| format!("ERR User '{}' not found", call.arg_lossy(2)))?;
     let spec =
         find(args).ok_or_else(|| format!("ERR Command '{}' not found", call.arg_lossy(3)))?;
-    if !spec.takes(args.len()) {
+    if !spec.accepts_arg_count(args.len()) {
         let name = spec.name;
         return Err(format!(
             "ERR wrong number of arguments for '{name}' command"

@@ -11,7 +11,7 @@ mod reply;
 
 use std::sync::Arc;
 
-use shoal_acl::{Changed, Context, Entry, Log, Policy, Reason, Tokens, User, Users};
+use shoal_acl::{Changed, Context, Entry, Log, PasswordGenerator, Policy, Reason, User, Users};
 use shoal_config::{Config, options, read_text};
 
 use super::Clients;
@@ -38,7 +38,7 @@ pub(crate) struct Access {
     log: Log,
     /// The maximum number of entries in the ACL log (`acllog-max-len`).
     log_len_max: usize,
-    tokens: Tokens,
+    tokens: PasswordGenerator,
     denials: Denials,
 }
 
@@ -68,7 +68,7 @@ impl Access {
             users,
             log: Log::default(),
             log_len_max: config.read(options::ACLLOG_MAX_LEN),
-            tokens: Tokens::new(secret),
+            tokens: PasswordGenerator::new(secret),
             denials: Denials::default(),
         }
     }
@@ -93,7 +93,7 @@ impl Access {
 
     /// Seeds `ACL GENPASS`.
     pub(crate) fn set_secret(&mut self, secret: [u8; 32]) {
-        self.tokens = Tokens::new(secret);
+        self.tokens = PasswordGenerator::new(secret);
     }
 
     /// Creates the users from the `user` directives in `lines`, or from the ACL file at `path`.
@@ -200,7 +200,9 @@ impl Access {
     pub(crate) fn make_default(&self, session: &mut Session) {
         let user = self.users.default_user();
         session.become_user(user);
-        session.flags.set(Flags::UNAUTHENTICATED, !user.is_open());
+        session
+            .flags
+            .set(Flags::UNAUTHENTICATED, !user.accepts_any_password());
     }
 
     /// Authenticates the calling client as the user `name`. A failure is added to the ACL log.
@@ -292,7 +294,7 @@ fn belongs_to(session: &Session, changed: &Changed) -> bool {
 
 /// Returns whether the session is subscribed to a channel or pattern that `after` forbids.
 fn loses_channel(session: &Session, before: &User, after: &User) -> bool {
-    if !session.flags.contains(Flags::SUBSCRIBED) || after.hears_all_of(before) {
+    if !session.flags.contains(Flags::SUBSCRIBED) || after.allows_all_channels_of(before) {
         return false;
     }
     let Some(subscriptions) = &session.subscriptions else {
@@ -303,7 +305,7 @@ fn loses_channel(session: &Session, before: &User, after: &User) -> bool {
         .any(|topic| {
             let is_pattern = topic == Topic::Pattern;
             let mut names = subscriptions.of(topic).keys();
-            names.any(|name| !after.may_hear(name, is_pattern))
+            names.any(|name| !after.may_subscribe(name, is_pattern))
         })
 }
 

@@ -140,7 +140,7 @@ impl BlockedClients {
         waiter.number = self.next_number;
         self.next_number += 1;
         for name in &waiter.keys {
-            keyspace.attend(name.db, &name.key, Interest::Blocked);
+            keyspace.register_interest(name.db, &name.key, Interest::Blocked);
             let queue = self.queues.entry(name.clone()).or_default();
             queue.clients.insert(waiter.number, client);
             queue.even_if_deleted += usize::from(waiter.even_if_deleted);
@@ -177,7 +177,7 @@ impl BlockedClients {
                     self.queues.remove(&name);
                 }
             }
-            keyspace.neglect(name.db, &name.key, Interest::Blocked);
+            keyspace.unregister_interest(name.db, &name.key, Interest::Blocked);
         }
     }
 

@@ -189,7 +189,7 @@ impl PubSub {
     ) {
         let is_lost = |channel: &[u8]| {
             let slot = Slot::of_key(channel);
-            !view.is_mine(slot) && !view.is_my_primarys(slot)
+            !view.is_mine(slot) && !view.is_owned_by_my_primary(slot)
         };
         let lost = self.shard.iter().filter(|(channel, _)| is_lost(channel));
         let pairs = lost.flat_map(|(channel, clients)| {

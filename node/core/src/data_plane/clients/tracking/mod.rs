@@ -158,7 +158,7 @@ impl Tracking {
         for prefix in prefixes {
             let state = self.prefixes.entry(prefix).or_default();
             state.clients.insert(client);
-            keyspace.attend_everything(true);
+            keyspace.set_report_all_changes(true);
         }
     }
 
@@ -182,7 +182,7 @@ impl Tracking {
             }
         }
         if self.prefixes.is_empty() {
-            keyspace.attend_everything(false);
+            keyspace.set_report_all_changes(false);
         }
     }
 
@@ -198,7 +198,7 @@ impl Tracking {
         const ENTRIES_PER_TICK: usize = 50_000;
         if core::mem::take(&mut self.reader_disconnected) || self.scanning {
             let is_connected = |reader| self.readers.contains(&ClientId::from_u64(reader));
-            self.scanning = keyspace.forget_gone_readers(ENTRIES_PER_TICK, is_connected);
+            self.scanning = keyspace.untrack_disconnected_clients(ENTRIES_PER_TICK, is_connected);
         }
     }
 
@@ -231,7 +231,7 @@ impl Tracking {
         keyspace: &mut Keyspace,
         outbox: &mut Outbox,
     ) {
-        keyspace.forget_all_copies();
+        keyspace.clear_tracking();
         for &client in &self.clients {
             send(client, clients, outbox, |reply| reply.null());
         }
@@ -304,7 +304,7 @@ pub(crate) fn track_keys(
     keyspace: &mut Keyspace,
 ) {
     for position in spec.keys(args) {
-        keyspace.remember_copy(db, position.key, client.to_u64());
+        keyspace.track_key(db, position.key, client.to_u64());
     }
 }
 
@@ -316,8 +316,8 @@ pub(crate) fn limit_tracked_keys(
     outbox: &mut Outbox,
 ) {
     while max > 0
-        && keyspace.copy_counts().keys > max
-        && let Some(name) = keyspace.next_copied()
+        && keyspace.tracking_stats().keys > max
+        && let Some(name) = keyspace.next_tracked_key()
     {
         invalidate_readers(&name, None, clients, keyspace, outbox);
     }
@@ -331,7 +331,7 @@ fn invalidate_readers(
     keyspace: &mut Keyspace,
     outbox: &mut Outbox,
 ) {
-    let readers = keyspace.forget_copies(name.db, &name.key);
+    let readers = keyspace.untrack_key(name.db, &name.key);
     // A reader may have disconnected or disabled tracking.
     for reader in readers.iter().map(ClientId::from_u64) {
         let session = clients.get(reader);

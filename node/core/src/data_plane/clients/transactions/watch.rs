@@ -60,7 +60,7 @@ impl WatchedKeys {
         {
             return;
         }
-        keyspace.attend(db, key, Interest::Watched);
+        keyspace.register_interest(db, key, Interest::Watched);
         let missing = !keyspace.contains(db, key, now);
         let transaction = session.transaction.get_or_insert_default();
         let watched = WatchedKey { name, missing };
@@ -83,7 +83,7 @@ impl WatchedKeys {
                     self.clients.remove(&name);
                 }
             }
-            keyspace.neglect(name.db, &name.key, Interest::Watched);
+            keyspace.unregister_interest(name.db, &name.key, Interest::Watched);
         }
     }
 

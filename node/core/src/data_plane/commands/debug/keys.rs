@@ -1,6 +1,6 @@
 //! `DEBUG` subcommands that inspect keys and hash tables.
 
-use shoal_keyspace::{KeyFacts, Keyspace};
+use shoal_keyspace::{KeyInfo, Keyspace};
 
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
@@ -34,15 +34,15 @@ fn lookup_key_info(
     keyspace: &Keyspace,
     db: usize,
     call: &Call<'_>,
-) -> Result<KeyFacts, &'static str> {
-    let info = keyspace.key_facts(db, call.arg(2).unwrap_or_default(), call.now.unix());
+) -> Result<KeyInfo, &'static str> {
+    let info = keyspace.key_info(db, call.arg(2).unwrap_or_default(), call.now.unix());
     info.ok_or(NO_SUCH_KEY)
 }
 
 /// Handles `DEBUG SDSLEN key`. Shoal stores a key and its value in one allocation, so the reply
 /// attributes all memory except the key's bytes to the value.
 pub(super) fn sdslen(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome {
-    let info = keyspace.string_facts(db, call.arg(2).unwrap_or_default());
+    let info = keyspace.string_info(db, call.arg(2).unwrap_or_default());
     let info = info.ok_or(NO_SUCH_KEY)?;
     let info = info.ok_or("ERR Not an sds encoded string.")?;
     Ok(Reply::Simple(format!(

@@ -15,7 +15,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
 
     let share = |a: u64, b: u64| format!("{:.2}", ratio(a, b));
     let more = |a: u64, b: u64| i128::from(a) - i128::from(b);
-    let lazyfree = plane.keyspace.graveyard();
+    let lazyfree = plane.keyspace.lazy_free_queue();
     lines! {
         "used_memory": overhead.used,
         "used_memory_human": human(overhead.used),

@@ -97,7 +97,10 @@ pub(super) fn keyspace(keyspace: &Keyspace, settings: &Settings) -> Lines {
     let mut lines = Lines::new();
     for db in (0..settings.databases).filter(|db| keyspace.db_size(*db) > 0) {
         let (keys, expires) = (keyspace.db_size(db), keyspace.expiring(db));
-        let (ttl, timed) = (keyspace.average_ttl(db), keyspace.timed_hashes(db));
+        let (ttl, timed) = (
+            keyspace.average_ttl(db),
+            keyspace.hashes_with_field_ttls(db),
+        );
         let mut value = format!("keys={keys},expires={expires},avg_ttl={ttl}");
         if timed > 0 {
             // Report the number of hashes with field TTLs twice, under Redis' name and under

@@ -41,11 +41,11 @@ pub(crate) fn change(
         let portable;
         if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
             && let Some(payload) = args.get_mut(2)
-            && let Ok(body) = shoal_rdb::dump::open(payload)
+            && let Ok(body) = shoal_rdb::dump::strip_footer(payload)
         {
             // Rewrite the payload's footer with an older RDB version, so that older replicas accept
             // it. Libraries are encoded identically in all RDB versions.
-            portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
+            portable = shoal_rdb::dump::append_footer(body.to_vec(), PROPAGATED_RDB_VERSION);
             *payload = &portable;
         }
         Propagator::of(plane).command(0, &args);
@@ -114,7 +114,7 @@ pub(crate) fn restore(
     let payload = args.get(2).unwrap_or_default();
     let sources = dump_functions::read(payload, u64::MAX)
         .map_err(|error| format!("ERR {error}").into_bytes())?;
-    let mut restored = libraries.beside();
+    let mut restored = libraries.empty_with_same_state();
     for source in sources {
         let loaded = restored.load(host, &source, false);
         loaded.map_err(|error| with_code(&error))?;
@@ -281,7 +281,7 @@ impl Functions {
     /// # Errors
     /// Returns the error message of the first library that fails to load.
     pub(crate) fn try_all(&mut self, sources: &[Bytes], outbox: &mut Outbox) -> Result<(), String> {
-        let mut beside = self.libraries.beside();
+        let mut beside = self.libraries.empty_with_same_state();
         for source in sources {
             let loaded = beside.load(&mut LoadHost::new(outbox, true), source, false);
             loaded.map_err(|error| printable(&error.0))?;

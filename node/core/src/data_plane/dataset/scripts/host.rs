@@ -14,7 +14,7 @@ use shoal_keyspace::command::{
 use shoal_keyspace::{Blocking, Ctx, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
-use shoal_slots::{RouteRequest, Slot, plain_slot};
+use shoal_slots::{RouteRequest, Slot, fast_path_slot};
 
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
@@ -196,8 +196,8 @@ impl<'a> Host<'a> {
         let plane = &*self.plane;
         let keys = || spec.keys(args).map(|position| position.key);
         let mut slot = match only_key(spec) {
-            Some(index) => plain_slot(&plane.view, args.get(index).into_iter()),
-            None => plain_slot(&plane.view, keys()),
+            Some(index) => fast_path_slot(&plane.view, args.get(index).into_iter()),
+            None => fast_path_slot(&plane.view, keys()),
         };
         if slot.is_none() {
             let flags = plane.clients.flags_of(self.state.client);
@@ -255,7 +255,7 @@ impl<'a> Host<'a> {
         let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
         let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
-        plane.keyspace.set_untouched(untouched);
+        plane.keyspace.set_no_touch(untouched);
         let flags = plane.clients.flags_of(self.state.client);
         let limit = plane
             .settings

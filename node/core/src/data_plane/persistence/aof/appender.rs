@@ -23,7 +23,7 @@
 use core::time::Duration;
 
 use bytes::Bytes;
-use shoal_aof::LogWriter;
+use shoal_aof::AofWriter;
 use shoal_config::{AppendFsync, AppendOnly};
 use shoal_slots::{Instant, Now, ReplOffset, UnixMillis};
 
@@ -70,7 +70,7 @@ pub(super) struct Appender {
     fsync: AppendFsync,
     /// `no-appendfsync-on-rewrite`: skips fsync while a snapshot is running.
     no_fsync_on_rewrite: bool,
-    writer: LogWriter,
+    writer: AofWriter,
     output: Output,
     /// When the last sync was requested.
     synced_at: Instant,
@@ -138,7 +138,8 @@ impl Appender {
     /// Appends the `MULTI` or `EXEC` that frames a transaction.
     pub(super) fn frame(&mut self, now: UnixMillis, command: &[u8]) {
         if self.is_appending() {
-            self.writer.frame(self.output.buffer(), now, command);
+            self.writer
+                .multi_or_exec(self.output.buffer(), now, command);
         }
     }
 

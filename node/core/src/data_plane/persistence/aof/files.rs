@@ -2,7 +2,7 @@
 //! replace and delete them.
 
 use bytes::Bytes;
-use shoal_aof::{BaseForm, Manifest, Names};
+use shoal_aof::{BaseFormat, Manifest, Names};
 use shoal_config::AppendOnly;
 
 use super::chain::{Chain, Continuation, Step};
@@ -86,11 +86,11 @@ impl Files {
         format!("temp-rewriteaof-bg-{}.aof", self.pid)
     }
 
-    pub(super) const fn base_form(&self) -> BaseForm {
+    pub(super) const fn base_form(&self) -> BaseFormat {
         if self.options.rdb_preamble {
-            BaseForm::Rdb
+            BaseFormat::Rdb
         } else {
-            BaseForm::Commands
+            BaseFormat::Commands
         }
     }
 

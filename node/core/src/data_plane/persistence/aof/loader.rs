@@ -3,7 +3,9 @@
 //! Commands are returned as they are parsed. A transaction is buffered until its `EXEC`, so that
 //! none of it is applied if the file is truncated.
 
-use shoal_aof::{Form, LogError, LogItem, LogLimits, LogReader, Place, Torn};
+use shoal_aof::{
+    AofEntry, AofError, AofLimits, AofReader, FileFormat, TransactionPosition, TruncatedAof,
+};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
 use crate::data_plane::event::LogLevel;
@@ -16,7 +18,7 @@ pub(crate) enum AofOutcome {
     /// The file ends after a complete command.
     Whole,
     /// The file ends within a command or transaction, and can be repaired by truncation.
-    Torn(Torn),
+    Torn(TruncatedAof),
     /// The file cannot be repaired.
     Damaged(AofLoadError),
 }
@@ -25,7 +27,7 @@ pub(crate) enum AofOutcome {
 #[derive(Debug)]
 pub(crate) enum AofLoadError {
     /// The file is not a valid sequence of commands.
-    Corrupt(LogError),
+    Corrupt(AofError),
     /// The RDB base file or RDB preamble cannot be loaded.
     Snapshot(LoadError),
     /// A `SELECT` names a database that does not exist.
@@ -119,7 +121,7 @@ enum Stage {
     /// detect it.
     Start(Vec<u8>),
     Snapshot(Box<RdbLoader>),
-    Commands(Box<LogReader>),
+    Commands(Box<AofReader>),
 }
 
 /// A buffered transaction, which is replayed once its `EXEC` has been read.
@@ -193,10 +195,10 @@ impl AofLoader {
             Stage::Commands(reader) => reader.feed(bytes),
             Stage::Start(start) => {
                 start.extend_from_slice(bytes);
-                match Form::of(start) {
+                match FileFormat::of(start) {
                     None => {}
-                    Some(Form::Commands) => self.begin_commands(),
-                    Some(Form::Rdb) => {
+                    Some(FileFormat::Commands) => self.begin_commands(),
+                    Some(FileFormat::Rdb) => {
                         let text = if self.old {
                             "Reading RDB preamble from AOF file..."
                         } else {
@@ -216,16 +218,16 @@ impl AofLoader {
     /// file that is too short to detect its format.
     pub(crate) fn begin_commands(&mut self) {
         if let Stage::Start(start) = &self.stage {
-            let mut reader = LogReader::new(self.limits());
+            let mut reader = AofReader::new(self.limits());
             reader.feed(start);
             self.stage = Stage::Commands(Box::new(reader));
         }
     }
 
-    fn limits(&self) -> LogLimits {
-        LogLimits {
+    fn limits(&self) -> AofLimits {
+        AofLimits {
             bulk_len_max: self.rdb.limits.string_len_max,
-            ..LogLimits::default()
+            ..AofLimits::default()
         }
     }
 
@@ -249,7 +251,7 @@ impl AofLoader {
             let text = "Reading the remaining AOF tail...";
             outbox.log(LogLevel::Notice, text);
         }
-        let mut reader = LogReader::starting_at(self.fed - rest.len() as u64, limits);
+        let mut reader = AofReader::starting_at(self.fed - rest.len() as u64, limits);
         reader.feed(&rest);
         self.stage = Stage::Commands(Box::new(reader));
     }
@@ -273,8 +275,8 @@ impl AofLoader {
         } else {
             let (args, raw, offset, place) = match reader.next().map_err(AofLoadError::Corrupt)? {
                 None => return Ok(AofItem::End),
-                Some(LogItem::Annotation { .. }) => return Ok(AofItem::Nothing),
-                Some(LogItem::Command {
+                Some(AofEntry::Annotation { .. }) => return Ok(AofItem::Nothing),
+                Some(AofEntry::Command {
                     args,
                     raw,
                     offset,
@@ -283,12 +285,14 @@ impl AofLoader {
             };
             self.done += 1;
             match place {
-                Place::Alone => {}
-                Place::Within => transaction.commands.extend_from_slice(raw),
-                Place::End => transaction.complete = Some(offset),
-                Place::Begin | Place::NestedBegin | Place::StrayEnd => {}
+                TransactionPosition::Alone => {}
+                TransactionPosition::Within => transaction.commands.extend_from_slice(raw),
+                TransactionPosition::End => transaction.complete = Some(offset),
+                TransactionPosition::Begin
+                | TransactionPosition::NestedBegin
+                | TransactionPosition::StrayEnd => {}
             }
-            if place != Place::Alone {
+            if place != TransactionPosition::Alone {
                 return Ok(AofItem::Nothing);
             }
             (args, offset)

@@ -21,7 +21,7 @@ mod unsynced;
 
 use core::time::Duration;
 
-use shoal_aof::{BaseForm, write_timestamp};
+use shoal_aof::{BaseFormat, write_timestamp};
 use shoal_config::AppendOnly;
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::{Instant, ReplOffset, UnixMillis};
@@ -203,7 +203,7 @@ impl Aof {
         self.files.options().timestamps
     }
 
-    pub(crate) const fn base_form(&self) -> BaseForm {
+    pub(crate) const fn base_form(&self) -> BaseFormat {
         self.files.base_form()
     }
 
@@ -673,8 +673,8 @@ impl Aof {
             let form = files.base_form();
             let base = manifest.replace_base(files.names(), form).name.clone();
             let bytes = match form {
-                BaseForm::Rdb => empty,
-                BaseForm::Commands => {
+                BaseFormat::Rdb => empty,
+                BaseFormat::Commands => {
                     let mut bytes = Vec::new();
                     if files.options().timestamps {
                         write_timestamp(&mut bytes, outbox.now.unix());

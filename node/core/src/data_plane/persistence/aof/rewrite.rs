@@ -384,7 +384,7 @@ impl Rewrite {
         if matches!(self.phase, Phase::Listing | Phase::Finishing) {
             // The new manifest may have reached the disk, so its file names must not be reused.
             let mut manifest = files.manifest().clone();
-            manifest.outnumber(&self.manifest);
+            manifest.reserve_seqs_of(&self.manifest);
             files.set_manifest(manifest);
         }
         if appender.state() == State::Waiting

@@ -8,7 +8,7 @@
 use core::time::Duration;
 use std::borrow::Cow;
 
-use shoal_aof::{Manifest, ManifestError, Torn, TornKind};
+use shoal_aof::{Manifest, ManifestError, TruncatedAof, TruncationKind};
 use shoal_config::read_text;
 use shoal_slots::Now;
 
@@ -75,7 +75,7 @@ pub(super) struct AofLoad {
     at: usize,
     /// Set if the last file is incomplete: the offset to truncate it at, and how long it took to
     /// load.
-    torn: Option<(Torn, Duration)>,
+    torn: Option<(TruncatedAof, Duration)>,
     /// The number of commands that failed to replay.
     unapplied: u64,
 }
@@ -312,13 +312,13 @@ impl AofLoad {
     /// Truncates an incomplete file if it is the last one and `aof-load-truncated` is set.
     fn repair(
         &mut self,
-        torn: Torn,
+        torn: TruncatedAof,
         took: Duration,
         files: &Files,
         outbox: &mut Outbox,
     ) -> Outcome {
         let name = self.current();
-        if torn.kind == TornKind::Transaction {
+        if torn.kind == TruncationKind::Transaction {
             let text = format!("Revert incomplete MULTI/EXEC transaction in AOF file {name}");
             outbox.log(LogLevel::Warning, text);
         }

@@ -504,7 +504,7 @@ impl IncomingSnapshot {
                 };
                 let text = "MASTER <-> REPLICA sync: Discarding temporary DB in background";
                 outbox.log(LogLevel::Notice, text);
-                live.bury(keyspace);
+                live.free_lazily(keyspace);
                 false
             }
         }

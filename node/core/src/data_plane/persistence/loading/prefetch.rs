@@ -3,7 +3,7 @@
 //! Keys arrive in arbitrary order, so almost every insertion misses the CPU cache. Without
 //! prefetching, those misses take half the load time.
 
-use shoal_keyspace::{Keyspace, KnownKey};
+use shoal_keyspace::{HashedKey, Keyspace};
 use shoal_rdb::{Item, RdbError, Reader};
 
 /// The batch size: large enough to hide memory latency, and small enough to stay in the cache.
@@ -13,7 +13,7 @@ const BATCH_LEN: usize = 16;
 #[derive(Debug)]
 pub(super) struct ReadItem {
     pub(super) item: Item,
-    pub(super) known: KnownKey,
+    pub(super) known: HashedKey,
     pub(super) offset: u64,
 }
 
@@ -54,8 +54,8 @@ impl Prefetched {
 
     fn push(&mut self, item: Item, offset: u64, keyspace: &Keyspace, db: usize) {
         let known = match &item {
-            Item::Entry { key, .. } => keyspace.know(key),
-            _ => KnownKey::default(),
+            Item::Entry { key, .. } => keyspace.hash_key(key),
+            _ => HashedKey::default(),
         };
         keyspace.prefetch_table(db, known);
         self.0.push(ReadItem {

@@ -44,7 +44,7 @@ impl Accepted {
     pub(crate) fn reader(self) -> Reader {
         let mut reader = Reader::new(self.limits);
         if self.skip_unknown {
-            reader.leave_out_unknown();
+            reader.skip_unsupported();
         }
         reader
     }
@@ -87,7 +87,7 @@ impl LoadError {
     /// Converts a parser error. `writer` is the server name and version from the AUX fields.
     pub(crate) fn of(error: RdbError, reader: &Reader, writer: &str) -> Self {
         match reader.refused_key() {
-            Some(key) if error.kind.is_lack() => Self::Unsupported {
+            Some(key) if error.kind.is_unsupported() => Self::Unsupported {
                 error,
                 key: key.clone(),
                 writer: written_by(writer),
@@ -330,14 +330,14 @@ impl RdbLoader {
                     });
                 }
             }
-            Item::ResizeDb { keys, .. } => keyspace.expect_keys(self.db, keys),
+            Item::ResizeDb { keys, .. } => keyspace.reserve_keys(self.db, keys),
             Item::Entry {
                 key,
                 value,
                 attributes,
             } => {
                 let (db, now) = (self.db, now.unix());
-                let loaded = keyspace.insert_known(db, &key, known, value, &attributes, now);
+                let loaded = keyspace.insert_hashed(db, &key, known, value, &attributes, now);
                 self.record_insert(loaded, key, offset)?;
             }
             Item::Empty { key } => {

@@ -208,7 +208,7 @@ impl FullResync<'_> {
         *keyspace.options_mut() = self.keyspace.options().clone();
         let mut old = core::mem::replace(self.keyspace, keyspace);
         self.keyspace.inherit_signals(&mut old);
-        self.keyspace.succeed(old);
+        self.keyspace.take_over_from(old);
         self.replica_ttl_keys.clear();
     }
 

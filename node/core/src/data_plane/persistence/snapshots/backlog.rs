@@ -325,7 +325,7 @@ impl BacklogLimiter<'_> {
         let unsaved_large_key = |db: usize, spec: &CommandSpec, args: Args<'_>| {
             let mut keys = spec.keys(args).map(|position| position.key);
             let unsaved_large_key = spec.flags.intersects(MAY_WRITE).then(|| {
-                keys.find(|key| keyspace.is_owed_to_snapshot(db, key, now.unix()))
+                keys.find(|key| keyspace.must_wait_for_snapshot(db, key, now.unix()))
                     .map(|key| (db, key.to_vec()))
             });
             unsaved_large_key.flatten()

@@ -40,7 +40,7 @@ impl Header<'_> {
         }
         if let Some(usual) = self.timed_fields {
             let reader = purpose.reader().unwrap_or(usual);
-            config.version = reader.version_with_timed_fields();
+            config.version = reader.version_with_field_ttls();
         }
         let mut writer = Writer::new(config);
         let mut aux = |name: &str, value: &str| writer.aux(name.as_bytes(), value.as_bytes());

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use shoal_config::Config;
 use shoal_keyspace::{Keyspace, SnapshotOptions, SnapshotWriter};
 use shoal_rdb::Family;
-use shoal_replication::{FullSync, Primary, SnapshotFilter, SnapshotReader};
+use shoal_replication::{FullSync, Primary, RdbFlavor, SnapshotFilter};
 use shoal_slots::{Instant, Now};
 
 pub(crate) use backlog::{BacklogGauge, BacklogLimiter};
@@ -104,8 +104,8 @@ impl Purpose {
             return None;
         };
         Some(match sync.request.reader? {
-            SnapshotReader::Redis => Family::Redis,
-            SnapshotReader::Valkey => Family::Valkey,
+            RdbFlavor::Redis => Family::Redis,
+            RdbFlavor::Valkey => Family::Valkey,
         })
     }
 }
@@ -408,7 +408,7 @@ impl Snapshots {
             }
             writer => {
                 let mut options = SnapshotOptions::new(now.unix());
-                options.with_usage = keyspace.options().policy.needs_clocks();
+                options.with_usage = keyspace.options().policy.is_lru_or_lfu();
                 let begun = keyspace.begin_snapshot(writer, options);
                 debug_assert!(
                     begun.is_ok(),
@@ -611,9 +611,9 @@ impl Snapshots {
 
     /// Records that a command waits for `key`, and makes the snapshot serialize that key next.
     pub(crate) fn hold(&mut self, db: usize, key: &[u8], keyspace: &mut Keyspace, now: Now) {
-        keyspace.hurry_snapshot(db, key, now.unix());
+        keyspace.prioritize_in_snapshot(db, key, now.unix());
         self.delayed.since.get_or_insert(now.instant);
-        self.delayed.written = keyspace.snapshot_large_done();
+        self.delayed.written = keyspace.snapshot_large_values_written();
     }
 
     /// Retries the commands that are waiting for the snapshot to save a large value, if it has
@@ -623,7 +623,7 @@ impl Snapshots {
             return;
         };
         let late = outbox.now.instant.since(since) > WRITE_DELAY_MAX;
-        if late || keyspace.snapshot_large_done() != self.delayed.written {
+        if late || keyspace.snapshot_large_values_written() != self.delayed.written {
             self.delayed.over |= late;
             self.retry_delayed_writes(outbox);
         }

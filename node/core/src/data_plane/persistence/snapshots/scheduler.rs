@@ -1,10 +1,10 @@
 //! Decides when snapshots start, and what follows when they end.
 
-use shoal_aof::BaseForm;
+use shoal_aof::BaseFormat;
 use shoal_config::Config;
 use shoal_keyspace::{Effects, Keyspace, SnapshotWriter};
 use shoal_rdb::Writer;
-use shoal_replication::{Primary, SnapshotForm};
+use shoal_replication::{Primary, SnapshotFraming};
 
 use super::{Header, NewSnapshot, Purpose, SnapshotFile, SnapshotResult, Snapshots};
 use crate::data_plane::dataset::scripts::Scripting;
@@ -56,7 +56,8 @@ impl Scheduler<'_> {
         let file = paths.map(|(temp_path, target)| {
             SnapshotFile::create(temp_path, target, &self.settings.saving, self.outbox)
         });
-        let writer = if purpose == Purpose::Rewrite && self.aof.base_form() == BaseForm::Commands {
+        let writer = if purpose == Purpose::Rewrite && self.aof.base_form() == BaseFormat::Commands
+        {
             let with_time = self.aof.writes_timestamps();
             SnapshotWriter::Commands(self.snapshot_header().commands(with_time))
         } else {
@@ -83,7 +84,7 @@ impl Scheduler<'_> {
         let (history, stream_db) = match self.upstream {
             Some(upstream) => (upstream.history(), upstream.stream_db()),
             None => {
-                let listening = self.primary.is_listening();
+                let listening = self.primary.has_backlog();
                 let history = listening.then(|| self.primary.history());
                 (history, self.primary.stream_db().unwrap_or(0))
             }
@@ -91,7 +92,7 @@ impl Scheduler<'_> {
         Header {
             now: self.outbox.now,
             memory: self.keyspace.memory_used(),
-            timed_fields: (self.keyspace.has_timed_fields())
+            timed_fields: (self.keyspace.has_field_ttls())
                 .then_some(self.keyspace.options().family),
             history,
             stream_db,
@@ -216,8 +217,8 @@ impl Scheduler<'_> {
         {
             return;
         }
-        let timed_fields = self.keyspace.has_timed_fields();
-        self.primary.set_timed_fields(timed_fields);
+        let timed_fields = self.keyspace.has_field_ttls();
+        self.primary.set_has_field_ttls(timed_fields);
         if self.primary.snapshot_wanted(now).is_none() {
             return;
         }
@@ -225,8 +226,8 @@ impl Scheduler<'_> {
             return;
         };
         let (target, purpose) = match sync.request.form {
-            SnapshotForm::Counted => ("disk", Purpose::SyncByFile(sync)),
-            SnapshotForm::Marked => ("replicas sockets", Purpose::Sync(sync)),
+            SnapshotFraming::Counted => ("disk", Purpose::SyncByFile(sync)),
+            SnapshotFraming::Marked => ("replicas sockets", Purpose::Sync(sync)),
         };
         let text = format!(
             "Starting BGSAVE for SYNC with target: {target} ({} receivers, offset {})",

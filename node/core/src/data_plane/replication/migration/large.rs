@@ -10,7 +10,7 @@
 //! and without a TTL. To detect that, the TTL is set only if the key already has one (`XX`), and
 //! the transfer fails if the last command finds none.
 
-use shoal_keyspace::{Keyspace, Piece, Pieces};
+use shoal_keyspace::{ChunkCursor, Keyspace, NextChunk};
 use shoal_slots::UnixMillis;
 
 use super::client::{Client, Pending, Reply};
@@ -47,7 +47,7 @@ enum Stage {
 pub(super) struct LargeValueTransfer {
     db: usize,
     pub(super) key: Vec<u8>,
-    pieces: Pieces,
+    pieces: ChunkCursor,
     expire_at: Option<i64>,
     stage: Stage,
     /// The number of pending replies.
@@ -66,10 +66,10 @@ impl LargeValueTransfer {
         now: UnixMillis,
         client: &mut Client,
     ) -> Option<Self> {
-        let (parcel, pieces) = keyspace.divide(db, key, now)?;
+        let (parcel, pieces) = keyspace.dump_first_chunk(db, key, now)?;
         let options: &[&[u8]] = if replace { &[b"REPLACE"] } else { &[] };
         let head: [&[u8]; 3] = [b"RESTORE-ASKING", key, TEMPORARY_TTL];
-        client.enqueue_with_payload(Pending::Piece, &head, parcel.payload, options);
+        client.enqueue_with_payload(Pending::NextChunk, &head, parcel.payload, options);
         Some(Self {
             db,
             key: key.to_vec(),
@@ -126,11 +126,11 @@ impl LargeValueTransfer {
     }
 
     fn send_piece(&mut self, keyspace: &Keyspace, now: UnixMillis, client: &mut Client) {
-        match keyspace.next_piece(self.db, &self.key, &mut self.pieces, now) {
-            Piece::Command(command) => {
+        match keyspace.dump_next_chunk(self.db, &self.key, &mut self.pieces, now) {
+            NextChunk::Command(command) => {
                 self.since_renewal += command.len();
-                client.enqueue(Pending::Piece, &[b"ASKING"]);
-                client.enqueue_encoded(Pending::Piece, &command);
+                client.enqueue(Pending::NextChunk, &[b"ASKING"]);
+                client.enqueue_encoded(Pending::NextChunk, &command);
                 self.awaited += 2;
                 if self.since_renewal > TTL_RENEWAL_BYTES {
                     self.since_renewal = 0;
@@ -138,14 +138,14 @@ impl LargeValueTransfer {
                     self.enqueue(&[b"PEXPIRE", &key, TEMPORARY_TTL, b"XX"], client);
                 }
             }
-            Piece::End => self.stage = Stage::Complete,
-            Piece::Gone => self.abort(Outcome::Skipped),
+            NextChunk::End => self.stage = Stage::Complete,
+            NextChunk::Gone => self.abort(Outcome::Skipped),
         }
     }
 
     fn enqueue(&mut self, command: &[&[u8]], client: &mut Client) {
-        client.enqueue(Pending::Piece, &[b"ASKING"]);
-        client.enqueue(Pending::Piece, command);
+        client.enqueue(Pending::NextChunk, &[b"ASKING"]);
+        client.enqueue(Pending::NextChunk, command);
         self.awaited += 2;
     }
 

@@ -117,7 +117,7 @@ impl Sender {
         restore: RestoreOptions,
         now: UnixMillis,
     ) -> bool {
-        if restore.split_large_values && keyspace.is_divisible(db, key, now) {
+        if restore.split_large_values && keyspace.can_dump_in_chunks(db, key, now) {
             let client = &mut self.client;
             self.large = LargeValueTransfer::begin(keyspace, db, key, restore.replace, now, client);
             if self.large.is_some() {
@@ -125,7 +125,7 @@ impl Sender {
             }
         }
         let family = self.family.unwrap_or(keyspace.options().family);
-        let Some(parcel) = keyspace.pack_for(family, db, key, now) else {
+        let Some(parcel) = keyspace.dump_key_for(family, db, key, now) else {
             return false;
         };
         self.restore(key, restore, parcel.payload, parcel.expire_at);
@@ -134,7 +134,7 @@ impl Sender {
 
     /// Deletes a key on the target by restoring it as already expired.
     pub(super) fn send_deletion(&mut self, key: &[u8], restore: RestoreOptions) {
-        let payload = shoal_rdb::dump::seal(EMPTY.to_vec(), PAYLOAD_VERSION);
+        let payload = shoal_rdb::dump::append_footer(EMPTY.to_vec(), PAYLOAD_VERSION);
         self.restore(key, restore, payload, Some(1));
     }
 

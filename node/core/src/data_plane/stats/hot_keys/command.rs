@@ -169,7 +169,7 @@ fn selected(view: &ClusterView, call: &Call<'_>, args: Range<usize>) -> Result<S
     let mut slots = SlotSet::new();
     for at in args {
         let slot = call.arg_slot(at).ok_or(INVALID_SLOT)?;
-        if !view.is_mine(slot) && !view.is_my_primarys(slot) {
+        if !view.is_mine(slot) && !view.is_owned_by_my_primary(slot) {
             return Err(format!("ERR slot {slot} not handled by this node"));
         }
         if slots.contains(slot) {

@@ -308,5 +308,5 @@ impl HotKeys {
 
 /// Returns a hash that identifies a key together with its database.
 fn hash(keyspace: &Keyspace, db: usize, key: &[u8]) -> u64 {
-    keyspace.know(key).hash() ^ db as u64
+    keyspace.hash_key(key).hash() ^ db as u64
 }

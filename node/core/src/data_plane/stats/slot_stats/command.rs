@@ -31,7 +31,7 @@ context! {
 pub(crate) fn slot_stats(cx: SlotStatsContext<'_>, call: &Call<'_>) -> Outcome {
     // Only the key count is available without `cluster-slot-stats-enabled`.
     let known = if cx.settings.slot_stats { 4 } else { 1 };
-    let served = |slot: &Slot| cx.view.is_mine(*slot) || cx.view.is_my_primarys(*slot);
+    let served = |slot: &Slot| cx.view.is_mine(*slot) || cx.view.is_owned_by_my_primary(*slot);
     let all = Slot::all().filter(served).map(|slot| {
         let keys = cx.keyspace.count_keys_in_slot(slot) as u64;
         (slot, metrics(keys, cx.slot_stats.usage(slot)))

@@ -160,7 +160,7 @@ impl SlotStats {
     /// Clears the usage of slots that this node's shard no longer owns.
     pub(crate) fn clear_lost_slots(&mut self, view: &ClusterView) {
         for (slot, total) in Slot::all().zip(&mut self.by_slot) {
-            if !view.is_mine(slot) && !view.is_my_primarys(slot) {
+            if !view.is_mine(slot) && !view.is_owned_by_my_primary(slot) {
                 *total = Usage::default();
             }
         }
