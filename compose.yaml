@@ -4,9 +4,10 @@
 #   podman-compose up -d             or docker compose up -d
 #   redis-cli -c -p 7001 set user:1 Alice
 #
-# Clients in containers of this network begin at shoal-1:7001, and those on this machine at 127.0.0.1:7001. To let other machines in, take
-# "127.0.0.1:" away from the ports, set SHOAL_HOST to the address of this machine, and give the nodes a password: --requirepass and
-# --masterauth here, and REDISCLI_AUTH in the environment of `create`.
+# Clients in containers on this network connect to shoal-1:7001, and clients on the host to
+# 127.0.0.1:7001. To allow connections from other machines, remove "127.0.0.1:" from the ports, set
+# SHOAL_HOST to the address of the host, and set a password: add --requirepass and --masterauth to
+# the command below, and REDISCLI_AUTH to the environment of the `create` service.
 x-node: &node
   image: shoal
   restart: unless-stopped
@@ -30,7 +31,7 @@ services:
   shoal-5: {<<: *node, hostname: shoal-5, environment: {PORT: 7005}, ports: ["127.0.0.1:7005:7005"], volumes: ["shoal-5:/data"]}
   shoal-6: {<<: *node, hostname: shoal-6, environment: {PORT: 7006}, ports: ["127.0.0.1:7006:7006"], volumes: ["shoal-6:/data"]}
 
-  # Forms the cluster, and does nothing if it is there.
+  # Creates the cluster from the six nodes. Does nothing if the cluster already exists.
   create:
     image: shoal
     networks: [shoal]

@@ -3,15 +3,17 @@
 #   kubectl apply -f node/packaging/kubernetes/shoal.yaml
 #   kubectl exec shoal-0 -- shoal ping --cluster --wait 60
 #
-# The image has to be where the cluster finds it: build it with the Dockerfile, push it, and name it below. Clients in this Kubernetes cluster
-# connect to shoal:6379. Pods get new addresses whenever they start, and find each other by their names.
+# Build the image with the Dockerfile, push it to a registry that Kubernetes can pull from, and set
+# the `image` fields below. Clients inside this Kubernetes cluster connect to shoal:6379. A pod gets
+# a new IP address each time it starts, so the nodes find each other by hostname.
 apiVersion: v1
 kind: Service
 metadata:
   name: shoal-nodes
   labels: {app: shoal}
 spec:
-  # The names of the pods. Nodes that are not ready have to find each other, too.
+  # A headless service that gives each pod a DNS name. It includes pods that are not ready, because
+  # nodes must find each other before they can become ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app: shoal}
@@ -25,7 +27,7 @@ metadata:
   name: shoal
   labels: {app: shoal}
 spec:
-  # Where clients begin: any node that serves.
+  # The entry point for clients, which routes to any node that is ready.
   selector: {app: shoal}
   ports:
     - {name: client, port: 6379}
@@ -43,9 +45,9 @@ data:
     cluster-enabled yes
     cluster-node-timeout 5000
     cluster-seeds shoal-nodes
-    # Before a pod ends, its node hands its slots over to a replica.
+    # When its pod is terminated, a primary fails over to a replica before it exits.
     shutdown-on-sigterm failover
-    # Three quarters of the memory limit below.
+    # Three quarters of the container's memory limit, which is set in the StatefulSet below.
     maxmemory 768mb
 ---
 apiVersion: policy/v1
@@ -98,15 +100,17 @@ spec:
           ports:
             - {name: client, containerPort: 6379}
             - {name: bus, containerPort: 16379}
-          # A node that loads its data is alive, but not ready.
+          # A node that is still loading its dataset passes the liveness probe, but not the
+          # readiness probe.
           livenessProbe:
             exec: {command: [shoal, ping, --alive]}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Ready means that the cluster serves and that a replica is synchronized, so a rollout
-          # can stop the next pod. New pods become ready after the Job below has added them, which
-          # requires podManagementPolicy: Parallel and publishNotReadyAddresses.
+          # A node is ready once the cluster is up and, if the node is a replica, it is
+          # synchronized. A rolling update can then safely stop the next pod. New pods become ready
+          # only after the Job below has added them to the cluster, which requires
+          # `podManagementPolicy: Parallel` and `publishNotReadyAddresses`.
           readinessProbe:
             exec: {command: [shoal, ping, --cluster]}
             periodSeconds: 5
@@ -128,8 +132,9 @@ spec:
         resources:
           requests: {storage: 4Gi}
 ---
-# Forms the cluster, and does nothing if it is there. After `kubectl scale statefulset shoal --replicas 8` name the new pods here, too, and
-# apply it again (kubectl delete job shoal-create first): they become replicas.
+# Creates the cluster, and does nothing if it already exists. After
+# `kubectl scale statefulset shoal --replicas 8`, add the new pods to the arguments below, run
+# `kubectl delete job shoal-create`, and apply this file again. The new nodes join as replicas.
 apiVersion: batch/v1
 kind: Job
 metadata:
