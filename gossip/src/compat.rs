@@ -4,7 +4,6 @@ use core::net::IpAddr;
 
 use shoal_slots::{Epoch, NodeId, Now, Slot, SlotSet};
 
-use crate::wire::Capabilities;
 use crate::{Cluster, Gossip, ImportError, Peer, SetSlot, UnresolvedAddress};
 
 #[doc(hidden)]

@@ -21,7 +21,7 @@ use crate::wire::{IpText, Name, NodeFlags};
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "old names stay reachable")]
-pub use crate::compat::OpenSlot;
+pub use crate::compat::SlotMark;
 pub use error::{NodesConfError, NodesConfErrorKind};
 pub use parse::parse_nodes;
 pub use text::NodesConfText;

@@ -48,4 +48,4 @@ pub use update::Update;
 
 #[doc(hidden)]
 #[allow(deprecated, reason = "old names stay reachable")]
-pub use crate::compat::Capabilities;
+pub use crate::compat::Abilities;
