@@ -69,7 +69,7 @@ impl LargeValueTransfer {
         let (parcel, pieces) = keyspace.dump_first_chunk(db, key, now)?;
         let options: &[&[u8]] = if replace { &[b"REPLACE"] } else { &[] };
         let head: [&[u8]; 3] = [b"RESTORE-ASKING", key, TEMPORARY_TTL];
-        client.enqueue_with_payload(Pending::NextChunk, &head, parcel.payload, options);
+        client.enqueue_with_payload(Pending::Piece, &head, parcel.payload, options);
         Some(Self {
             db,
             key: key.to_vec(),
@@ -129,8 +129,8 @@ impl LargeValueTransfer {
         match keyspace.dump_next_chunk(self.db, &self.key, &mut self.pieces, now) {
             NextChunk::Command(command) => {
                 self.since_renewal += command.len();
-                client.enqueue(Pending::NextChunk, &[b"ASKING"]);
-                client.enqueue_encoded(Pending::NextChunk, &command);
+                client.enqueue(Pending::Piece, &[b"ASKING"]);
+                client.enqueue_encoded(Pending::Piece, &command);
                 self.awaited += 2;
                 if self.since_renewal > TTL_RENEWAL_BYTES {
                     self.since_renewal = 0;
@@ -144,8 +144,8 @@ impl LargeValueTransfer {
     }
 
     fn enqueue(&mut self, command: &[&[u8]], client: &mut Client) {
-        client.enqueue(Pending::NextChunk, &[b"ASKING"]);
-        client.enqueue(Pending::NextChunk, command);
+        client.enqueue(Pending::Piece, &[b"ASKING"]);
+        client.enqueue(Pending::Piece, command);
         self.awaited += 2;
     }
 
