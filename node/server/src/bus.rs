@@ -267,7 +267,7 @@ pub(crate) async fn accept(control: Rc<Control>, listener: TcpListener) {
     }
 }
 
-/// The state of a link's task.
+/// The state of the task that sends and receives the packets of one cluster bus link.
 struct Session {
     control: Rc<Control>,
     link: LinkId,

@@ -11,7 +11,8 @@ use shoal_platform::gate::{self, POOL_MAX, descriptor_limit};
 
 use crate::{ProcessControl, context, log};
 
-/// Descriptors for listeners, runtimes and files. Redis reserves the same number.
+/// Number of file descriptors reserved for listeners, tokio runtimes and files. Redis reserves the
+/// same number.
 const BASE: u64 = 32;
 
 /// A limit on open files that is too low for `maxclients`.

@@ -54,7 +54,7 @@ impl YieldBackoff {
     /// The longest yield that causes no backoff. A longer one means that the CPU went to a
     /// CPU-bound process, not to a client that was waiting for a reply.
     const CHEAP: Duration = Duration::from_micros(250);
-    /// Length of the backoff, as a multiple of the time that the yield took.
+    /// After a slow yield, further yields are skipped for this multiple of the time that it took.
     const FACTOR: u32 = 32;
     /// Upper bound of the backoff. Without it, suspending the process during a yield would disable
     /// yielding for a very long time.

@@ -6,13 +6,14 @@ use shoal_keyspace::LazyFreeQueue;
 
 use crate::{allocator, context};
 
-/// The sender to the lazy-free thread.
+/// A handle for passing values to the lazy-free thread, which frees them in the background.
 pub(crate) struct Lazyfree {
     sender: Option<Sender<LazyFreeQueue>>,
 }
 
 impl Lazyfree {
-    /// Starts the thread on the CPUs of `cpulist`. It exits when this value is dropped.
+    /// Starts the lazy-free thread on the CPUs of `cpulist`. The thread exits when the returned
+    /// value is dropped.
     pub(crate) fn start(cpulist: Option<String>) -> Self {
         let (sender, receiver) = channel::<LazyFreeQueue>();
         let work = move || receiver.into_iter().for_each(free);

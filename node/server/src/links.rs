@@ -106,7 +106,7 @@ async fn run(data: Rc<Data>, link: Rc<Link>, host: String, port: u16) {
     }
 }
 
-/// The state of a link's task.
+/// The state of the task that connects one outbound link and transfers its bytes.
 struct Session {
     data: Rc<Data>,
     link: Rc<Link>,

@@ -22,9 +22,9 @@ use crate::{Addresses, StartError, StartErrorKind, clients, log};
 /// The kind of a client TCP port.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Kind {
-    /// `port`
+    /// The unencrypted port (`port`).
     Plain,
-    /// `tls-port`
+    /// The TLS port (`tls-port`).
     Tls,
 }
 

@@ -21,13 +21,13 @@ use crate::{context, syslog};
 /// The log settings of a node. The functions of this module use those of the current node.
 #[derive(Debug)]
 pub(crate) struct Log {
-    /// `None` means standard output.
+    /// The path of the log file (`logfile`), or `None` for standard output.
     file: Option<String>,
     syslog: Option<Syslog>,
     /// The `loglevel` option as a number: a [`LogLevel`] discriminant, or a higher value for
     /// `nothing`.
     level: AtomicU8,
-    /// `C` while starting, `M` for a primary, `S` for a replica.
+    /// The role letter in log lines: `C` while starting, `M` for a primary, `S` for a replica.
     role: AtomicU8,
 }
 

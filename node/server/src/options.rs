@@ -17,7 +17,8 @@ use crate::{allocator, context, descriptors, log, process};
 /// result is reported to the data plane.
 pub(crate) type Changed = (Ticket, Vec<ShellOption>);
 
-/// Applies option changes until the node stops.
+/// Applies the options that `CONFIG SET` changes, and reports each result to the data plane. Runs
+/// until the node stops.
 pub(crate) async fn apply_changes(
     data: Rc<Data>,
     mut accepting: Accepting,

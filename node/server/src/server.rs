@@ -181,7 +181,7 @@ impl DataThread {
         self.context.lifetime.exit().unwrap_or(Exit::Killed)
     }
 
-    /// Joins the thread and returns the error of a failed start.
+    /// Joins the data thread. Returns the startup error if the node failed to start.
     fn join(&self) -> Option<StartError> {
         lock(&self.handle).take()?.join().ok()?
     }

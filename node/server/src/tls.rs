@@ -19,9 +19,10 @@ use crate::{context, log, socket};
 /// The purpose of an outbound connection, which selects the option that enables TLS.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Purpose {
-    /// To the primary: `tls-replication`.
+    /// A replica's connection to its primary. It uses TLS if `tls-replication` is set.
     Replication,
-    /// To another node of the cluster, over the bus or for `MIGRATE`: `tls-cluster`.
+    /// A connection to another cluster node, for the cluster bus or `MIGRATE`. It uses TLS if
+    /// `tls-cluster` is set.
     Cluster,
 }
 

@@ -136,8 +136,8 @@ impl Connections {
         }
     }
 
-    /// Queues a replica for the next [`Self::write`], ahead of all other clients. A write command
-    /// is then sent to the replica before the client that issued it receives its reply.
+    /// Queues a replica for the next [`Self::write`], ahead of all other clients, so that the
+    /// replication stream is written before the replies that acknowledge the commands in it.
     pub(crate) fn schedule_write_first(&mut self, client: ClientId) {
         self.schedule_write(client);
         if let Some(index) = self.to_write.iter().rposition(|queued| *queued == client) {
@@ -360,7 +360,8 @@ impl Connection {
         while !self.read_closed {
             let left = room.remaining();
             if left == 0 {
-                // More input may be pending, but other connections go first.
+                // The read limit is reached. More input may be pending, so schedule another read
+                // after the other connections have been served.
                 continue_after_others(cx);
                 break;
             }

@@ -16,7 +16,7 @@ use super::open_files::OpenFiles;
 use crate::context::spawn_thread;
 use crate::fairness::work_in_background;
 
-/// The senders to the disk threads.
+/// The request channels of the disk threads, one for each [`Lane`].
 #[derive(Debug)]
 pub(crate) struct Lanes {
     log: Sender<Job>,
@@ -37,7 +37,8 @@ struct Job {
 }
 
 impl Lanes {
-    /// Starts the threads. They exit when this value is dropped.
+    /// Starts the disk threads, and also returns the channel for their results. The threads exit
+    /// when the `Lanes` value is dropped.
     pub(crate) fn start(
         config: &Config,
         clock: Clock,

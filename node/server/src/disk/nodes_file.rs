@@ -80,8 +80,9 @@ impl NodesFile {
         ))
     }
 
-    /// Replaces the content. Returns the old file if it is still open. The caller should close it
-    /// on another thread, because freeing its blocks takes longer than a save without `sync`.
+    /// Replaces nodes.conf with `text`. Returns the old file if it is still open. The caller should
+    /// close that file on another thread, because freeing its disk blocks takes longer than a save
+    /// without `sync`.
     pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<Option<File>> {
         let old = match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
             Err(error) if is_out_of_descriptors(&error) => {

@@ -26,7 +26,7 @@ const LOCK_SPINS: u32 = 100;
 pub(crate) struct Notifier {
     /// Whether the data plane has been active since memory statistics were last read.
     active: AtomicBool,
-    /// Notified when `active` becomes true.
+    /// Notified when an idle node becomes active, so that memory statistics are refreshed sooner.
     activated: Notify,
     /// Notified when an I/O thread has executed commands that need follow-up work on the data
     /// thread.

@@ -78,7 +78,7 @@ enum ToWorker {
 enum ClientAction {
     Output(Bytes),
     Close(Close),
-    /// Disable `TCP_NODELAY`.
+    /// Disable `TCP_NODELAY`, so that the kernel can coalesce small writes.
     MergeWrites,
     /// Release the connection for migration to the worker with this runtime.
     Release(Handle),

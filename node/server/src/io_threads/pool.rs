@@ -466,7 +466,7 @@ fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
 fn send_replies(data: &Rc<Data>, executed: Option<(usize, Batch)>) {
     collect(data);
     // Write to the replicas, which the data thread serves, before passing the replies to the
-    // workers. A client then never sees a write acknowledged before it was sent to the replicas.
+    // workers, because those replies may acknowledge commands in the replication stream.
     clients::write(data);
     data.io.io_threads.borrow_mut().send_replies(executed);
 }

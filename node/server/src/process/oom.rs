@@ -10,8 +10,8 @@ const FILE: &str = "/proc/self/oom_score_adj";
 /// The original score, saved while the node overrides it.
 static BEFORE: Mutex<Option<i32>> = Mutex::new(None);
 
-/// Sets the score for the role, or restores the original if `scores` is `None`. Lowering the score
-/// requires privileges.
+/// Sets `oom_score_adj` to the value configured for a primary or a replica, or restores the
+/// original value if `scores` is `None`. Lowering the score requires privileges.
 pub(super) fn set_score(scores: Option<OomScores>, is_replica: bool) -> io::Result<()> {
     let mut before = BEFORE.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(scores) = scores else {
