@@ -225,9 +225,9 @@ impl Coordinator {
                 }
                 Some(shoal_gossip::Output::Event(event)) => event.dispatch(&mut Handler(self)),
                 None => {
-                    // Start replicating from a new primary before running the failover actions. One
-                    // of them may resume the writes that a manual failover paused, and that must
-                    // happen only after this node has become a replica.
+                    // Start replicating from any new primary before running the failover actions.
+                    // An action may resume the writes that a manual failover paused, and this node
+                    // must already be a replica by then.
                     self.follow_primary();
                     if self.outputs.is_empty() && !self.dispatch_action() {
                         return None;
@@ -282,20 +282,21 @@ impl Coordinator {
     fn is_stuck(&self) -> bool {
         let mut timeout = self.gossip.config().node_timeout;
         if self.manual.awaits_pause() {
-            // A manual failover is waiting for this primary to pause writes. If the data plane does
-            // not respond, declare it stuck sooner than usual.
+            // Shorten the timeout while a manual failover waits for this primary to pause writes,
+            // so that an unresponsive data plane is detected sooner.
             timeout /= 4;
         }
-        // The data plane reports only once per `data_turn`. Allow three such intervals, so that a
-        // very short node timeout does not make a healthy data plane appear stuck.
+        // The timeout is at least three times `data_turn`, the interval at which the data plane
+        // reports that it is responsive. Otherwise a very short node timeout would make a healthy
+        // data plane appear stuck.
         let timeout = timeout.max(3 * self.options.data_turn);
         self.loading || self.now.instant - self.data_alive_at > timeout
     }
 
     fn handle_data_status(&mut self, status: DataStatus) {
         self.data = status;
-        // Just after this replica switches primaries, a replication status may still describe the
-        // link to the previous primary.
+        // Check that the status is about the current primary. Just after a switch, it may still
+        // describe the link to the previous one.
         let is_current = status.primary.is_some() && status.primary == self.gossip.myself().primary;
         if is_current && matches!(status.link, PrimaryLink::Up { .. }) {
             self.gossip.clear_foreign_data();
@@ -315,9 +316,9 @@ impl Coordinator {
         }
     }
 
-    /// Passes this replica's replication offset to the manual failover, which waits for it to reach
-    /// the primary's. Does nothing if the replica has never synced: its offset of zero would look
-    /// caught up with a primary whose offset is also zero.
+    /// Reports this replica's replication offset to the manual failover, which waits until the
+    /// replica has caught up. Does nothing if the replica has never synced, because its offset of
+    /// zero could falsely match the primary's.
     fn report_progress(&mut self) {
         if !matches!(self.data.link, PrimaryLink::Never) {
             self.manual.processed(self.data.offset);
@@ -366,9 +367,9 @@ impl Coordinator {
 
     /// Emits [`Output::StopReplicating`] if this node was replicating.
     ///
-    /// A promoted replica stops replicating before the [`Output::View`] that routes writes to it. A
-    /// demoted primary starts replicating only after the view that routes writes away. With this
-    /// order, clients never get READONLY errors.
+    /// The order of outputs ensures that clients never get READONLY errors. A promoted replica
+    /// stops replicating first, and then emits the [`Output::View`] that routes writes to it. A
+    /// demoted primary updates its routing first, and then starts replicating.
     fn stop_replicating(&mut self) {
         if self.replicated.take().is_some() {
             self.outputs.push_back(Output::StopReplicating);
@@ -381,8 +382,8 @@ impl Coordinator {
             action.dispatch(&mut Handler(self));
         } else if let Some(action) = self.voter.poll_action() {
             match action {
-                // Confirm the save right away. `send_vote` queues an fsync of nodes.conf ahead of
-                // the vote packet, so the epoch still reaches the disk before the vote is sent.
+                // Report the vote's epoch as persisted immediately. This is safe because
+                // `send_vote` queues an fsync of nodes.conf ahead of the vote packet.
                 VoterAction::Persist { epoch } => self.voter.persisted(epoch),
                 VoterAction::SendVote { to, epoch } => {
                     self.notify(Notice::Voted { to, epoch });
@@ -448,8 +449,8 @@ impl Coordinator {
     }
 
     fn take_over(&mut self, epoch: Epoch) {
-        // The PONGs that announce the promotion belong to the manual failover, if one is in
-        // progress. End the manual failover only after `promote_self` has broadcast them.
+        // Call `promote_self` before ending any manual failover. The PONGs that announce the
+        // promotion must be sent while that failover is still in progress.
         self.gossip.promote_self(self.now, epoch);
         self.notify(Notice::TookOver { epoch });
         self.outputs.push_back(Output::NameSlots);

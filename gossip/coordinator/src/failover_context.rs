@@ -10,8 +10,10 @@ use shoal_replication::{
 use shoal_slots::{ClusterState, NodeId, ReplOffset};
 
 /// Collects the cluster state that a replica's election depends on. `manual` is whether a manual
-/// failover may start. `failed_primaries` is left empty for the caller to fill in, because the list
-/// can be long and is needed only when this replica's primary has failed.
+/// failover may start.
+///
+/// Leaves `failed_primaries` empty. That list can be long, so the caller fills it in only if this
+/// replica's primary has failed.
 pub(crate) fn election(
     gossip: &Gossip,
     link: PrimaryLink,
