@@ -25,8 +25,8 @@ pub(crate) struct Summary {
     /// A hash of this node's slot map.
     table: u64,
     covered: bool,
-    /// The error to report if the cluster stops changing while the node is in this state. Such a
-    /// state is allowed only temporarily.
+    /// An error message if this node's state is valid only temporarily. It is reported if the
+    /// cluster stops changing before the node leaves that state.
     final_violation: Option<String>,
     /// This node's slot map as text.
     pub(crate) owners: String,
@@ -108,10 +108,12 @@ pub(crate) fn ranges(slots: &SlotSet) -> String {
     slots.ranges().map(text).collect::<Vec<_>>().join(" ")
 }
 
-/// Checks the conditions that a node must meet once the cluster has stopped changing, and returns
-/// an error message if one fails. Its shard must own slots, it must own the slots that were
-/// migrated to it, and no owner with an older epoch may have taken slots that it won in an
-/// election.
+/// Checks a node after the cluster has stopped changing, and returns an error message unless all of
+/// these hold:
+///
+/// - The node's shard owns slots.
+/// - The node owns the slots that were migrated to it.
+/// - No slot that the node won in an election now belongs to an owner with an older epoch.
 fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<String> {
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);

@@ -90,8 +90,8 @@ pub(crate) struct Record {
     pub(crate) elected: BTreeSet<Epoch>,
     /// The epoch and slots of the last election that this node won.
     pub(crate) won: Option<(Epoch, SlotSet)>,
-    /// Whether `CLUSTER FAILOVER TAKEOVER` made this node a primary without slots. That happens if
-    /// its own slot table showed no slots for its primary at the time.
+    /// Whether `CLUSTER FAILOVER TAKEOVER` made this node a primary without slots. That happens if,
+    /// in this node's view, its former primary owned no slots.
     pub(crate) empty: bool,
     /// The slots that an operator migrated to this node, including their keys.
     pub(crate) moved_here: BTreeSet<Slot>,

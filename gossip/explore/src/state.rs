@@ -160,12 +160,11 @@ impl State {
         (self != before).then_some((self, violation))
     }
 
-    /// Adds to the packets in flight every reply that a node would send without changing its own
-    /// state, such as an UPDATE that answers a stale slot claim.
+    /// Sends every reply that does not change the replying node's state, such as an UPDATE that
+    /// answers a stale slot claim.
     ///
-    /// This shrinks the search. A packet in flight may never arrive, so a state with the extra
-    /// packet can do everything that the state without it can, and only the former needs to be
-    /// explored.
+    /// Sending these replies eagerly shrinks the search and loses no behavior. The search already
+    /// covers the case that a sent packet never arrives, which is equivalent to not sending it.
     fn send_responses(&mut self, world: &mut World, changed: NodeName) -> Result<(), String> {
         let mut due = Vec::new();
         for other in world.living(&self.members) {
