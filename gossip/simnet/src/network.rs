@@ -463,8 +463,8 @@ impl<P> Network<P> {
             return None;
         }
         let side = entry.side(to);
-        // Report the close to the dialing host even if its end is not open yet, because the
-        // acceptance of its connection request is still in flight.
+        // Notify this end if it is open. Also notify a dialer that is still waiting for the
+        // response to its connection request.
         let notify = side.open || (to == End::Dialer && !side.closed);
         let host = side.host;
         self.conns.remove(conn);
