@@ -143,8 +143,9 @@ impl Backlog {
                 return;
             }
             self.start = first_end;
-            // In steady state, one chunk is dropped per call; keep it for reuse by `append`. If
-            // several are dropped, a slow replica had made the backlog grow, so free them all.
+            // Keep the dropped chunk for `append` to reuse, but only if this call drops a single
+            // chunk, as in steady state. Several dropped chunks are the excess that a slow replica
+            // caused, so they are all freed.
             let dropped_several = core::mem::replace(&mut dropped, true);
             self.spare = self
                 .chunks

@@ -128,14 +128,14 @@ struct Attempt {
     rank: u32,
     shard_rank: u32,
     requested: Option<Epoch>,
-    /// When to request votes again: in a new epoch if the votes may have gone to another candidate,
-    /// and otherwise in the same epoch.
+    /// When to repeat the vote request. The repeat uses a new epoch if the votes may have gone to
+    /// another candidate, and the same epoch otherwise.
     resend_at: Option<Instant>,
     /// Number of times that a repeat of the vote request has been scheduled. The delay doubles each
     /// time.
     backoffs: u32,
-    /// Whether another replica has requested votes in the epoch of this node's request, or in a
-    /// later epoch.
+    /// Whether another replica has requested votes in the same epoch as this node, or in a later
+    /// one.
     contested: bool,
     /// Number of times that the vote request was repeated in the current epoch.
     repeats: u32,
@@ -184,7 +184,7 @@ impl Election {
         self.handle_timeout(now, context);
     }
 
-    /// Advances the election. Call this when `context` change and at [`Election::poll_timeout`].
+    /// Advances the election. Call this when `context` changes and at [`Election::poll_timeout`].
     /// Extra calls are harmless.
     pub fn handle_timeout(&mut self, now: Now, context: &ElectionContext) {
         // Once a `CLUSTER FAILOVER` has ended, discard the election attempt that it started.
@@ -229,9 +229,8 @@ impl Election {
         }
     }
 
-    /// Records that another replica requested votes in `epoch`. If that request competes with this
-    /// node's own, some voters may have voted for the other replica, so this node's next request
-    /// uses a new epoch.
+    /// Records that another replica requested votes in `epoch`. If `epoch` is at least that of this
+    /// node's own request, the votes may be split, so this node's next request uses a new epoch.
     pub fn competing_request_received(&mut self, epoch: Epoch) {
         if let Some(attempt) = &mut self.attempt {
             attempt.contested |= attempt
@@ -297,9 +296,9 @@ impl Election {
         self.refusal
     }
 
-    /// Cancels the election attempt if it has not requested votes yet. An attempt that has
-    /// requested votes is kept, with its epoch and retry time. Otherwise a primary that repeatedly
-    /// fails and recovers would trigger a new request each time.
+    /// Cancels the election attempt, unless it has already requested votes. Keeping such an attempt
+    /// preserves its epoch and retry time, so that a flapping primary does not trigger a new vote
+    /// request each time it fails.
     fn withdraw(&mut self) {
         if self
             .attempt
@@ -454,10 +453,11 @@ impl Election {
 }
 
 impl Attempt {
-    /// Returns `true` if the vote request has been repeated in this epoch so often that the missing
-    /// votes probably went to another candidate, one that this node cannot reach. A new epoch is
-    /// then needed. A few repeats are allowed in case packets were lost, and more if this node
-    /// already has votes, because a new epoch discards them.
+    /// Returns `true` if repeating the vote request in this epoch has not helped, and a new epoch
+    /// is needed. The missing votes then probably went to a candidate that this node cannot reach.
+    ///
+    /// A few repeats are allowed in case packets were lost. A node that already has votes gets more
+    /// repeats, because a new epoch discards those votes.
     fn resends_exhausted(&self) -> bool {
         let max_repeats = if self.votes.is_empty() { 1 } else { 3 };
         self.repeats > max_repeats
@@ -469,9 +469,9 @@ impl Attempt {
         if self.manual {
             return;
         }
-        // Failed shards hold their elections one after another, in the order of `shard_rank`. Never
-        // lower that rank. Otherwise each shard that recovers would make the elections of all the
-        // waiting shards start earlier at once.
+        // Never lower `shard_rank`, which staggers the elections of shards that fail together.
+        // Otherwise, whenever one shard recovers, all waiting shards would move their elections
+        // earlier at once.
         let (rank, shard_rank) = (
             context.rank(),
             context.shard_rank(self.primary).max(self.shard_rank),

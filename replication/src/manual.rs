@@ -263,8 +263,9 @@ impl ManualFailover {
         }
     }
 
-    /// Updates a replica's processed offset. Call this on every change. The election may start once
-    /// it equals the primary's final offset.
+    /// Reports the replication offset that this replica has processed. Call this whenever the
+    /// offset changes. The election may start once the offset equals the paused primary's final
+    /// offset.
     pub fn processed(&mut self, offset: ReplOffset) {
         if let State::Requesting { target, ready, .. } = &mut self.state
             && !*ready

@@ -149,8 +149,8 @@ impl MigrationContext {
     }
 
     /// Returns the replica that should migrate to an orphaned primary: the one with the smallest ID
-    /// among the shards that have the most replicas. Failed replicas are skipped. Redis does not
-    /// skip them, so it can choose a failed replica and then none migrates.
+    /// among the shards that have the most replicas. Unlike Redis, this skips failed replicas,
+    /// because choosing one would block the migration.
     fn candidate(&self) -> Option<NodeId> {
         let most = self.most_replicas();
         let largest = self

@@ -78,8 +78,9 @@ pub struct Primary {
     snapshot: Option<Snapshot>,
     /// Whether the dataset has hash fields with a TTL, which not every replica version can load.
     has_field_ttls: bool,
-    /// The due time of the snapshot for which `SnapshotWanted` was last emitted, to avoid duplicate
-    /// events. Cleared once a second, so that the event repeats until the snapshot starts.
+    /// The due time of the last snapshot requested with `SnapshotWanted`, which suppresses
+    /// duplicate events. This is cleared once a second, so that the event repeats until the
+    /// snapshot starts.
     snapshot_asked: Option<Instant>,
     paused: bool,
     /// Start of the current PING period, while replicas are attached.
@@ -479,8 +480,8 @@ impl Primary {
         };
         let Some(front) = peer.queue.front_mut() else {
             peer.cursor = peer.cursor.advance(written as u64);
-            // This replica has advanced, so backlog chunks that were kept only for it can be freed.
-            // Do that now, because the next write may be a long time away.
+            // Free the backlog chunks that were kept only for this replica. Do not wait for the
+            // next write to trim them, because it may not come for a long time.
             if self.stream.is_overfull() {
                 self.stream.trim(self.slowest());
             }
@@ -541,8 +542,8 @@ impl Primary {
         self.writers_paused && !self.is_near_limit(now, 2)
     }
 
-    /// Returns `true` if a replica that is still responding lags by more than `quarters` quarters
-    /// of the hard output buffer limit.
+    /// Returns `true` if any responsive replica lags by more than `quarters / 4` of the hard output
+    /// buffer limit.
     fn is_near_limit(&self, now: Now, quarters: u64) -> bool {
         let timeout = self.config.writer_patience;
         let (end, bound) = match self.hard_limit() {
@@ -556,9 +557,10 @@ impl Primary {
     }
 
     /// Returns the lag in bytes at which a replica is disconnected, or `None` if there is no limit.
-    /// This is the configured hard limit or the backlog size, whichever is larger, plus the length
-    /// of the longest unsent command. Without that allowance, one huge value would force every
-    /// replica into a full resync.
+    ///
+    /// The limit is the larger of the configured hard limit and the backlog size. The length of the
+    /// longest unsent command is added, so that one huge value cannot force every replica into a
+    /// full resync.
     fn hard_limit(&self) -> Option<u64> {
         let hard = self.config.lag_limit.hard_len;
         (hard > 0).then(|| {
@@ -737,8 +739,8 @@ impl Primary {
             .map(|since| since + ttl)
     }
 
-    /// Returns the time at which client writes that are paused for a lagging replica resume if all
-    /// replicas stay silent. Returns `None` if writes are not paused.
+    /// Returns when the write pause for lagging replicas ends, assuming that no replica sends
+    /// anything more. Returns `None` if writes are not paused.
     fn writer_pause_deadline(&self) -> Option<Instant> {
         let reading = self.peers.values().filter(|peer| peer.reads_stream());
         let silent = reading.map(|peer| peer.last_activity + self.config.writer_patience);

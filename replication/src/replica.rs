@@ -116,8 +116,8 @@ pub struct Replica {
     /// An incomplete line left over from the previous read.
     partial: BytesMut,
     stream: Box<Stream>,
-    /// An empty `Stream` that takes the place of `stream` while [`Replica::lend_received`] has
-    /// moved that out. Kept here for reuse, to avoid an allocation per call.
+    /// An empty `Stream` that [`Replica::lend_received`] swaps with `stream`. It is reused to avoid
+    /// an allocation per call.
     spare: Option<Box<Stream>>,
     fsynced: Option<ReplOffset>,
     last_io: Instant,
@@ -246,8 +246,8 @@ impl Replica {
     }
 
     /// Discards the replication ID and offset, so that no partial resync is possible. Call this
-    /// just before a snapshot replaces the dataset. Until then, an interrupted transfer leaves the
-    /// old data usable and a partial resync possible.
+    /// just before a snapshot replaces the dataset, and no earlier. If the transfer is interrupted
+    /// before that point, the old data is still valid for a partial resync.
     pub const fn discard_history(&mut self) {
         self.history = None;
         self.down_since = None;
@@ -519,8 +519,8 @@ impl Replica {
         while matches!(self.phase, Phase::Streaming) {
             match stream.advance() {
                 Ok(Advance::Command) => {
-                    // Advance the offset over the input before this command, such as a PING or
-                    // SELECT. Do it now, because the caller may not apply the command right away.
+                    // Update the offset now to count any PING or SELECT that preceded this command.
+                    // The caller may not apply the command itself right away.
                     self.update_offset(stream.offset());
                     return true;
                 }
@@ -686,8 +686,9 @@ impl Replica {
         self.disconnect(now, Some(DisconnectReason::Stream(error)));
     }
 
-    /// Closes the connection. Reconnects immediately if a partial resync can resume a link that was
-    /// up. Otherwise waits for the retry delay, with backoff if the primary's data was unusable.
+    /// Closes the connection and schedules a reconnect. The reconnect is immediate if the link was
+    /// up and a partial resync is possible. Otherwise it follows the retry delay, with backoff if
+    /// the primary's data was unusable.
     fn disconnect(&mut self, now: Now, reason: Option<DisconnectReason>) {
         let resumable = matches!(self.phase, Phase::Streaming) && self.history.is_some();
         let (first, longest) = (self.config.retry_delay, self.config.retry_delay_max);

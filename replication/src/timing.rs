@@ -22,9 +22,9 @@ pub struct Timing {
     /// Additional election delay for each sibling replica that is a better candidate, so that the
     /// replica with the most data requests votes first.
     pub rank_step: Duration,
-    /// Additional election delay for each other failed primary whose ID is smaller than that of
-    /// this replica's primary. Shards that fail together then hold their elections one after
-    /// another, and do not compete for votes in the same epoch. Zero disables this, as in Redis.
+    /// The interval between the elections of shards that fail together, so that they do not compete
+    /// for votes in the same epoch. A replica waits one extra step for each failed primary with a
+    /// smaller ID than its own primary. Zero disables this, as in Redis.
     pub shard_step: Duration,
     /// Initial delay before a candidate repeats its vote request, in case the votes went to a
     /// candidate of another shard. The delay doubles after each request. Zero disables these
@@ -120,8 +120,8 @@ impl Timing {
         (self.node_timeout * 2).max(self.election_timeout_min)
     }
 
-    /// Returns how long after the start of a failed election a replica schedules its next attempt.
-    /// This is twice the election timeout.
+    /// Returns the time from the start of a failed election until the replica schedules its next
+    /// attempt: twice the election timeout.
     #[must_use]
     pub fn retry_after(&self) -> Duration {
         self.election_timeout() * 2

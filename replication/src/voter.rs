@@ -46,9 +46,9 @@ pub struct VoterContext {
     pub current_epoch: Epoch,
     /// The sender of the request, or `None` if it is unknown.
     pub candidate: Option<Candidate>,
-    /// A slot that the candidate claims but that another node owns with a higher config epoch,
-    /// together with that node and its epoch. This is the first such slot, or `None` if there is
-    /// none. `Some` means that the candidate's configuration is outdated, so the vote is denied.
+    /// The first slot that the candidate claims but another node owns with a higher config epoch,
+    /// as `(slot, owner, owner's epoch)`. If there is one, the candidate's configuration is
+    /// outdated and the vote is denied.
     pub newer_owner: Option<(Slot, NodeId, Epoch)>,
 }
 
@@ -179,9 +179,9 @@ impl Voter {
         }
         let pause = self.timing.vote_pause();
         self.voted.retain(|_, (at, ..)| now.instant - *at < pause);
-        // After a vote, the shard's other replicas are denied votes for `vote_pause`. Voting for
-        // the same candidate again must not restart that period, or two candidates could split the
-        // votes indefinitely.
+        // When voting for the same candidate again, keep the time of the earlier vote. That time
+        // starts the `vote_pause` during which the shard's other replicas are denied. If every vote
+        // restarted the pause, two candidates could split the votes indefinitely.
         let before = self.voted.get(&primary);
         let before = before.filter(|(_, epoch, candidate)| {
             *candidate == request.from && request.config_epoch <= *epoch
@@ -256,10 +256,10 @@ impl Voter {
     /// Denies a second vote in the same shard until the first candidate has had time to win and
     /// announce its promotion. There are two exceptions:
     ///
-    /// - The primary's config epoch is newer than the first vote. That primary was elected after
-    ///   the vote, so this request is for a new failover.
-    /// - The same candidate asks again, and `contest_pause` enables retries. It lost the earlier
-    ///   election because other voters had voted for a candidate of another shard.
+    /// - The request is for a new failover. The failed primary's config epoch is newer than the
+    ///   first vote, so that primary was elected after the vote.
+    /// - The same candidate is retrying, and `contest_pause` enables retries. A candidate retries
+    ///   when other voters have voted for a candidate of another shard.
     fn check_recent_vote(
         &self,
         now: Now,

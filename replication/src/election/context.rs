@@ -147,8 +147,8 @@ impl ElectionContext {
     }
 
     /// Returns the age of this replica's data, or `None` if it is unknown. The age is the time
-    /// since the last contact with the primary. As in Redis, an age above the node timeout is
-    /// reduced by the node timeout, which is the time needed to detect the failure.
+    /// since the last contact with the primary. As in Redis, one node timeout is subtracted from
+    /// any longer age, to discount the time needed to detect the failure.
     #[must_use]
     pub fn data_age(&self, now: Now, timing: &Timing) -> Option<Duration> {
         let age = match self.link {

@@ -193,8 +193,8 @@ impl Primary {
 
     fn start_timers(&mut self, now: Now) {
         self.no_replicas_since = None;
-        // Shift the PING schedule by half a second. Other once-per-second activity, such as the
-        // replica's ACKs, may also start now and would otherwise always coincide with a PING.
+        // Delay the PING schedule by half a second, so that PINGs do not always coincide with other
+        // once-per-second work that starts now, such as the replica's ACKs.
         let (ping, tick) = (now.instant + TICK / 2, now.instant + TICK);
         self.ping_base.get_or_insert(ping);
         self.next_tick.get_or_insert(tick);

@@ -60,9 +60,9 @@ impl Replica {
     /// Confirms that the connected server is the expected primary, so that the handshake proceeds
     /// to PSYNC. Does nothing unless the handshake is waiting for this confirmation.
     ///
-    /// Call this only with evidence that is newer than the connection. For example, send the
-    /// expected node a cluster bus PING once [`Replica::unconfirmed_primary`] returns its ID, and
-    /// confirm when that node replies.
+    /// Base the confirmation only on evidence obtained after the connection was opened. For
+    /// example, once [`Replica::unconfirmed_primary`] returns a node ID, send that node a cluster
+    /// bus PING and confirm when it replies.
     pub fn confirm_primary(&mut self) {
         if matches!(self.phase, Phase::AwaitingConfirmation) {
             self.request_sync();

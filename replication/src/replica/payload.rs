@@ -1,8 +1,9 @@
 //! Framing of an incoming snapshot, which is forwarded in chunks and never buffered whole.
 //!
-//! The EOF marker is compared only with the last 40 bytes received, because the primary sends
-//! nothing after it until the first ACK. Searching would be wrong: the marker can occur inside the
-//! payload, since servers generate markers and replication IDs from the same random state.
+//! Only the last 40 bytes received are compared with the EOF marker. This is enough, because the
+//! primary sends nothing after the marker until the first ACK. Searching all bytes could give a
+//! false match: servers generate markers and replication IDs from the same random state, so the
+//! marker can occur inside the snapshot.
 
 use bytes::{Bytes, BytesMut};
 

@@ -95,8 +95,8 @@ impl Default for Stream {
 }
 
 impl Stream {
-    /// Copies the replication offset and selected database of `other`. This empty stream can then
-    /// report them while `other` is moved out by `Replica::lend_received`.
+    /// Copies the replication offset and selected database from `other`. `Replica::lend_received`
+    /// calls this on the placeholder that it swaps in for the real stream.
     pub(super) const fn copy_position(&mut self, other: &Self) {
         self.offset = other.offset;
         self.db = other.db;
@@ -308,7 +308,7 @@ fn kind(args: Args<'_>) -> Result<CommandKind, StreamError> {
     let Some(name) = args.first() else {
         return Ok(CommandKind::Nothing);
     };
-    // Most commands can skip the comparisons below, which all match names of 4 to 8 bytes.
+    // Fast path: every command name checked below has 4 to 8 bytes.
     if !matches!(name.len(), 4..=8) {
         return Ok(CommandKind::Command);
     }

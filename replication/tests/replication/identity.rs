@@ -85,7 +85,7 @@ fn replica_verifies_node_id_of_primary_again_after_reconnect() {
 }
 
 #[test]
-fn replica_denied_cluster_myid_delays_psync_until_confirm_primary_is_called() {
+fn replica_waits_for_confirm_primary_if_cluster_myid_is_denied() {
     let mut replica = awaiting_id();
     feed(&mut replica, NOPERM);
     assert_eq!(sent(&mut replica), "");

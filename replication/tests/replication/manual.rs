@@ -615,7 +615,7 @@ fn voter_votes_again_in_same_shard_without_waiting_if_primary_was_reelected() {
 }
 
 #[test]
-fn voter_soon_after_vote_accepts_same_candidate_but_denies_other_replica_of_shard() {
+fn recent_vote_blocks_sibling_replica_but_not_same_candidate() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
     let mut ask = |millis, epoch, from| {
         let (request, context) = vote_request(from, epoch);
