@@ -1,10 +1,9 @@
-//! Address discovery for members that are flagged NOADDR because a different node ID answered at
-//! their address.
+//! Address discovery for NOADDR members. A member is flagged NOADDR when a different node ID
+//! answers at its address.
 //!
-//! Redis learns the new address of such a member from random gossip entries. Heartbeats that carry
-//! the roster extension omit those entries, so each of them explicitly requests the address of one
-//! NOADDR member instead. Otherwise two members that lost each other's address would never
-//! reconnect.
+//! Redis learns the new address of such a member from random gossip entries. A heartbeat with the
+//! roster extension has no random entries, so it explicitly requests the address of one NOADDR
+//! member instead. Otherwise two members that lost each other's address would never reconnect.
 
 use alloc::collections::VecDeque;
 

@@ -230,8 +230,8 @@ impl Gossip {
                 return Err(SlotsError::Repeated(slot));
             }
         }
-        // Redis does not reject ADDSLOTS on a replica. Check the role last, so that a command with
-        // a busy or repeated slot gets the same error message as in Redis.
+        // Check for a replica last. Redis has no such check, so a busy or repeated slot must be
+        // reported first for the error message to match.
         if !nodes.me().is_primary() {
             return Err(SlotsError::OnReplica);
         }
@@ -319,9 +319,9 @@ impl Gossip {
             }
             Change::Importing(source) => {
                 slots.open.import_from(slot, source);
-                // Send the source a heartbeat that shows that this node does not claim the slot
-                // yet. The source then accepts this node's later claim as new instead of rejecting
-                // it as stale.
+                // Send the source a heartbeat now, while this node does not claim the slot. If the
+                // source recently imported the slot from this node, it rejects this node's claims
+                // as stale until it sees such a heartbeat.
                 self.sender
                     .heartbeat_to(&mut self.cluster, kind::PONG, &source);
             }
@@ -366,17 +366,16 @@ impl Gossip {
             }
             return;
         }
-        // This node takes the slot. Treat that as a completed import even if the slot is not
-        // flagged as importing or has no known owner, because a power loss can erase both from
-        // nodes.conf.
+        // The slot is being assigned to this node. Record a completed import even if the slot has
+        // no importing state or no known owner. A power loss can erase both from nodes.conf.
         if slots.open.end_import(slot) || !mine {
             let now = cx.now.instant;
             match before {
                 Some(_) if mine => {}
                 Some(source) => slots.open.record_import(nodes, now, slot, source),
-                // The previous owner is unknown. Any node that appears to have no slots may have
-                // won this slot in an election that this node has not seen yet, so expect a stale
-                // claim from each of them.
+                // The previous owner is unknown, so expect a stale claim from every node that has
+                // no slots. Any of them may have won this slot in an election that this node has
+                // not learned of.
                 None => {
                     let ids = nodes.iter().map(|peer| peer.id);
                     let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
@@ -389,8 +388,9 @@ impl Gossip {
         }
     }
 
-    /// Applies on a replica the `CLUSTER SETSLOT` that its primary replicates before executing it.
-    /// Commands that name an unknown node are ignored; heartbeats will supply the slot's owner.
+    /// Applies a `CLUSTER SETSLOT` that this replica received from its primary. The primary
+    /// replicates the command before executing it. A command that names an unknown node is ignored,
+    /// and later heartbeats supply the slot's owner.
     pub fn apply_replicated_set_slot(&mut self, now: Now, slot: Slot, action: SetSlot<'_>) {
         let Cluster {
             cx, nodes, slots, ..
@@ -414,8 +414,8 @@ impl Gossip {
             }
             SetSlot::Stable => slots.open.close(slot),
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
-                // This replica's primary is about to take the slot, but its heartbeats do not claim
-                // the slot yet. Only remember the slot, and leave the slot table unchanged.
+                // The new owner is this replica's primary. Record the slot as pending and leave the
+                // slot table unchanged, because the primary's heartbeats do not claim the slot yet.
                 Some((owner, _)) if owner == primary => slots.open.add_pending(slot),
                 // Only a node known to be a primary can own a slot.
                 Some((owner, true)) => {
@@ -495,8 +495,9 @@ impl Gossip {
             table.open.begin_atomic_import(slot, *source);
         }
         cx.out.view();
-        // Send the source a heartbeat that shows that this node does not claim the slots yet. The
-        // source then accepts this node's later claim as new instead of rejecting it as stale.
+        // Send the source a heartbeat now, while this node does not claim the slots. If the source
+        // recently imported them from this node, it rejects this node's claims as stale until it
+        // sees such a heartbeat.
         self.sender
             .heartbeat_to(&mut self.cluster, kind::PONG, source);
         self.end();

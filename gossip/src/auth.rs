@@ -134,8 +134,8 @@ impl LinkAuth {
             from_initiator: link.is_inbound(),
             sender: theirs,
             receiver,
-            // The peer learns this node's nonce and ID from the same packet. A MAC that covers the
-            // nonce must therefore cover the ID too.
+            // Expect this node's ID in the MAC whenever the MAC covers this node's nonce. The peer
+            // learns both values from the same packet.
             receiver_id: (covers_id && receiver != 0).then_some(me),
             count: self.received,
         };

@@ -471,9 +471,9 @@ impl Cluster {
 
     /// Returns the size limit in bytes for the next packet on `link`.
     ///
-    /// Only Pub/Sub messages can be large, and they arrive only on inbound links from known nodes.
-    /// All other links are limited to the size of a heartbeat. So is a link that has not
-    /// authenticated yet, if `cluster-auth` is `require`.
+    /// The limit is the maximum heartbeat size, except on inbound links from known nodes, which may
+    /// carry large Pub/Sub messages. With `cluster-auth require`, such a link gets the higher limit
+    /// only after it has authenticated.
     #[must_use]
     pub fn packet_max(&self, link: LinkId) -> usize {
         let peer = self.links.peer_of(link).filter(|_| link.is_inbound());

@@ -52,9 +52,9 @@ pub struct Config {
     /// when each node was last seen. A node then pings only the peers that no node has seen
     /// recently. If `false`, every node pings every peer, as in Redis.
     pub rosters: bool,
-    /// Whether `CLUSTER SETSLOT MIGRATING` leaves the fsync of nodes.conf to the driver. If `true`,
-    /// the driver must sync the file before the first key of the slot moves, so that many slots can
-    /// share one fsync. If `false`, each such command requests its own fsync.
+    /// Whether `CLUSTER SETSLOT MIGRATING` defers the fsync of nodes.conf, so that many slots can
+    /// share one fsync. If `true`, the driver must sync the file before the slot's first key moves.
+    /// If `false`, each command requests its own fsync.
     pub late_marks: bool,
     /// Resource limits that apply to any input from peers.
     pub limits: Limits,
@@ -166,7 +166,7 @@ impl Config {
 
     /// Returns how long a primary waits before serving after it was in a minority partition.
     pub(crate) fn rejoin_delay(&self) -> Duration {
-        // Not `clamp`, which panics if the configured minimum exceeds the maximum.
+        // Avoid `clamp`, which panics if the configured minimum exceeds the maximum.
         self.node_timeout
             .min(self.timing.rejoin_delay_max)
             .max(self.timing.rejoin_delay_min)

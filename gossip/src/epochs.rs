@@ -17,8 +17,8 @@ use crate::wire::{Header, MessageFlags};
 /// 1,000 elections per second.
 const PLAUSIBLE_MAX: u64 = 1 << 48;
 
-/// How far a peer's epoch may be ahead of currentEpoch once it is above [`PLAUSIBLE_MAX`]. Without
-/// this allowance, a cluster that has reached that limit could hold no more elections.
+/// An epoch above [`PLAUSIBLE_MAX`] is still accepted if it is at most this far ahead of
+/// currentEpoch. Otherwise a cluster that has reached that limit could hold no more elections.
 const LEAD_MAX: u64 = 1 << 32;
 
 /// currentEpoch and lastVoteEpoch. Config epochs are stored per node.
@@ -77,9 +77,10 @@ impl Epochs {
     /// Applies the epochs and the replication offset in a known sender's header. Returns `false` if
     /// the packet must be ignored.
     ///
-    /// A sender's configEpoch is valid only together with the slots that it claims, and slot claims
-    /// are applied only from heartbeats. Taking the epoch from another packet type could attach it
-    /// to an outdated set of slots, which this node would then spread in UPDATE messages.
+    /// The sender's configEpoch must stay consistent with its slots, and only heartbeats update the
+    /// slots. Other packets therefore update the configEpoch only if their slots match the slot
+    /// table. Otherwise this node would pair a new epoch with old slots, and spread that pair in
+    /// UPDATE messages.
     pub(crate) fn apply_header(
         &mut self,
         nodes: &mut NodeTable,
@@ -104,15 +105,14 @@ impl Epochs {
         };
         peer.repl_offset = header.offset;
         peer.repl_offset_at = Some(cx.now.instant);
-        // A primary that was replaced in a failover sends its successor's configEpoch. If the
-        // packet is not a heartbeat, accept the epoch only if the sender is still a primary and its
-        // slots are unchanged.
+        // Outside heartbeats, accept the configEpoch only from a primary whose slots are unchanged.
+        // A primary that was replaced in a failover sends its successor's configEpoch, not its own.
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
         if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
             peer.epoch_raised_at = Some(cx.now.instant);
-            // A replica's line in nodes.conf shows the configEpoch of its primary, so the file
-            // changes only if the sender is a primary.
+            // Save nodes.conf only if the sender is a primary. A replica's own configEpoch is not
+            // in the file, because its line shows the configEpoch of its primary.
             if peer.primary.is_none() {
                 cx.out.save_durably();
             }
@@ -186,19 +186,19 @@ impl Epochs {
     }
 }
 
-/// Returns whether `header` is older than a packet from the same sender that was already applied.
-/// This can happen because two nodes share two connections: the heartbeat that announces an
-/// election win can overtake earlier packets on the other connection.
+/// Returns whether `header` is older than an already applied packet from the same sender. Two nodes
+/// share two connections, so the heartbeat that announces an election win can overtake earlier
+/// packets.
 ///
 /// A header is outdated in two cases:
 ///
 /// - Both of its epochs are below the sender's known configEpoch.
-/// - The sender is known as a primary with slots, but the header shows it as a replica during the
-///   election in which it won that configEpoch.
+/// - The sender has won an election and owns slots, but sent the header as a candidate in that
+///   election.
 ///
-/// One node timeout after the sender's promotion or epoch change, no older packet can still be in
-/// flight. Every header is then accepted, because the sender may really be a replica again, or the
-/// stored epoch may have been forged.
+/// The check applies only for one node timeout after the sender's promotion or epoch change. By
+/// then no older packet is in flight. A header that still looks outdated must be accepted: the
+/// sender may really be a replica again, or the stored epoch may have been forged.
 pub(crate) fn is_outdated(
     nodes: &NodeTable,
     slots: &SlotTable,

@@ -119,8 +119,8 @@ pub(crate) fn handle_report(
     failing && fail_if_agreed(nodes, slots, cx, &entry.node)
 }
 
-/// Returns whether the sender of `entry` missed a FAIL message: it reports PFAIL for a node that is
-/// flagged FAIL here and is still unresponsive.
+/// Returns whether the sender of `entry` missed a FAIL message. That is the case if the entry says
+/// PFAIL, while this node has the same peer flagged FAIL and still gets no response from it.
 pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEntry) -> bool {
     let is_silent = |peer: &Peer| {
         let silence = peer.silence(cx.now.instant);
@@ -149,8 +149,10 @@ pub(crate) fn count_reports(
 }
 
 /// Changes a node's PFAIL flag to FAIL if a majority of the voters report the failure, and returns
-/// whether it did. This runs on replicas too. It does nothing while this node is in a minority
-/// partition, where the stored reports may come from nodes that were themselves cut off.
+/// whether it did. Replicas run this check too.
+///
+/// Does nothing while this node is in a minority partition, because the stored reports may come
+/// from nodes that were cut off as well.
 fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id: &NodeId) -> bool {
     if !nodes.get(id).is_some_and(Peer::is_suspected) {
         return false;
@@ -265,8 +267,9 @@ pub(crate) fn mark_alive(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Cont
     cx.out.state();
 }
 
-/// Clears all PFAIL flags and restarts the timeouts of those nodes. Called when this node regains
-/// contact with the majority, because the partition probably explains why they did not respond.
+/// Clears all PFAIL flags and restarts the timeouts of those nodes. Called when this node rejoins
+/// the majority after a partition. The flags were probably caused by the partition, not by real
+/// failures.
 fn restart_timeouts(nodes: &mut NodeTable, now: Instant) {
     let suspected = nodes.ids_with_status(Status::Suspected).map(|(id, _)| *id);
     for id in suspected.collect::<Vec<_>>() {

@@ -150,8 +150,9 @@ impl Gossip {
                     let (id, waiting) = (peer.id, peer.ping_sent);
                     self.sender.send_first_packet(&mut self.cluster, link);
                     self.sender.resend_vote_request(&mut self.cluster, link);
-                    // Keep the time of a ping that was pending before the reconnect, so that
-                    // reconnecting does not hide an unresponsive node.
+                    // Restore the send time of any ping that was pending before the reconnect.
+                    // Otherwise each reconnect would restart the node timeout, and hide an
+                    // unresponsive node.
                     if let Some(peer) = self.cluster.nodes.get_mut_transient(&id) {
                         peer.ping_sent = waiting.or(peer.ping_sent);
                     }
@@ -208,7 +209,8 @@ impl Gossip {
         let Cluster {
             cx, nodes, slots, ..
         } = &self.cluster;
-        // Wake up no earlier than the next periodic tick, and skip the ticks that have no work.
+        // Periodic work runs only on ticks. Return the time of the next tick that may have work to
+        // do.
         let soonest = self.ticker.next();
         let needs_every_tick = self.options_dirty
             || self.cluster.health.is_failing()
@@ -251,8 +253,8 @@ impl Gossip {
         text
     }
 
-    /// Returns the configuration for modification at run time. Announced values take effect on the
-    /// next tick, and all others on the next call.
+    /// Returns a mutable reference to the configuration. Changes to this node's announced addresses
+    /// and names take effect on the next tick. Other changes take effect on the next call.
     pub const fn config_mut(&mut self) -> &mut Config {
         let cx = &mut self.cluster.cx;
         cx.out.state();
@@ -271,8 +273,10 @@ impl Gossip {
         self.end();
     }
 
-    /// Stops or resumes sending packets; incoming packets are still processed. Set this while the
-    /// node cannot execute client commands, so that it is failed over like a hung Redis server.
+    /// Stops sending packets while `silent` is `true`. Incoming packets are still processed.
+    ///
+    /// Set this while the node cannot execute client commands. The cluster then fails the node
+    /// over, like a hung Redis server.
     pub fn set_silent(&mut self, silent: bool) {
         if self.sender.set_silent(&mut self.cluster, silent) {
             self.end();
@@ -508,8 +512,9 @@ impl Gossip {
             return;
         };
         if !is_confirmed {
-            // If this packet completed a handshake, the peer was not in the table under its real ID
-            // when extension support was recorded above. Record it now.
+            // Record which extensions the peer supports. If this packet completed a handshake, the
+            // earlier attempt above did nothing, because the peer's real ID was not yet in the node
+            // table.
             peer.accepts_all_extensions = accepts_all_extensions(header, heartbeat);
             return;
         }
@@ -652,8 +657,8 @@ impl Gossip {
         if core::mem::take(&mut self.options_dirty) {
             due = nodes.ids();
         }
-        // Never ping or dial this node itself. Its timer is due after a hard reset, which reinserts
-        // it into the node table under a new ID.
+        // Remove this node from the list, so that it never pings or dials itself. A hard reset puts
+        // it on the list, by reinserting it into the node table under a new ID.
         let me = nodes.me().id;
         due.retain(|id| *id != me);
         let ping_ticks = rosters.ping_ticks();
@@ -753,8 +758,8 @@ impl Gossip {
 /// Hooks for the model checker. Not part of the public API.
 #[cfg(feature = "explore")]
 impl Gossip {
-    /// Resets the RNG and the state of the roster extension to fixed values, so that they do not
-    /// distinguish otherwise equal nodes.
+    /// Resets the RNG and the state of the roster extension to fixed values. The model checker can
+    /// then treat nodes that differ only in these values as equal.
     pub fn reset_rng(&mut self) {
         self.cluster.cx.rng = Pcg64Mcg::seed_from_u64(0);
         self.cluster.rosters = crate::rosters::Rosters::new(0);

@@ -38,21 +38,22 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
         cx, nodes, slots, ..
     } = cluster;
     let peer = receiver.and_then(|id| nodes.get(&id));
-    // A heartbeat with a roster (the last-seen times of all nodes) needs no random gossip entries.
-    // Those are still sent while node tables differ, because nodes discover each other through
-    // them.
+    // A roster (the last-seen times of all nodes) replaces the random gossip entries, but only
+    // while all nodes know the same members. Otherwise the entries are still needed to discover new
+    // nodes.
     let uses_roster = cluster.rosters.tables_agree(cx)
         && peer.is_some_and(|peer| cx.config.rosters && peer.supports_rosters);
     let total = nodes.len();
     let mut candidates = total.saturating_sub(2);
-    // Until a peer has sent its first packet, it is unknown whether it needs random gossip entries
-    // at all, so send it few or none. This saves much traffic when a large cluster starts and every
-    // node pings all others.
+    // Send few or no random gossip entries to a peer that has not sent a packet yet, because it may
+    // turn out not to need them. This saves much traffic when a large cluster starts and every node
+    // pings all others.
     let is_new = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
     let wanted = if uses_roster {
-        // Keep a few entries in two cases. After this node has suspected a peer, only an entry
-        // without PFAIL withdraws its failure report. Within a shard, the entries keep spreading
-        // information about nodes that do not support rosters.
+        // Even with a roster, send a few random gossip entries in two cases:
+        // - This node recently flagged a peer PFAIL. Only a gossip entry can withdraw that report.
+        // - The receiver is in this shard. Gossip about nodes without roster support must still
+        //   spread.
         let needs_entries = cluster.detector.has_suspected_recently(nodes, cx)
             || peer.is_some_and(|peer| nodes.is_in_my_shard(peer));
         if needs_entries { ENTRIES_MIN } else { 0 }
@@ -85,8 +86,9 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
             entries.push(entry_about(nodes, cx, peer));
         }
     }
-    // Ask for the address of one NOADDR node by adding an entry about it. That entry must precede
-    // the PFAIL entries, because older Shoal versions answer only the first NOADDR entry.
+    // Ask the receiver for the address of one NOADDR node, by adding a gossip entry about that
+    // node. Add the entry before the PFAIL entries, because older Shoal versions answer only the
+    // first NOADDR entry.
     let asked = uses_roster.then(|| cluster.lost.next(nodes)).flatten();
     entries.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
     add_suspected(nodes, cx, asked.map(|lost| lost.id), &mut entries);
@@ -94,8 +96,8 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
     entries
 }
 
-/// Appends a gossip entry for each PFAIL node except `listed`, which already has one. If there are
-/// more than `Limits::doubts_max`, the selection starts at a random node ID.
+/// Appends a gossip entry for each PFAIL node except `listed`, which already has one. Appends at
+/// most `Limits::doubts_max` entries; if more nodes are PFAIL, starts at a random node ID.
 fn add_suspected(
     nodes: &NodeTable,
     cx: &mut Context,
@@ -151,9 +153,10 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
     }
 }
 
-/// Handles a request for a node's address, which the sender expresses as a gossip entry with the
-/// NOADDR flag ([`crate::address_requests`]). If this node can reach the requested node, its next
-/// heartbeat to the sender includes the address.
+/// Handles the sender's request for another node's address. If this node can reach the requested
+/// node, the next heartbeat to the sender includes the address.
+///
+/// A request is a gossip entry with the NOADDR flag; see [`crate::address_requests`].
 pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
     let is_request = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
     let asked = gossip.iter().filter(is_request);
@@ -166,8 +169,8 @@ pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossi
     }
 }
 
-/// If the sender reports a node as failing but has an outdated IP address for it, arranges for the
-/// next heartbeat to the sender to include the current address.
+/// Corrects a sender that reports a live node as failing and has an outdated IP address for it. The
+/// next heartbeat to the sender includes that node's current address.
 pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: &GossipEntry) {
     if !entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL) {
         return;
@@ -181,8 +184,8 @@ pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: 
     }
 }
 
-/// Treats the pong time in a gossip entry as if this node had received that pong itself, which
-/// postpones its next ping. Does nothing if the node may be failing.
+/// Adopts the pong time in a gossip entry, which postpones the next ping to the node that the entry
+/// describes. Does nothing if that node may be failing.
 pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &GossipEntry) {
     let failing = entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL);
     let Some(at) = cx.instant_of(entry.pong_received).filter(|_| !failing) else {
@@ -191,8 +194,9 @@ pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossi
     let Some(peer) = nodes.get(&entry.node) else {
         return;
     };
-    // For this peer, the roster extension supplies more precise last-seen times. Its pong time must
-    // reflect only direct pongs, because the random ping goes to the peer with the oldest one.
+    // Ignore gossiped pong times for a peer that supports rosters, which give more precise
+    // last-seen times. Such a peer's `pong_received` must count only direct pongs, because the
+    // random ping picks the peer with the oldest pong.
     if peer.supports_rosters && cx.config.rosters {
         return;
     }
@@ -202,7 +206,8 @@ pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossi
     }
 }
 
-/// Returns the gossiped address of an unreachable node, if `entry` reports it alive elsewhere.
+/// Returns the new address of a node that has moved: this node cannot reach it, but `entry` reports
+/// it as alive at a different address. Returns `None` otherwise.
 pub(crate) fn other_address(nodes: &NodeTable, entry: &GossipEntry) -> Option<Address> {
     let bad = NodeFlags::PFAIL | NodeFlags::FAIL | NodeFlags::NOADDR;
     let peer = nodes.get(&entry.node)?;
@@ -281,8 +286,8 @@ pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extension
     }
 }
 
-/// Applies the extensions that carry the sender's names, client addresses and shard ID. A name that
-/// the heartbeat omits is cleared, provided that the sender sent its full set of extensions.
+/// Stores the sender's names, client addresses and shard ID from the extensions of a heartbeat. If
+/// the heartbeat has the sender's full set of extensions, any omitted name is cleared.
 fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensions: &[Extension]) {
     let mut names: [&str; 4] = [""; 4];
     let mut announced = None;
@@ -296,9 +301,9 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
             _ => {}
         }
     }
-    // A heartbeat without a shard ID comes from a peer that sends only the hostname extension, for
-    // example because it does not know yet what this node supports. Leave its other names
-    // unchanged.
+    // If the heartbeat has no shard ID, update only the hostname and keep the other names. The
+    // sender is limiting itself to the hostname extension, for example because it does not know yet
+    // which extensions this node supports.
     let names = if announced.is_some() {
         &names
     } else {
@@ -333,8 +338,9 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
         nodes.mark_dirty(sender);
         cx.out.save();
     }
-    // A primary that has never announced its shard ID may be down permanently. Give it the shard ID
-    // of the first of its replicas that announces one, until the primary sends its own.
+    // If the sender is a replica and its primary's shard ID is still unknown, copy the sender's
+    // shard ID to the primary. The primary may be down permanently and never announce one. If it
+    // does announce one later, that ID replaces the copy.
     let primary = primary.filter(|_| announced.is_some() && (is_changed || !was_announced));
     let primary = primary.filter(|id| nodes.get(id).is_some_and(|peer| !peer.shard_announced));
     if let Some(primary) = primary.and_then(|primary| nodes.get_mut(&primary)) {
@@ -349,11 +355,11 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
     }
 }
 
-/// Handles a FORGOTTEN_NODE extension by removing and blacklisting the node that it names.
+/// Handles a FORGOTTEN_NODE extension by removing and blacklisting `node`.
 ///
-/// The extension is ignored if it names the sender, this node, this node's primary or an unknown
-/// node. It is also ignored if this node completed a new handshake with the named node after the
-/// `CLUSTER FORGET`. The other nodes then rediscover that node when their blacklist entries expire.
+/// Does nothing if `node` is the sender, this node, this node's primary or unknown. Also does
+/// nothing if `node` has rejoined through a handshake with this node since the `CLUSTER FORGET`. In
+/// that case, the other members rediscover `node` once their blacklist entries expire.
 fn handle_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_secs: u64) {
     let Cluster {
         cx,

@@ -4,13 +4,12 @@
 //! first PING, PONG or MEET on that connection supplies the real ID. If that ID is already known,
 //! the handshake only confirms an address.
 //!
-//! A MEET to a wrong address, or a reused address, can merge two clusters, and each then loses the
-//! slots for which the other has a greater epoch. To prevent this, an unknown node with a different
-//! `cluster-name` is refused. Known nodes are not checked, because the name can change at run time.
+//! An unknown node with a different `cluster-name` is refused. Otherwise a MEET to a wrong or
+//! reused address could merge two clusters, and each would lose the slots for which the other has a
+//! greater epoch. Known nodes are not checked, because the name can change at run time.
 //!
-//! Refusing unknown nodes that claim already assigned slots would not work instead. A legitimate
-//! member that joined and was promoted during a partition makes such claims too, and would be
-//! locked out.
+//! Conflicting slot claims cannot be used to detect a foreign cluster. A legitimate member that
+//! joined and was promoted during a partition also claims assigned slots, and would be locked out.
 
 use alloc::format;
 use alloc::string::String;
@@ -187,9 +186,9 @@ fn finish(cluster: &mut Cluster, handshake: &NodeId, header: &Header) {
     cluster.cx.out.cluster_changed();
 }
 
-/// Handles a reply on a link that was dialed for a different member. If the sender is a member that
-/// this node is not connected to, records the link's address as the sender's new address. This
-/// happens when nodes swap IP addresses, for example after all their containers restart.
+/// Updates the address of a member that answered at another member's address, unless this node is
+/// already connected to the sender. Nodes can swap IP addresses like this, for example when all
+/// their containers restart.
 fn update_moved_sender(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let found = cluster.nodes.known(&header.sender);
     if found.is_some_and(|found| cluster.links.connected_to(found).is_none()) {
@@ -223,8 +222,8 @@ pub(crate) fn handle_loopback(cluster: &mut Cluster, link: LinkId) {
         return;
     };
     let (id, handshake) = (peer.id, peer.handshake);
-    // Do not log this for an address found through DNS. A name in `cluster-seeds` normally resolves
-    // to all members, including this node.
+    // Log that this node reached itself, unless the address came from DNS. A name in
+    // `cluster-seeds` normally resolves to all members, including this node.
     if !peer.is_probe {
         let address = format!("{}:{}", peer.address.ip, peer.address.bus_port);
         let node = (!handshake).then_some(id);
@@ -243,9 +242,11 @@ pub(crate) fn update_address(cluster: &mut Cluster, link: LinkId, header: &Heade
     }
 }
 
-/// Returns the address that the sender announces in its header, or else the connection's remote
-/// address. With `cluster-auth require`, a sender that authenticates its packets always announces
-/// an address. The remote address is then not used, because it may belong to a relay.
+/// Returns the sender's address from `header`. If the header has no IP address, uses the
+/// connection's remote address.
+///
+/// With `cluster-auth require`, there is no such fallback for a sender that authenticates its
+/// packets. That sender always announces its address, and the remote address may belong to a relay.
 fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
     let has_mac = header.abilities.contains(Capabilities::RECEIVER_ID_IN_MAC);
     let is_required = cluster.cx.config.auth.mode == ClusterAuth::Require;
@@ -262,8 +263,8 @@ fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
     }
 }
 
-/// Returns the role in `flags`. If both the primary and the replica flag are set, returns replica,
-/// because a replica can neither own slots nor vote.
+/// Returns the role in `flags`. If both role flags are set, returns replica. That is the safer
+/// choice, because a replica can neither own slots nor vote.
 pub(crate) fn role_of(flags: NodeFlags) -> Role {
     if flags.contains(NodeFlags::REPLICA) {
         Role::Replica

@@ -25,8 +25,8 @@ pub(crate) struct Ids {
 fn prefix(id: &NodeId) -> usize {
     let [first, second, third, fourth, ..] = *id.as_bytes();
     let text = u32::from_be_bytes([first, second, third, fourth]);
-    // Convert all four ASCII digits to their values at once. Branching on digit or letter would be
-    // mispredicted for random IDs.
+    // Convert all four hex digits at once, without branches. For random IDs, a branch between
+    // digits and letters would often be mispredicted.
     let values = (text & 0x0f0f_0f0f) + 9 * (text >> 6 & 0x0101_0101);
     // IDs may contain letters above `f`. To keep the prefixes in ID order, treat such a letter and
     // all digits after it as `f`.
@@ -87,8 +87,9 @@ impl Ids {
     pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
         let range = self.candidates(id);
         let (start, bucket) = (range.start, &self.ids[range]);
-        // The ID is usually the first in its bucket. Because the CPU predicts this branch, it can
-        // start loading the caller's data at index `start` before the comparison completes.
+        // Check the bucket's first ID before searching, because it usually matches. The CPU
+        // predicts this branch, and starts loading the caller's data at index `start` before the
+        // comparison completes.
         if bucket.first().is_some_and(|first| same(first, id)) {
             return Ok(start);
         }

@@ -19,18 +19,19 @@ use crate::wire::{NO_REVISION, Revision, Roster, TOO_OLD, Unit};
 /// Milliseconds since [`LastSeen::origin`]. Half the size of an [`Instant`], for faster scans.
 pub(crate) type Millis = u32;
 
-/// When [`LastSeen::origin`], the base of all stored times, is this many milliseconds old, it is
-/// moved forward so that the times cannot overflow.
+/// The maximum age in milliseconds of [`LastSeen::origin`], from which all stored times are
+/// measured. An older origin is moved forward, so that the times cannot overflow.
 const ORIGIN_AGE_MAX: Millis = Millis::MAX / 2;
 
-/// The age in milliseconds that [`LastSeen::origin`] has after it is moved forward. Stored times
-/// that are older than the new origin are clamped to it.
+/// When [`LastSeen::origin`] is moved forward, it is set to this many milliseconds ago. Earlier
+/// stored times are clamped to the new origin.
 const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 
-/// The cached oldest last-seen time of the idle peers is recomputed by any tick that falls in the
-/// last 1/7 of the ping interval before it expires. With default settings that period is longer
-/// than one second, so it always contains the tick of the once-per-second random ping, and no extra
-/// wake-up is needed.
+/// Controls how early the cached `LastSeen::oldest_idle` is refreshed: up to 1/7 of the ping
+/// interval before it would make a peer due for a check.
+///
+/// With default settings, this window is longer than one second. The once-per-second tick that
+/// sends the random ping therefore always does the refresh, and no extra wake-up is needed.
 const EARLY_REFRESH_DIVISOR: Millis = 7;
 
 /// The last-seen time and related values of each node. Every vector has one element per node, in
@@ -163,8 +164,9 @@ impl LastSeen {
     pub(crate) fn wake(&mut self, now: Instant, max_age: Duration) -> Vec<usize> {
         let max_age = Millis::try_from(max_age.as_millis()).unwrap_or(Millis::MAX);
         let limit = self.millis(now).saturating_sub(max_age);
-        // The cached `oldest_idle` is usually too old, because that node has been seen again since.
-        // Recompute it shortly before it expires, which avoids waking up only to find no node due.
+        // Refresh the cached `oldest_idle` shortly before it would make a node due. The cache is
+        // usually stale, because the node has been seen again in the meantime. An early refresh
+        // avoids a wake-up that finds nothing to do.
         if self.oldest_idle < limit.saturating_add(max_age / EARLY_REFRESH_DIVISOR) {
             self.oldest_idle = self.find_oldest_idle();
         }
@@ -182,8 +184,8 @@ impl LastSeen {
         woken
     }
 
-    /// Returns the oldest last-seen time of the nodes that ticks currently skip, plus 1 ms. The
-    /// value is cached, and may be earlier than the true one.
+    /// Returns a lower bound on the last-seen times of the idle nodes (those that ticks skip), plus
+    /// 1 ms.
     pub(crate) fn oldest_idle_time(&self) -> Option<Instant> {
         let since = (self.oldest_idle != Millis::MAX).then_some(self.oldest_idle)?;
         // Add 1 ms, because a node is due only when its age is strictly greater than the limit.
@@ -192,7 +194,8 @@ impl LastSeen {
 
     fn find_oldest_idle(&self) -> Millis {
         let nodes = self.seen.iter().zip(&self.idle);
-        // Signed values let this loop vectorize; see `signed`.
+        // Compare as `i32` so that the loop vectorizes. Baseline x86-64 SIMD has only signed
+        // comparisons.
         let since =
             |(seen, idle): (&Millis, &bool)| if *idle { seen.cast_signed() } else { i32::MAX };
         match nodes.map(since).fold(i32::MAX, i32::min) {
@@ -201,8 +204,8 @@ impl LastSeen {
         }
     }
 
-    /// Builds a [`Roster`] with the age of each node's last-seen time. Ages up to `longest` can be
-    /// represented; the receiver has no use for greater ones.
+    /// Builds a [`Roster`] that reports how long ago each node was last seen. `longest` is the
+    /// greatest age that is useful to the receiver, and determines the time unit of the encoding.
     pub(crate) fn roster(&self, mine: Revision, now: Instant, longest: Duration) -> Roster {
         let longest = Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX);
         let unit = Unit::for_ages_up_to(longest);
@@ -216,9 +219,9 @@ impl LastSeen {
         Roster::new(self.members, mine, unit, ages, &self.revisions)
     }
 
-    /// Builds a [`Roster`] without last-seen times, which has only the hash of the known node IDs
-    /// and this node's revision. Older Shoal releases take it as a sign that the node tables
-    /// differ, and briefly send more gossip entries.
+    /// Builds a [`Roster`] with only the hash of the known node IDs and this node's revision, and
+    /// no last-seen times. An older Shoal release that receives one assumes that the node tables
+    /// differ, and briefly sends more gossip entries.
     pub(crate) fn bare_roster(&self, mine: Revision) -> Roster {
         Roster::new(self.members, mine, Unit::default(), [], &[])
     }
@@ -232,9 +235,9 @@ impl LastSeen {
     /// Merges the last-seen times of a [`Roster`] that was sent at `sent`. Returns `false` if its
     /// sender knows a different set of nodes.
     ///
-    /// A node's time is used only if the roster has the same revision (state version) for it as
-    /// this table. If the revisions differ, the stored time grows old, so this node soon pings that
-    /// node directly and learns its new state.
+    /// A node is skipped if the roster and this table have different revisions (state versions) for
+    /// it. Its last-seen time then stops advancing, so it is soon pinged directly and replies with
+    /// its new state.
     pub(crate) fn merge(&mut self, roster: &Roster, sent: Instant) -> bool {
         if roster.members != self.members || roster.ages().len() != self.seen.len() {
             return false;
@@ -313,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_peer_not_seen_for_max_age_is_returned_for_a_check_once() {
+    fn idle_peer_becomes_due_once_when_last_seen_time_exceeds_max_age() {
         let mut table = table_of(b"ab");
         table.record(0, at(1000));
         table.record(1, at(1000));

@@ -136,8 +136,8 @@ impl Link {
 /// All connections, and the counter for outbound link IDs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkTable {
-    /// The links by ID. This is a hash map because each packet needs several lookups, so its
-    /// iteration order is arbitrary. Use [`Self::ids`] where the order matters.
+    /// The links by ID, in a hash map because each packet needs several lookups. Iteration order is
+    /// arbitrary; use [`Self::ids`] where the order matters.
     links: HashMap<LinkId, Box<Link>, FixedState>,
     last: u64,
     inbound: usize,
@@ -386,9 +386,11 @@ impl LinkTable {
         }
     }
 
-    /// Returns whether the link's first packet must be sent again, with a MAC that covers the
-    /// peer's nonce. Returns `false` unless `sender` is the node that was dialed, because otherwise
-    /// a relay could forward the authenticated packet to a different node.
+    /// Returns whether to resend the link's first packet, this time with a MAC that covers the
+    /// peer's nonce.
+    ///
+    /// Returns `false` if `sender` is not the node that was dialed. Otherwise a relay could forward
+    /// the authenticated packet to a different node.
     pub(crate) fn take_resend(&mut self, id: LinkId, sender: NodeId) -> bool {
         let link = self.links.get_mut(&id);
         let link = link.filter(|link| link.peer == Some(sender));

@@ -36,8 +36,8 @@ pub(crate) struct NodeTable {
     me: usize,
     /// A cached index of this node's primary; verified before use.
     my_primary: Option<usize>,
-    /// A cached index of the node being processed: a packet's sender or the node that a tick is
-    /// checking. Most lookups are for this node.
+    /// The cached index of the node being processed, such as a packet's sender or the peer that a
+    /// tick is checking. Most lookups hit this cache.
     recent: usize,
 }
 
@@ -193,8 +193,8 @@ impl NodeTable {
     /// returns the outbound link of the one with the oldest pong. Skips nodes that are in handshake
     /// or have a pending ping.
     pub(crate) fn draw_for_ping(&mut self, rng: &mut impl Rng, draws: u32) -> Option<LinkId> {
-        // Sort by the copy of the pong times in `last_seen`, which is compact. Usually only the
-        // chosen `Peer` then has to be loaded from memory.
+        // Read the pong times from the compact `last_seen` vector instead of from each large
+        // `Peer`. Usually only the chosen `Peer` then has to be loaded from memory.
         let mut drawn: Vec<(Millis, usize)> = Vec::new();
         for _ in 0..draws {
             if let Some(index) = self.draw_index(rng) {
@@ -360,8 +360,8 @@ impl NodeTable {
         }
     }
 
-    /// Returns when `peer` was last known to be alive: the time of its last pong, or the last-seen
-    /// time that other nodes report in rosters if that applies to the peer and is later.
+    /// Returns when `peer` was last known to be alive. This is the time of its last pong or, if the
+    /// peer is monitored through rosters, any later time at which some node saw it.
     pub(crate) fn last_pong(&self, peer: &Peer, config: &Config) -> Option<Instant> {
         let index = self.index_of_ref(peer);
         let seen = index.filter(|_| self.is_covered_by_rosters(peer, config));
@@ -402,7 +402,8 @@ impl NodeTable {
         }
     }
 
-    /// Marks a node idle: periodic ticks skip it until no node has seen it for a ping interval.
+    /// Marks a node idle, so that periodic ticks skip it. The node is checked again once its
+    /// last-seen time is older than the ping interval.
     pub(crate) fn set_idle(&mut self, id: &NodeId, now: Instant) {
         if let Some(index) = self.index_of(id) {
             self.timers.cancel(index, now);
@@ -457,9 +458,9 @@ impl NodeTable {
         self.schedule_after_shard_change(id, target);
     }
 
-    /// Schedules a check of the nodes that may have joined this node's shard because node `id`
-    /// changed its primary. Ticks may have been skipping them, but nodes in the same shard must be
-    /// pinged directly.
+    /// Schedules a check of the nodes that may have joined this node's shard, after node `id`
+    /// changed its primary. Members of this shard must be pinged directly, so ticks may no longer
+    /// skip them.
     fn schedule_after_shard_change(&mut self, id: &NodeId, primary: Option<NodeId>) {
         let mut affected = vec![*id];
         if *id == self.me().id
@@ -511,7 +512,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changing_a_nodes_primary_makes_timers_of_affected_peers_due() {
+    fn primary_change_schedules_check_of_affected_peers() {
         let peer = |letter: u8| {
             let id = NodeId::parse(&[letter; 40]).unwrap();
             let shard = shoal_slots::ShardId::parse(&[letter; 40]).unwrap();

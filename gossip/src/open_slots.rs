@@ -40,8 +40,8 @@ pub enum SetSlot<'a> {
     },
 }
 
-/// A completed slot import: when it finished, and which nodes may still claim the slot because they
-/// have not learned of it.
+/// A record of a completed slot import. Holds the completion time, and the nodes that have not
+/// learned of the import and so may still claim the slot.
 #[derive(Clone, Debug)]
 struct CompletedImport {
     unaware: BTreeSet<NodeId>,
@@ -59,8 +59,8 @@ pub(crate) struct OpenSlots {
     /// `importing`, this state is neither announced nor persisted. It has no influence on which
     /// node's claim wins a slot.
     atomic_imports: BTreeMap<Slot, NodeId>,
-    /// On a replica: the slots that its primary is about to take with `CLUSTER SETSLOT NODE`. If
-    /// the replica is promoted before the primary announces them, it takes these slots itself.
+    /// The slots that this replica's primary is about to take with `CLUSTER SETSLOT NODE`. If the
+    /// replica is promoted before the primary has announced these slots, the replica takes them.
     pending: BTreeSet<Slot>,
     /// The importing slots that no node claims any longer, each with the time at which that was
     /// first noticed.
@@ -92,8 +92,9 @@ impl OpenSlots {
         self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
     }
 
-    /// Returns whether any importing slot is claimed by no node. This node takes such a slot after
-    /// a node timeout, so it must keep checking on every tick.
+    /// Returns whether any importing slot is unclaimed, meaning that no node lists it in
+    /// heartbeats. This node takes such a slot after a node timeout, so no tick may be skipped
+    /// meanwhile.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.unclaimed_since.is_empty()
     }
@@ -146,8 +147,8 @@ impl OpenSlots {
         self.migrating.retain(|slot, _| mine.contains(*slot));
     }
 
-    /// Discards the pending, unclaimed and recently imported state of a slot whose owner changes.
-    /// Its migrating or importing state is kept.
+    /// Clears a slot's entries in `pending`, `unclaimed_since` and `completed_imports` when its
+    /// owner changes. The slot's migrating or importing state is kept.
     pub(crate) fn owner_changed(&mut self, slot: Slot) {
         // This runs for every slot that changes owner, and the maps are nearly always empty.
         if !self.pending.is_empty() {
@@ -180,8 +181,8 @@ impl OpenSlots {
         if !ours {
             self.migrating.remove(&slot);
         }
-        // If a node of another shard took the slot, keep importing it from that node. The keys that
-        // were already imported are still here and must stay reachable.
+        // An importing slot that moved to another shard stays importing, with the new owner as its
+        // source. The keys that this node has already imported must remain reachable.
         if let Some(source) = self.importing.get_mut(&slot) {
             *source = *owner;
             if ours {
@@ -204,8 +205,8 @@ impl OpenSlots {
         }
     }
 
-    /// Records that exactly the importing slots in `free` are claimed by no node. Returns the time
-    /// at which each of them was first found unclaimed.
+    /// Replaces the set of importing slots that no node claims with `free`. Returns the time at
+    /// which each of these slots was first found unclaimed.
     pub(crate) fn track_unclaimed(
         &mut self,
         free: &[Slot],
@@ -243,18 +244,18 @@ impl OpenSlots {
             .insert(slot, CompletedImport { unaware, at: now });
     }
 
-    /// Discards the records of imports that completed more than a node timeout ago. A record is
-    /// normally removed when the source shard stops claiming the slot, which a dead node never
-    /// does.
+    /// Discards the records of imports that completed more than a node timeout ago. Normally a
+    /// record is removed earlier, once the source shard stops claiming the slot. The timeout
+    /// handles dead nodes, which send no more heartbeats.
     pub(crate) fn expire_completed_imports(&mut self, cx: &Context) {
         let timeout = cx.config.node_timeout;
         self.completed_imports
             .retain(|_, import| cx.since(import.at) < timeout);
     }
 
-    /// Updates the records of recent imports from the slots in a heartbeat. If `sender` no longer
-    /// claims an imported slot, it has learned of the migration, and its later claims are not
-    /// stale.
+    /// Checks a heartbeat's `claimed` slots against the slots that this node recently imported. If
+    /// the heartbeat omits such a slot, `sender` has learned of the migration. Any later claim to
+    /// that slot from `sender` is then treated as new, not stale.
     pub(crate) fn note_claim(&mut self, sender: &NodeId, claimed: &SlotSet) {
         self.completed_imports.retain(|slot, import| {
             if !claimed.contains(*slot) {
@@ -264,12 +265,12 @@ impl OpenSlots {
         });
     }
 
-    /// Returns whether `claimant` claims a slot that this node recently imported only because it
-    /// has not learned of the migration yet.
+    /// Returns whether a claim to `slot` is stale: this node recently imported the slot, and
+    /// `claimant` has not learned of the migration yet.
     ///
-    /// This is assumed for at most one node timeout after the import. By then either all peers know
-    /// of the migration, or this node was partitioned for so long that it may have been failed over
-    /// and must give up the slot.
+    /// A claim counts as stale for at most one node timeout after the import. By then, all peers
+    /// know of the migration unless this node was partitioned. After so long a partition, this node
+    /// may have been failed over and must give up the slot.
     pub(crate) fn is_stale_claim(&self, cx: &Context, slot: Slot, claimant: &NodeId) -> bool {
         let leaves = self.migrating.contains_key(&slot);
         self.completed_imports.get(&slot).is_some_and(|import| {

@@ -14,8 +14,8 @@ use crate::notice::Notice;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     ready: VecDeque<Output>,
-    /// The outputs produced by the current call to `Gossip`. They move to `ready` when the call
-    /// ends, after any request to save nodes.conf.
+    /// The outputs produced by the current call to `Gossip`. When the call ends, any request to
+    /// save nodes.conf is queued in `ready` first, followed by these outputs.
     current: Vec<Output>,
     save: bool,
     fsync: bool,
@@ -34,8 +34,9 @@ impl Outbox {
         self.event(Event::Notice(notice));
     }
 
-    /// Queues a notice that a hostile peer could trigger with every packet. At most one of each
-    /// variant is queued until [`Self::reset_rate_limit`].
+    /// Queues a notice, unless one of the same variant was queued since the last
+    /// [`Self::reset_rate_limit`]. Use this for notices that a hostile peer could trigger with
+    /// every packet.
     pub(crate) fn notice_rate_limited(&mut self, notice: Notice) {
         let kind = discriminant(&notice);
         if !self.rate_limited.contains(&kind) {

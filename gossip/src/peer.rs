@@ -41,7 +41,8 @@ pub enum Liveness {
     Suspected,
     /// FAIL: a majority of the voters reported the node as unreachable.
     Failed {
-        /// When the flag was set; `None` if the node was already FAIL when gossip introduced it.
+        /// When the FAIL flag was set. `None` if the node was already FAIL when it was discovered
+        /// through gossip.
         since: Option<Instant>,
     },
 }
@@ -64,8 +65,8 @@ pub struct Peer {
     pub client_ipv6: String,
     /// The shard ID; a locally generated placeholder until the real one is received.
     pub shard: ShardId,
-    /// Whether `shard` is a real shard ID instead of a placeholder: it came from the node, one of
-    /// its replicas or nodes.conf.
+    /// Whether `shard` is the real shard ID instead of a placeholder. The real ID comes from the
+    /// node itself, one of its replicas, or nodes.conf.
     pub(crate) shard_announced: bool,
     /// Whether the node is a primary or a replica.
     pub role: Role,
@@ -86,7 +87,8 @@ pub struct Peer {
     pub(crate) is_probe: bool,
     /// NOADDR: the address turned out to be wrong, so no connection is attempted.
     pub noaddr: bool,
-    /// When the node last lost its address, or when it entered the table.
+    /// When the node last lost its address. Initially, the time at which the node was added to the
+    /// table.
     pub(crate) address_lost_at: Instant,
     /// Whether the node is a primary that is a valid target for replica migration.
     pub migrate_to: bool,
@@ -103,8 +105,9 @@ pub struct Peer {
     pub(crate) supports_rosters: bool,
     /// When the node was added to the table.
     pub created: Instant,
-    /// When the node was last seen to raise its configEpoch or to become a primary. For one node
-    /// timeout after that, its packets with older epochs are treated as delayed.
+    /// When the peer last raised its configEpoch or became a primary, as observed by the local
+    /// node. For one node timeout afterwards, packets from the peer with older epochs are treated
+    /// as outdated.
     pub(crate) epoch_raised_at: Option<Instant>,
     /// When a handshake with the node completed. `None` if the node was only learned from gossip or
     /// nodes.conf, instead of through `CLUSTER MEET`.

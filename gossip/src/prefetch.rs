@@ -15,7 +15,7 @@ use crate::wire::Header;
 /// A stage in the chain of dependent loads from a node ID to the node's data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Depth {
-    /// The bounds of the bucket that the node ID falls into, in the sorted ID index.
+    /// The start and end of the node ID's bucket in the sorted list of IDs.
     Bucket,
     /// The node IDs in the bucket, which are compared to find the node's index.
     Ids,
@@ -25,16 +25,15 @@ pub(crate) enum Depth {
     Heap,
 }
 
-/// Prefetches into the CPU cache the memory that handling one packet or connection event will need.
-/// This affects only performance.
+/// Prefetches the memory needed to handle one packet or connection event into the CPU cache. This
+/// affects only performance.
 ///
-/// Create one for each of about 16 inputs, then call [`Self::step`] on all of them in turn, for
-/// [`Self::STEPS`] rounds.
+/// Batch about 16 inputs and create one `Prefetch` for each. Then run [`Self::STEPS`] rounds,
+/// calling [`Self::step`] on every `Prefetch` in each round.
 #[derive(Clone, Debug)]
 pub struct Prefetch<'a> {
     cluster: &'a Cluster,
-    /// The link and packet whose handling is being prepared. With `None`, this node's own state is
-    /// prefetched instead.
+    /// The link and packet to prefetch for, or `None` to prefetch this node's own state.
     input: Option<(LinkId, &'a [u8])>,
     link: Option<&'a Link>,
     /// The sender and its primary.

@@ -24,16 +24,16 @@ const DOUBLINGS_MAX: u32 = 16;
 /// refusal may only mean that the peer is reopening its listening socket.
 const REFUSALS_MIN: u32 = 2;
 
-/// The number of unreachable peers that one tick may try to reconnect to, as long as no attempt
-/// succeeds.
+/// The base number of reconnect attempts to unreachable peers per tick. Successful reconnects raise
+/// the limit for the next tick.
 pub(crate) const REDIALS_PER_TICK: usize = 4;
 
 /// Each successful reconnect allows this many extra attempts in the next tick. After a partition
 /// heals, all peers are therefore reconnected within a few ticks.
 const REDIALS_PER_SUCCESS: usize = 4;
 
-/// The reconnect queue dials peers with fewer failed attempts first. From this number of failures
-/// on, all peers have the same priority.
+/// The cap on the failure count that orders the reconnect queue. Peers with fewer failed attempts
+/// are dialed first, and all peers at the cap have the same priority.
 const FAILURES_RANKED: u32 = 5;
 
 /// The reconnect backoff of one peer.
@@ -97,9 +97,10 @@ impl Redial {
 
 /// A rate limiter for reconnecting to unreachable peers whose backoff has expired.
 ///
-/// Without it, each of 500 live nodes would dial each of 500 dead nodes three times per second.
-/// With it, a node dials a few peers per tick, and more only after a success. A restarted peer is
-/// still reached promptly by some node, and then dials all other nodes itself.
+/// A node dials only a few such peers per tick, and more after a success. Without the limit, each
+/// of 500 live nodes would dial each of 500 dead nodes three times per second. A restarted peer
+/// still rejoins promptly: some node soon reaches it, and the peer then dials all other nodes
+/// itself.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RedialQueue {
     /// The peers waiting to be dialed, ordered by their number of failed attempts and then by the
@@ -108,8 +109,8 @@ pub(crate) struct RedialQueue {
     waiting: BTreeSet<(u32, Option<Instant>, NodeId)>,
     /// The number of connection attempts that the current tick may still make.
     budget: usize,
-    /// The number of extra connection attempts that successful reconnects have earned for the next
-    /// tick.
+    /// The number of extra connection attempts allowed in the next tick because of successful
+    /// reconnects.
     earned: usize,
 }
 
@@ -118,8 +119,8 @@ impl RedialQueue {
         self.waiting.is_empty()
     }
 
-    /// Resets the number of allowed connection attempts at the start of a tick, and schedules that
-    /// many of the waiting peers to be dialed.
+    /// Starts a tick: refills the budget of connection attempts, and schedules queued peers to be
+    /// dialed until the budget is used up.
     pub(crate) fn admit_next(&mut self, nodes: &mut NodeTable, cx: &Context) {
         let earned = core::mem::take(&mut self.earned);
         self.budget = match cx.config.timing.redial_parts {

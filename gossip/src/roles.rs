@@ -17,7 +17,8 @@ use crate::peer::Peer;
 use crate::slot_table::{ClaimOutcome, SlotTable};
 use crate::wire::Header;
 
-/// This node's manual failover and replica state that is not part of its table entry.
+/// The state of this node's role that the node table does not hold, such as a manual failover
+/// pause.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Roles {
     /// Whether clients are paused for a manual failover, so that the announced offset is final.
@@ -107,7 +108,8 @@ impl Roles {
         if was_primary || relinked.is_some() {
             role_changed(&mut cx.out, id);
         }
-        // This node's primary became a replica, so follow its new primary.
+        // If this node's primary has just become a replica of another node, replicate that node
+        // instead.
         if relinked.is_some() && nodes.me().primary == Some(*id) {
             self.follow_primarys_primary(nodes, slots, cx);
         }
@@ -147,8 +149,8 @@ impl Roles {
         true
     }
 
-    /// If this node's primary has itself become a replica, makes this node replicate that node's
-    /// primary instead. Returns whether it did.
+    /// Avoids chained replication: if this node's primary is itself a replica of another node,
+    /// switches to replicating that node. Returns whether this node switched.
     fn follow_primarys_primary(
         &mut self,
         nodes: &mut NodeTable,
@@ -179,9 +181,9 @@ impl Roles {
             cx.out.notice(Notice::SlotsTaken { by, count });
             cx.out.cluster_changed();
         }
-        // Request an fsync of nodes.conf only if this shard unexpectedly lost or gained a slot.
-        // After a crash, changes in other shards are learned again from heartbeats. The end of a
-        // planned migration needs no fsync here, because `CLUSTER SETSLOT` does not sync it either.
+        // Fsync nodes.conf only if this shard lost or gained a slot outside a planned migration.
+        // Changes in other shards need no fsync, because heartbeats restore them after a crash. A
+        // planned migration needs none, because `CLUSTER SETSLOT` does not fsync its result either.
         if outcome.is_unexpected {
             cx.out.save_durably();
         }
@@ -268,9 +270,11 @@ pub(crate) fn set_as_primary(
     role_changed(&mut cx.out, id);
 }
 
-/// Moves a replica that became a primary without slots, as after `CLUSTER RESET SOFT`, into a shard
-/// of its own. If the same packet carries a shard ID, that ID replaces the one chosen here. It
-/// often does not, because most servers send no shard ID to nodes that they have forgotten.
+/// Gives a new shard ID to a replica that has become a primary without slots, as after
+/// `CLUSTER RESET SOFT`.
+///
+/// If the node's packet carries a shard ID, that ID later replaces this one. The packet often has
+/// none, because most servers send no shard ID to nodes that they have forgotten.
 fn leave_shard(nodes: &mut NodeTable, id: &NodeId) {
     // Use the node ID as the new shard ID, so that all nodes choose the same one.
     if nodes.get(id).is_some_and(Peer::is_replica)

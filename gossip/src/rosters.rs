@@ -27,21 +27,23 @@ use crate::wire::{
     Capabilities, ClusterTag, Extension, Header, IpText, NO_REVISION, NodeFlags, Roster,
 };
 
-/// The number of roster arrival times to keep. This is an upper bound on [`exchanges`], which is
-/// about log2 of the number of nodes.
+/// The capacity of `Rosters::merge_times`. It must be at least the result of [`exchanges`], which
+/// is about log2 of the number of nodes.
 const EXCHANGES_MAX: usize = 16;
 
-/// The number of gossip rounds that an update needs to reach the last few nodes, after it has
-/// reached most of them.
+/// The number of extra gossip rounds allowed for an update to reach the last few nodes of the
+/// cluster.
 const LAST_ROUNDS: usize = 2;
 
-/// In a large cluster, the maximum number of heartbeats per tick that carry the last-seen times of
-/// all nodes. This is several times the steady-state rate. During a burst of heartbeats, as at
-/// startup or in a failover, nodes see each other directly anyway, and the times would make up half
-/// of all traffic.
+/// The maximum number of heartbeats per tick that carry the last-seen times of all nodes. Applies
+/// only in large clusters.
+///
+/// The limit is several times the steady-state rate, so only a burst of heartbeats reaches it, as
+/// at startup or in a failover. During a burst, the times would make up half of all traffic. They
+/// are not needed then, because nodes see each other directly.
 const FULL_PER_TICK: u32 = 16;
 
-/// The number of nodes from which a cluster counts as large, and heartbeats are shortened during
+/// The minimum number of nodes in a large cluster. Large clusters send shorter heartbeats during
 /// bursts of traffic.
 pub(crate) const LARGE_CLUSTER: usize = 100;
 
@@ -54,7 +56,7 @@ pub(crate) struct Rosters {
     /// When a peer's roster last showed that the peer knows a different set of nodes than this
     /// node.
     last_mismatch: Option<Instant>,
-    /// When the last-seen times of the most recently received rosters were merged, oldest first.
+    /// The arrival times of the most recent rosters that this node merged, oldest first.
     merge_times: VecDeque<Instant>,
     /// The largest recent ping round-trip time. The value decays by 1/16 with each new sample.
     round_trip: Duration,
@@ -105,8 +107,8 @@ impl Rosters {
         extensions.push(Extension::Roster(self.next_roster(nodes, cx)));
     }
 
-    /// Returns a [`Roster`] with the last-seen times of all nodes. In a large cluster, omits the
-    /// times if this tick has already sent [`FULL_PER_TICK`] rosters with them.
+    /// Builds the [`Roster`] for an outgoing heartbeat. A large cluster includes the last-seen
+    /// times in at most [`FULL_PER_TICK`] rosters per tick, and omits them from the rest.
     fn next_roster(&mut self, nodes: &NodeTable, cx: &Context) -> Roster {
         let (now, revision) = (cx.now.instant, self.revision.to_be_bytes());
         let (until, count) = &mut self.rate_window;
@@ -155,9 +157,9 @@ impl Rosters {
         if last_seen.is_bare(roster) {
             return;
         }
-        // The ages in the roster are relative to when it was sent, so assume that it was sent a
-        // full round trip ago. Assuming a later time would make a last-seen time more recent with
-        // every node that relays it, and a dead node could appear alive forever.
+        // Assume that the roster was sent a full round trip ago. Its last-seen times are encoded
+        // relative to the send time. If that time were estimated too late, each relay would make
+        // the last-seen times more recent, and a dead node could appear alive forever.
         let sent = Instant::ORIGIN + now.since(Instant::ORIGIN + self.round_trip);
         if !last_seen.merge(roster, sent) {
             self.last_mismatch = Some(now);
@@ -169,12 +171,12 @@ impl Rosters {
         self.merge_times.push_back(now);
     }
 
-    /// Returns whether no node in the cluster has seen `peer` for [`Self::silence_limit`], which
-    /// allows flagging it PFAIL early.
+    /// Returns whether `peer` can be flagged PFAIL early, because no node in the cluster has seen
+    /// it for [`Self::silence_limit`].
     ///
-    /// This node's own ping must have been unanswered for half the node timeout. It must also have
-    /// received enough rosters during that time to have learned if any other node had seen the
-    /// peer.
+    /// Two more conditions apply. This node's ping to the peer must have been unanswered for half
+    /// the node timeout. During that time, this node must have received enough rosters to learn of
+    /// any other node's contact with the peer.
     pub(crate) fn is_unseen_by_all(&self, nodes: &NodeTable, cx: &Context, peer: &Peer) -> bool {
         let silence = unanswered_ping_time(nodes, cx, peer);
         let last = nodes.last_pong(peer, &cx.config);
@@ -188,22 +190,22 @@ impl Rosters {
         cx.since(last) > self.silence_limit(&cx.config) && merged >= exchanges(nodes, &cx.config)
     }
 
-    /// Returns how long a peer must be unseen by all nodes before it is flagged PFAIL.
+    /// Returns how long no node may have seen a peer before this node flags the peer PFAIL.
     ///
-    /// This is the node timeout plus the interval between random pings, because a healthy node may
-    /// send nothing for that interval. One tick is subtracted, because such a node has almost
-    /// always also answered a ping in between.
+    /// The limit is the node timeout plus the interval between random pings, minus one tick. A
+    /// healthy peer may send nothing for that interval. The tick is subtracted because a healthy
+    /// peer almost always also answers a ping within the interval.
     pub(crate) fn silence_limit(&self, config: &Config) -> Duration {
         let ticks = self.ping_ticks.saturating_sub(1);
         let ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
         config.node_timeout + config.timing.tick.saturating_mul(ticks)
     }
 
-    /// Returns whether every recently received roster came from a peer that knows the same set of
-    /// nodes as this node. If so, there are no new nodes to spread through gossip entries.
+    /// Returns whether this node and its peers know the same set of nodes, judging by the recently
+    /// received rosters. If they do, heartbeats need no gossip entries for node discovery.
     pub(crate) fn tables_agree(&self, cx: &Context) -> bool {
-        // Look back for at least the interval between random pings, even if the node timeout is
-        // very short. A differing node table is noticed only when a heartbeat arrives.
+        // Remember a mismatch for at least the interval between random pings, even if the node
+        // timeout is very short. Only an incoming heartbeat can reveal that the mismatch persists.
         let timing = &cx.config.timing;
         let ticks = u32::try_from(timing.random_ping_ticks).unwrap_or(u32::MAX);
         let window = timing.tick.saturating_mul(ticks);
@@ -215,8 +217,9 @@ impl Rosters {
         self.ping_ticks
     }
 
-    /// Recomputes the interval between random pings. It must be short enough for a last-seen time
-    /// to spread to all nodes before they would ping that node directly.
+    /// Recomputes the interval between random pings. These pings spread the last-seen times. They
+    /// must be frequent enough that all nodes learn a peer's last-seen time before a direct ping to
+    /// that peer is due.
     pub(crate) fn update_ping_ticks(&mut self, nodes: &NodeTable, config: &Config) {
         let usual = config.timing.random_ping_ticks;
         let rounds = config.timing.tick.as_micros() * rounds(nodes, config) as u128;
@@ -238,9 +241,9 @@ pub(crate) fn unanswered_ping_time(
     (is_long && nodes.is_covered_by_rosters(peer, &cx.config)).then_some(silence)
 }
 
-/// Returns whether this node's tables agree with the role and slots that the sender announces in
-/// `header`. Until they do, this node must keep pinging the sender directly, because a slot claim
-/// that it rejects now may become valid later.
+/// Returns whether the sender's primary and slots in `header` match this node's tables. While they
+/// differ, this node must keep pinging the sender directly, because a rejected slot claim may
+/// become valid later.
 fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     let Some(peer) = nodes.get(&header.sender) else {
         return false;
@@ -248,8 +251,10 @@ fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     peer.primary == header.primary && slots.slots_of(&peer.shard_primary()) == *header.slots
 }
 
-/// Returns the estimated number of roster exchanges that spread an update to all nodes: floor(log2
-/// n) + 1, where n nodes support the roster extension. Returns 0 if `cluster-rosters` is off.
+/// Estimates how many successive roster exchanges an update needs to reach all nodes.
+///
+/// The result is `floor(log2(n)) + 1`, where `n` nodes support the roster extension. It is 0 if
+/// `cluster-rosters` is off.
 fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     if !config.rosters {
         return 0;
@@ -258,17 +263,19 @@ fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     digits.map_or(0, |digits| digits as usize + 1)
 }
 
-/// Returns the estimated number of random-ping intervals that spread an update to all nodes. In one
-/// interval, a node takes part in two exchanges on average: it sends one ping and receives one. A
-/// node that the update has not reached by then falls back to a direct ping.
+/// Estimates how many gossip rounds an update needs to reach all nodes.
+///
+/// A round is the interval between two random pings. In each round, a node exchanges rosters twice
+/// on average: it sends one ping and receives one. If the estimate is too low, the remaining nodes
+/// fall back to a direct ping.
 fn rounds(nodes: &NodeTable, config: &Config) -> usize {
     let exchanges = exchanges(nodes, config);
     exchanges.min(exchanges.div_ceil(2) + LAST_ROUNDS)
 }
 
-/// The state that this node announces in its heartbeats. Any change increments the node's revision,
-/// which makes all peers ping it directly. Fields that change constantly, such as the replication
-/// offset, are excluded.
+/// The state that this node announces in its heartbeats, without fields that change constantly,
+/// such as the replication offset. Any change increments this node's revision (state version),
+/// which makes all peers ping this node directly.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Announced {
     sender: NodeId,

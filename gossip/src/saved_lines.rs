@@ -98,8 +98,8 @@ impl SavedLines {
 /// The lines of up to [`PAGE_LINES`] adjacent nodes.
 #[derive(Clone, Debug, Default)]
 struct Page {
-    /// The concatenated lines. The string is shared with the results of earlier saves, and is
-    /// copied before a change if one of them is still in use.
+    /// The concatenated lines. The string is copy-on-write, because an earlier save may still be
+    /// using it.
     text: Arc<String>,
     /// The end offset of each line in `text`.
     ends: Vec<usize>,

@@ -41,8 +41,8 @@ impl Sender {
 
     /// Stops or resumes sending packets, and returns whether sending resumed.
     ///
-    /// On resuming, sends a PONG on each peer's inbound link. The peers are still waiting for
-    /// replies to the pings that went unanswered, and send no new PING until they get one.
+    /// On resuming, sends a PONG on each peer's inbound link. A peer whose PING went unanswered
+    /// sends no new PING until it receives a PONG.
     pub(crate) fn set_silent(&mut self, cluster: &mut Cluster, silent: bool) -> bool {
         let was_silent = core::mem::replace(&mut self.silent, silent);
         if !was_silent || silent {
@@ -153,8 +153,8 @@ impl Sender {
     }
 
     /// Sends a packet on the outbound link to `node`, or on the inbound link if no outbound link is
-    /// established. The fallback lets a voter answer a restarted candidate before it has
-    /// reconnected to it.
+    /// established. With this fallback, a voter can answer a restarted candidate without first
+    /// reconnecting.
     pub(crate) fn send_to(&self, cluster: &mut Cluster, node: &NodeId, body: Body) {
         let links = cluster.nodes.known(node).map(|peer| peer.links());
         let mut links = links.into_iter().flatten();

@@ -61,13 +61,13 @@ pub(crate) struct ClaimOutcome {
     pub(crate) mine: SlotSet,
     /// The number of slots taken from the primary of this node's shard.
     pub(crate) from_my_shard: usize,
-    /// Whether this node's shard gained or lost a slot other than through a slot migration that was
-    /// in progress.
+    /// Whether this node's shard gained or lost a slot that was not being migrated to its new
+    /// owner.
     pub(crate) is_unexpected: bool,
     /// The primary of this node's shard, which may be this node.
     pub(crate) shard_primary: NodeId,
-    /// Whether the claimant still lists a slot that was recently migrated to this node. This node
-    /// keeps the slot, and must take a greater configEpoch so that the other nodes agree.
+    /// Whether the claim is stale, because it lists a slot that was recently migrated to this node.
+    /// This node keeps the slot, and must take a greater configEpoch so that the other nodes agree.
     pub(crate) is_outdated: bool,
 }
 
@@ -96,8 +96,8 @@ pub(crate) struct SlotTable {
     assigned: usize,
     /// The XOR of the hashes of all (slot, owner) pairs, which can be updated incrementally.
     digest: u64,
-    /// Slots that their owner no longer lists in its heartbeats. They stay assigned to it, but any
-    /// other node may take them regardless of its configEpoch.
+    /// Slots that their owner no longer lists in its heartbeats. They stay assigned to that owner,
+    /// but any other node may take them, even with a lower configEpoch.
     unclaimed: Box<SlotSet>,
     /// Whether `unclaimed` may be nonempty.
     any_unclaimed: bool,
@@ -345,9 +345,9 @@ impl SlotTable {
         index
     }
 
-    /// Returns whether the slots in a heartbeat equal the slots that this table has for the sender,
-    /// or for its primary if it is a replica. If so and the sender is a primary, its slots are
-    /// removed from the `unclaimed` set.
+    /// Returns whether the slots in a heartbeat match this table. A replica's heartbeat is compared
+    /// with the slots of its primary. If a primary's heartbeat matches, also removes its slots from
+    /// `unclaimed`.
     pub(crate) fn confirm(&mut self, nodes: &NodeTable, header: &Header) -> bool {
         let Some(peer) = nodes.get(&header.sender) else {
             return true;
@@ -410,8 +410,8 @@ impl SlotTable {
             outcome.count += 1;
             self.give(nodes, slot, claimant);
             self.open.follow_owner(nodes, slot, claimant);
-            // If the claimant took the previous owner's last slot, this may be a failover.
-            // Migrations from or to the previous owner then continue with the claimant.
+            // If the previous owner has no slots left, it may have been failed over. Make the
+            // claimant replace it as the source or target of any open slot migration.
             if let Some(owner) = owner.filter(|owner| !self.has_slots(owner)) {
                 self.open.replace(nodes, &owner, claimant);
             }
@@ -513,9 +513,9 @@ impl SlotTable {
     /// whether any slot was taken.
     ///
     /// This completes a migration in which only the source received `CLUSTER SETSLOT NODE`.
-    /// Otherwise source and target would redirect clients to each other forever. A slot is taken
-    /// only if every other primary that is not FAIL has sent a packet since, and so had a chance to
-    /// claim it.
+    /// Otherwise source and target would redirect clients to each other forever. Every other
+    /// primary must first have had a chance to claim the slot: unless it is FAIL, it must have sent
+    /// a packet after the slot became unclaimed.
     pub(crate) fn take_unclaimed_imports(
         &mut self,
         nodes: &mut NodeTable,

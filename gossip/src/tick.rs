@@ -35,8 +35,8 @@ pub(crate) enum Action {
     Suspect,
     /// Flag the node PFAIL because its port keeps refusing connections.
     SuspectRefused,
-    /// The node is PFAIL and has no address. Check whether to flag it FAIL, which for such a node
-    /// does not depend on failure reports.
+    /// Check whether to flag FAIL a PFAIL node that has no address. This decision does not use
+    /// failure reports.
     CheckNoAddr,
 }
 
@@ -63,8 +63,8 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
         }
     }
     if wanted.len() > DIALS_MAX {
-        // Dial the nodes that have waited longest first. A dead node's timeout starts only when it
-        // is first dialed, so postponing a node repeatedly would delay its PFAIL flag.
+        // Dial the longest-waiting nodes first. A dead node's timeout starts only when it is first
+        // dialed, so postponing a node repeatedly would delay its PFAIL flag.
         wanted.sort_by_key(|(since, _)| *since);
     }
     let Cluster {
@@ -187,9 +187,10 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
     }
 }
 
-/// Returns whether the outbound link should be closed and reopened, because the connection may be
-/// broken although the peer is alive. That is assumed when a ping is unanswered for half the node
-/// timeout, or for the full timeout if the peer still sends packets on its own connection.
+/// Returns whether the outbound link to `peer` appears broken and should be reopened.
+///
+/// The link must be older than the node timeout, and a ping must have been unanswered for half the
+/// node timeout. If the peer still sends other packets, the ping gets the full timeout.
 fn has_stalled_link(cluster: &Cluster, peer: &Peer) -> bool {
     let cx = &cluster.cx;
     let timeout = cx.config.node_timeout;
@@ -201,8 +202,10 @@ fn has_stalled_link(cluster: &Cluster, peer: &Peer) -> bool {
     is_old && (is_silent || is_unanswered)
 }
 
-/// Sets the time of a node's next check. Two kinds of nodes get no timer: a healthy node that other
-/// nodes keep reporting as seen, and an unreachable node that is waiting in the reconnect queue.
+/// Schedules the next check of a node. No timer is set in two cases:
+///
+/// - The node is healthy, and the last-seen times from other nodes replace pings to it.
+/// - The node is unreachable and is waiting in the reconnect queue.
 pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;
@@ -215,8 +218,8 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     }
 }
 
-/// Cancels a node's ping timeout timer after its PONG has arrived, if the node needs no further
-/// checks for as long as other nodes report it as seen.
+/// Cancels a node's timer after its PONG has arrived, and marks the node idle so that ticks skip
+/// it. Applies only to a healthy node that is monitored through the last-seen times in rosters.
 pub(crate) fn cancel_ping_timer(cluster: &mut Cluster, id: &NodeId) {
     // Keep the timer of a node that has DNS lookups scheduled. One more check is needed to cancel
     // those lookups.
@@ -235,9 +238,10 @@ fn may_idle(cluster: &Cluster, peer: &Peer) -> bool {
             .is_covered_by_rosters(peer, &cluster.cx.config)
 }
 
-/// Returns the earliest time at which a tick may have work to do for a node. The result is at most
-/// one ping interval away, because a PONG may arrive at any moment and make the next ping due one
-/// interval later.
+/// Returns the earliest time at which a tick may have work to do for a node.
+///
+/// The result is at most one ping interval from now. A PONG may arrive at any moment, and the next
+/// ping is due one interval after that PONG.
 fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let Cluster {
         cx, nodes, links, ..
@@ -261,8 +265,8 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         && unanswered_ping_time(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
-        // Check a node without an address two ticks after its timeout. It is flagged PFAIL up to
-        // one tick after the timeout, and only a later tick can flag it FAIL.
+        // Check a node without an address two ticks after its timeout. The first tick flags it
+        // PFAIL, and only the second can flag it FAIL.
         (!peer.has_address()).then(|| peer.address_lost_at + timeout + config.timing.tick * 2),
         peer.redial.not_before(),
         peer.lookups.map(|search| search.next()),
@@ -270,8 +274,9 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         waits.map(|since| since + half),
         waits.map(|since| since + timeout),
         last.map(|at| at + silence_limit),
-        // The peer can be flagged PFAIL as soon as enough rosters (last-seen reports from other
-        // nodes) confirm its silence. One may arrive at any time, so check on every tick.
+        // Check on every tick while this node waits for rosters (last-seen reports from other
+        // nodes) to confirm that the peer is silent. The roster that allows flagging the peer PFAIL
+        // may arrive at any time.
         others_decide.then(|| now + config.timing.tick / 2),
         waits.is_none().then(|| pong + interval),
         gone.map(|(since, limit)| since.max(peer.data_received.unwrap_or(since)) + limit),

@@ -25,8 +25,8 @@ pub struct Timing {
     /// `cluster-ping-interval`: a peer is pinged when its last pong is older than this. `None`
     /// means half the node timeout.
     pub ping_interval: Option<Duration>,
-    /// The divisor of the node timeout that gives the maximum reconnect backoff; 4 means a quarter.
-    /// Zero disables the backoff and the redial queue, so peers are dialed on every tick.
+    /// The maximum reconnect backoff is the node timeout divided by this number. Zero disables the
+    /// backoff and the reconnect rate limit, so that peers are dialed on every tick.
     pub redial_parts: u32,
     /// The delay before the first DNS lookup for an unreachable peer. Later lookups back off to one
     /// per node timeout.
@@ -81,13 +81,14 @@ pub(crate) struct Ticker {
     next: Instant,
     /// The number of elapsed periods, including skipped ticks.
     count: u64,
-    /// The value of `count` at the previous tick that was not skipped.
+    /// The value of `count` when the previous tick ran.
     before: u64,
 }
 
 impl Ticker {
-    /// Creates a schedule whose tick count starts at `phase`. Work that runs on every nth tick then
-    /// falls on different ticks for nodes that start at the same time.
+    /// Creates a schedule whose tick count starts at `phase`. With different phases, nodes that
+    /// start together do not all run their periodic work, such as the random ping, on the same
+    /// tick.
     pub(crate) fn new(now: Instant, phase: u16) -> Self {
         Self {
             next: now,
@@ -125,8 +126,8 @@ impl Ticker {
         true
     }
 
-    /// Returns whether work that runs once per `ticks` ticks is due, because the tick count has
-    /// reached or passed a multiple of `ticks` since the previous tick.
+    /// Returns whether a task that runs every `ticks` ticks is due now. A task that fell on a
+    /// skipped tick is due on the next tick that runs.
     pub(crate) const fn every(&self, ticks: u64) -> bool {
         ticks != 0 && self.count / ticks > self.before / ticks
     }

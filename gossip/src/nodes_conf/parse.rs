@@ -10,8 +10,8 @@ use super::tokens::{Token, tokens};
 use super::{NodeLine, NodesConf, Vars};
 use crate::wire::NodeFlags;
 
-/// A line length in bytes, used to estimate the number of nodes from the file size. Most lines are
-/// longer, so the estimate is usually an upper bound, and few are shorter than half of this.
+/// An assumed line length in bytes, for estimating the number of nodes from the file size. Most
+/// lines are longer, so the estimate is usually too high. Few lines are under half this length.
 const USUAL_LINE_LEN: usize = 128;
 
 impl NodesConf {

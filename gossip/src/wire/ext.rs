@@ -16,8 +16,9 @@ use super::text::Name;
 /// The size of an extension header, which the length field includes.
 const HEAD_LEN: usize = 8;
 
-/// The maximum extension length. Redis validates only the low 16 bits of the length but advances by
-/// all 32, so a longer extension can only be an attack.
+/// The maximum extension length in bytes. Redis validates only the low 16 bits of the 32-bit length
+/// field, but uses the full value to find the next extension. A greater length can therefore only
+/// be an attack.
 const LENGTH_MAX: u32 = 65535;
 
 const LENGTH: Field<0, 4, HEAD_LEN> = Field::new();

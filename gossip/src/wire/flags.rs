@@ -97,12 +97,14 @@ bitflags! {
         /// Supports packet MACs that include the receiver's node ID. Set only while `cluster-auth`
         /// is enabled.
         const RECEIVER_ID_IN_MAC = 2;
-        // This alias is here instead of in compat.rs so that `from_name` still finds it.
+        // Keep this deprecated alias here instead of in compat.rs, so that the generated
+        // `from_name` still accepts the old name.
         #[doc(hidden)]
         #[deprecated = "renamed to `RECEIVER_ID_IN_MAC`"]
         const NAMED_SEALS = 2;
-        /// Supports [`Extension`](super::Extension)s other than the hostname. Other servers show
-        /// this by sending such an extension, or by setting EXT_DATA without any extension.
+        /// Supports [`Extension`](super::Extension)s other than the hostname. Redis and Valkey
+        /// never set this bit. They show support by sending such an extension, or by setting
+        /// EXT_DATA without any extension.
         const EXTENSIONS = 4;
         /// Bits defined by later Shoal versions.
         const _ = !0;

@@ -19,8 +19,8 @@ use super::field::Field;
 /// address or similar state changes. Revisions are compared only for equality.
 pub(crate) type Revision = [u8; 2];
 
-/// The [`Revision`] (state version) of a node whose state is unknown or that does not support the
-/// roster extension.
+/// The placeholder [`Revision`] (state version) for a node that does not support the roster
+/// extension, or whose state is unknown.
 pub(crate) const NO_REVISION: Revision = [0; 2];
 
 /// The age byte for a node that was never seen, or was last seen too long ago to encode.
@@ -67,8 +67,8 @@ const _: () = {
 /// The last-seen time of each node in the sender's node table.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Roster {
-    /// A hash of the node IDs that the sender knows. The roster lists no IDs, so only a receiver
-    /// with the same hash can match its entries to nodes.
+    /// A hash of the node IDs that the sender knows. Roster entries carry no IDs, so a receiver can
+    /// use them only if its own node table has the same hash.
     pub members: u64,
     /// The version number of the sender's own announced state.
     pub(crate) revision: Revision,

@@ -1,8 +1,8 @@
 //! The hash of `cluster-name` in the packet header.
 //!
 //! The hash is stored in header bytes that Redis and Valkey leave zero and never read, so it can be
-//! sent to any peer from the first packet on. An extension would not work. It could be sent only
-//! after the MEET that the name must be checked for, and those servers log every unknown extension.
+//! sent to any peer from the first packet on. The name must be checked on the first MEET, before
+//! any extension can be sent. Redis and Valkey would also log an unknown extension.
 
 use sha2::{Digest, Sha256};
 

@@ -141,7 +141,7 @@ fn row_08_wrong_body_length_is_rejected_for_each_type() {
 }
 
 #[test]
-fn row_08_packet_of_unknown_type_parses_with_body_of_any_length_ignored() {
+fn row_08_unknown_packet_type_parses_with_any_body_length() {
     for extra in [0, 1, 40, 5000] {
         for kind in [11, 99, 0x7fff, 0x8004, 0xffff] {
             let mut bytes = packet(Body::AuthAck);

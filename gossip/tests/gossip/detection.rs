@@ -38,7 +38,7 @@ fn isolated_node_is_flagged_fail_by_all_others() {
 }
 
 #[test]
-fn five_percent_packet_loss_gets_no_node_flagged_fail() {
+fn five_percent_packet_loss_causes_no_false_failures() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 6, lossy(5));
         cluster.run_for(Duration::from_secs(120));
@@ -126,7 +126,7 @@ fn fail_flag_clears_after_two_node_timeouts_for_primary_and_sooner_for_replica()
 }
 
 #[test]
-fn only_primary_with_slots_flags_dead_node_fail_without_other_reports() {
+fn sole_slot_owner_needs_no_other_failure_reports_to_flag_fail() {
     let mut cluster = Cluster::of_primaries(1, 1, Faults::default());
     let replica = cluster.add_node(common::config());
     cluster.meet(replica, 0);
@@ -161,7 +161,7 @@ fn failure_reports_are_counted_and_expire() {
 /// with the milliseconds recorded in `time_to_fail.txt`. Users would notice a change in these
 /// times, so review any difference before updating the file.
 #[test]
-fn time_until_all_nodes_flag_isolated_node_fail_matches_recorded_values() {
+fn failure_detection_time_matches_recorded_baseline() {
     let mut table = String::new();
     for size in [3, 5, 10] {
         for loss in [0, 5, 20] {

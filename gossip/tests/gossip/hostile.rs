@@ -198,7 +198,7 @@ fn row_09_unknown_sender_gets_pong_but_changes_no_state() {
 }
 
 #[test]
-fn row_10_replayed_heartbeat_from_before_failover_returns_no_slots_to_old_primary() {
+fn row_10_replaying_old_heartbeat_does_not_undo_failover() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (old, new) = (cluster.id(1), cluster.id(4));
     let replayed = header(&cluster, 1);
@@ -454,7 +454,7 @@ fn vote_request_with_stale_config_epoch_is_answered_with_update_message() {
 }
 
 #[test]
-fn vote_request_or_mfstart_updates_which_primary_the_sender_replicates() {
+fn vote_request_or_mfstart_updates_recorded_primary_of_sender() {
     // The replica has just switched to another primary, and node 0 does not know that yet.
     for request in [Body::AuthRequest, Body::MfStart] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());

@@ -142,7 +142,7 @@ fn members_that_lost_each_others_address_learn_it_from_peers() {
 }
 
 #[test]
-fn unknown_node_found_by_dns_lookup_of_members_hostname_is_not_added() {
+fn dns_discovery_does_not_add_unknown_node() {
     let mut cluster = with_names(1);
     let outsider = cluster.add_node(crate::common::config());
     let host = cluster.nodes[outsider].host;
