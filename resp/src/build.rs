@@ -17,8 +17,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Returns the kind of an array, map, set, push or attributed frame. Callers never pass any
-    /// other frame, for which the result would be `Array`.
+    /// Returns the kind of an aggregate: an array, map, set, push or attributed frame. `frame` must
+    /// be one of these; any other frame yields `Array`.
     pub(crate) fn of(frame: &Frame) -> Self {
         match frame {
             Frame::Map(_) => Self::Map,
@@ -50,8 +50,8 @@ impl Kind {
 struct OpenAggregate {
     kind: Kind,
     frames: Items,
-    /// Number of elements still expected. A RESP3 streamed aggregate declares no length, so in that
-    /// case this is the number of further elements allowed.
+    /// Number of elements still expected. For a RESP3 streamed aggregate, which declares no length,
+    /// this is the number of elements still allowed.
     missing: usize,
     /// Whether the aggregate ends with a `.` terminator instead of having a declared length.
     streamed: bool,
@@ -61,8 +61,8 @@ struct OpenAggregate {
 #[derive(Debug, Default)]
 pub(crate) struct Builder {
     open: Vec<OpenAggregate>,
-    /// Total number of `Vec` elements that are reserved, across all open aggregates, for frames
-    /// that have not arrived yet.
+    /// Total `Vec` capacity that all open aggregates have reserved for frames that have not arrived
+    /// yet.
     preallocated: usize,
 }
 

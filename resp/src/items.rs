@@ -228,8 +228,8 @@ pub(crate) fn pairs_of(flat: &[Frame]) -> impl ExactSizeIterator<Item = (&Frame,
 
 /// Compares two lists of frames deeply.
 pub(crate) fn same(left: &[Frame], right: &[Frame]) -> bool {
-    // Comparing the flattened traversals is enough to compare the trees, because `same_head` also
-    // checks that each pair of frames has the same number of children.
+    // Compare the two trees frame by frame in pre-order. This also compares their shapes, because
+    // `same_head` checks the number of children.
     left.len() == right.len()
         && Walk::new(left)
             .zip(Walk::new(right))

@@ -216,8 +216,8 @@ impl RequestParser {
         self.ranges.clear();
     }
 
-    /// The slow path of [`parse`](Self::parse). Resumes an incomplete request, or starts on one
-    /// that is inline or whose `*<count>` line is incomplete, unusual or invalid.
+    /// The slow path of [`parse`](Self::parse). Handles inline requests, partially parsed requests,
+    /// and `*<count>` lines that are incomplete, unusual or invalid.
     #[cold]
     fn resume(&mut self, input: &[u8]) -> Result<Progress, RequestError> {
         match self.stage {

@@ -12,8 +12,8 @@ use super::{RequestParser, Stage, whole_argument};
 use crate::number::short_header;
 use crate::{ArgRange, Args};
 
-/// Maximum number of arguments of a request that is parsed ahead in a batch. A longer request is
-/// already a batch's worth of work, so it is parsed and executed on its own.
+/// Maximum number of arguments in a batched request. A request with more is parsed and executed on
+/// its own, because it is already as much work as a whole batch.
 const ARGUMENTS_MAX: usize = 64;
 
 /// Complete requests from the start of an input buffer, found by [`RequestParser::parse_ahead`].
