@@ -41,7 +41,7 @@ pub struct SlotMap {
 /// The effect of a MOVED error on the map, which indicates how urgently to refresh the topology.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Patch {
-    /// The map already had the address in the MOVED error, so the request must have been sent
+    /// The map already points to the address in the MOVED error. The request must have been sent
     /// before the map's last update.
     Unchanged,
     /// The new owner was a replica of the slot's old owner, which indicates a failover. All slots

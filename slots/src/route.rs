@@ -105,8 +105,8 @@ impl Route<'_> {
     }
 
     /// Like [`error_text`](Self::error_text), but MOVED and ASK name `host` instead of the target
-    /// node's own host. This suits a client that reaches all nodes on different ports of one host,
-    /// such as published container ports.
+    /// node's own host. Use this when a client reaches all nodes through one host, as with
+    /// published container ports.
     #[must_use]
     pub fn error_text_at(&self, host: &str, tls: bool) -> Option<String> {
         self.error_text_with(|_| host, tls)
@@ -242,8 +242,8 @@ fn route_open_slot<'v, 'k>(
     keys: impl Iterator<Item = &'k [u8]> + Clone,
     present: impl FnMut(&[u8]) -> bool,
 ) -> Option<Route<'v>> {
-    // The migrating state also applies on a replica that serves this request for its primary. Like
-    // the primary, the replica then replies ASK if the keys are missing.
+    // A replica that serves this read also honors its primary's migrating state, and replies ASK if
+    // the keys are missing.
     let serves = view.is_mine(slot) || serves_as_replica(view, request, slot);
     let migrating = view.migrating(slot).filter(|_| serves);
     // A replica ignores the importing state for writes. Otherwise a client could send ASKING and
@@ -300,8 +300,9 @@ fn serves_as_replica(view: &ClusterView, request: &RouteRequest, slot: Slot) -> 
     allowed && view.is_owned_by_my_primary(slot)
 }
 
-/// Returns the error with which to unblock a client that is blocked on a key in `slot`, after a
-/// change of slot owner or cluster state. Returns `None` if the client can stay blocked.
+/// Rechecks a client that is blocked on a key in `slot`, after the slot's owner or the cluster
+/// state has changed. Returns the error to unblock the client with, or `None` if it can stay
+/// blocked.
 #[must_use]
 pub fn route_blocked<'v>(
     view: &'v ClusterView,

@@ -158,7 +158,8 @@ impl SlotSet {
     /// Returns whether the sets have a slot in common.
     #[must_use]
     pub fn intersects(&self, other: &Self) -> bool {
-        // Folding instead of returning early avoids a branch per word.
+        // OR all words together instead of returning at the first match, which avoids a branch per
+        // word.
         let common = self.words().zip(other.words()).map(|(a, b)| a & b);
         common.fold(0, |any, word| any | word) != 0
     }

@@ -150,8 +150,8 @@ impl SlotTable {
     pub(crate) fn drop_owners_from(&mut self, nodes: usize) {
         let nodes = u16::try_from(nodes).unwrap_or(UNOWNED);
         let is_invalid = |owner: u16| (nodes..UNOWNED).contains(&owner);
-        // Out-of-range owner indices are rare. Check for any with a read-only scan, which takes a
-        // microsecond, before running the loop that clears them.
+        // Out-of-range owner indices are rare, so first look for one with a read-only scan. That
+        // scan takes only a microsecond.
         if self
             .owners
             .iter()

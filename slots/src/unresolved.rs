@@ -8,8 +8,8 @@ use alloc::string::String;
 pub struct UnresolvedAddress {
     /// A host name or an IP address.
     pub host: String,
-    /// The client port, or 0 if the address omits it. A node then assumes that the peer uses the
-    /// same port as itself.
+    /// The client port, or 0 if the address omits it. For 0, the connecting node uses its own port
+    /// number.
     pub port: u16,
     /// The cluster bus port. Defaults to the client port plus 10000, or 0 if both are omitted.
     pub bus_port: u16,

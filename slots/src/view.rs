@@ -92,9 +92,8 @@ impl ClusterView {
         self.fast_path.contains(slot)
     }
 
-    /// Returns whether a read from a READONLY client can run locally without further checks. This
-    /// is [`Self::serves_unconditionally`], extended on a replica to the slots that its primary
-    /// owns.
+    /// Returns whether a read from a READONLY client can run locally without further checks. Like
+    /// [`Self::serves_unconditionally`], but a replica also serves the slots of its primary.
     #[inline]
     #[must_use]
     pub const fn serves_reads_unconditionally(&self, slot: Slot) -> bool {
