@@ -5,35 +5,35 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use shoal_aof::{LogError, LogItem, LogLimits, LogReader, Torn};
+use shoal_aof::{AofError, AofEntry, AofLimits, AofReader, TruncatedAof};
 
 #[derive(Debug, Eq, PartialEq)]
 struct Parsed {
     /// The raw bytes of each command.
     commands: Vec<Vec<u8>>,
     annotations: usize,
-    error: Option<LogError>,
-    end: Result<(), Torn>,
+    error: Option<AofError>,
+    end: Result<(), TruncatedAof>,
     valid_len: u64,
 }
 
 fn read(file: &[u8], piece: usize) -> Parsed {
-    let limits = LogLimits {
+    let limits = AofLimits {
         bulk_len_max: 1 << 20,
         line_len_max: 64,
     };
-    let mut reader = LogReader::new(limits);
+    let mut reader = AofReader::new(limits);
     let (mut commands, mut annotations, mut error) = (Vec::new(), 0, None);
     'file: for piece in file.chunks(piece) {
         reader.feed(piece);
         loop {
             match reader.next() {
-                Ok(Some(LogItem::Command { raw, args, .. })) => {
+                Ok(Some(AofEntry::Command { raw, args, .. })) => {
                     assert!(args.first().is_some());
                     assert_eq!(args.len(), args.iter().count(), "every argument is there");
                     commands.push(raw.to_vec());
                 }
-                Ok(Some(LogItem::Annotation { .. })) => annotations += 1,
+                Ok(Some(AofEntry::Annotation { .. })) => annotations += 1,
                 Ok(None) => break,
                 Err(found) => {
                     error = Some(found);
@@ -53,7 +53,7 @@ fn read(file: &[u8], piece: usize) -> Parsed {
         annotations,
         error,
         end,
-        valid_len: reader.sound_up_to(),
+        valid_len: reader.valid_len(),
     }
 }
 

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use shoal_aof::{BaseForm, Manifest, Names};
+use shoal_aof::{BaseFormat, Manifest, Names};
 
 fn reread(manifest: &Manifest) -> Manifest {
     Manifest::parse(manifest.to_string().as_bytes()).expect("a written manifest parses")
@@ -34,7 +34,7 @@ fuzz_target!(|text: &[u8]| {
     if grows {
         let names = Names::new("dir", "appendonly.aof");
         manifest.add_increment(&names);
-        manifest.replace_base(&names, BaseForm::Rdb);
+        manifest.replace_base(&names, BaseFormat::Rdb);
         manifest.retire_increments(true);
         let again = reread(&manifest);
         assert_eq!(again, manifest);

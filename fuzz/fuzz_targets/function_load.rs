@@ -199,7 +199,7 @@ fn join(
     libraries: &mut Libraries,
     model: &mut Model,
 ) {
-    let (mut staged, mut wanted) = (libraries.beside(), Model::new());
+    let (mut staged, mut wanted) = (libraries.empty_with_same_state(), Model::new());
     for (name, functions) in others.iter().take(5) {
         if staged
             .load(&mut StubHost(0), source(*name, functions).as_bytes(), false)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
-use shoal_observer::{Answer, Message, Observer};
+use shoal_observer::{Response, Message, Observer};
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, Now};
 
@@ -24,17 +24,17 @@ fuzz_target!(|data: &[u8]| {
     let mut observer = Observer::new(vec!["127.0.0.1:7000".into()], now);
     let mut owners = BTreeMap::new();
     for _ in 0..TICKS {
-        while let Some(question) = observer.poll_question(now) {
+        while let Some(question) = observer.poll_request(now) {
             let frames: Vec<Frame> = question.commands().map_while(|_| next()).collect();
             let answer = if frames.is_empty() {
-                Answer::Silence("the input has ended".into())
+                Response::Silence("the input has ended".into())
             } else {
-                Answer::Replies {
+                Response::Replies {
                     frames,
                     took: Duration::from_micros(100),
                 }
             };
-            observer.handle_answer(now, &question, answer);
+            observer.handle_response(now, &question, answer);
         }
         while let Some(message) = observer.poll_message(now) {
             check(message, &mut owners);
@@ -45,7 +45,7 @@ fuzz_target!(|data: &[u8]| {
         now.unix_micros += passed.as_micros() as u64;
     }
     let mut owners = BTreeMap::new();
-    for message in observer.picture(now) {
+    for message in observer.current_state(now) {
         check(message, &mut owners);
     }
     // A full snapshot must not assign more slots than exist.

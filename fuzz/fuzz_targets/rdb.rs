@@ -120,7 +120,7 @@ fn entries(items: &[Item]) -> Vec<Item> {
 fn assert_same(copy: &Value, value: &Value, version: u16) {
     // Version 10 has neither set listpacks nor the active times of consumers.
     if version == 10 && matches!(value, Value::SetListpack(_) | Value::Stream(_)) {
-        assert!(copy.holds_same(value), "{copy:?} is not {value:?}");
+        assert!(copy.has_same_content(value), "{copy:?} is not {value:?}");
     } else {
         assert_eq!(copy, value);
     }
@@ -210,7 +210,7 @@ fn stream(data: &[u8], piece: usize) {
 fn check_newer_version(data: &[u8], piece: usize) {
     let read = |piece| {
         let mut reader = Reader::new(limits());
-        reader.leave_out_unknown();
+        reader.skip_unsupported();
         items_of(reader, data, piece)
     };
     let whole = read(data.len());
@@ -223,7 +223,7 @@ fn payload(body: &[u8], version: u16) {
         string_len_max: 1 << 20,
         ..Limits::default()
     };
-    let Ok(value) = dump::read(&dump::seal(body.to_vec(), version), &limits) else {
+    let Ok(value) = dump::read(&dump::append_footer(body.to_vec(), version), &limits) else {
         return;
     };
     assert!(decoded_size(&value) <= body.len() * 88 * 3);

@@ -29,12 +29,12 @@ fn check_parse(bytes: &[u8]) {
         bytes.len() >= 7 + 2 * texts.len(),
         "each element takes at least two bytes"
     );
-    let (mut row, mut forward, mut backward) = (list.row(), Vec::new(), Vec::new());
+    let (mut row, mut forward, mut backward) = (list.body(), Vec::new(), Vec::new());
     while let Some((element, size)) = first_element(row) {
         forward.push(element.to_vec());
         row = &row[size..];
     }
-    let mut row = list.row();
+    let mut row = list.body();
     while let Some((element, start)) = last_element(row) {
         backward.push(element.to_vec());
         row = &row[..start];
@@ -51,7 +51,7 @@ fn check_parse(bytes: &[u8]) {
             .map(|element| element.to_vec())
             .eq(texts.iter().cloned())
     );
-    assert_eq!(framed(again.row(), again.len()), packed);
+    assert_eq!(framed(again.body(), again.len()), packed);
 }
 
 fn check_edits(input: &mut Unstructured<'_>) -> Result<()> {

@@ -175,7 +175,7 @@ fuzz_target!(|data: &[u8]| {
         options.list_max_listpack_size = 2;
     }
     let mut keyspace = Keyspace::new(config, 1);
-    let payload = dump::seal(body.to_vec(), 11);
+    let payload = dump::append_footer(body.to_vec(), 11);
     let reply = run(&mut keyspace, &[b"RESTORE", b"k", b"0", &payload]);
     if reply != b"+OK\r\n" {
         assert_eq!(keyspace.total_keys(), 0);

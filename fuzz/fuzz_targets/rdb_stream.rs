@@ -80,12 +80,12 @@ fn check_corrupted(input: &mut Unstructured<'_>) -> Result<()> {
     };
     check(&read);
     assert_eq!((&read.nodes, read.length), (&value.nodes, value.length));
-    let mut body = dump::open(&payload).unwrap().to_vec();
+    let mut body = dump::strip_footer(&payload).unwrap().to_vec();
     for _ in 0..input.int_in_range(1..=4)? {
         let offset = input.choose_index(body.len())?;
         body[offset] = input.arbitrary()?;
     }
-    let Ok(read) = dump::read(&dump::seal(body, version), &Limits::default()) else {
+    let Ok(read) = dump::read(&dump::append_footer(body, version), &Limits::default()) else {
         return Ok(());
     };
     if let Value::Stream(stream) = &read {

@@ -72,9 +72,9 @@ impl Client {
         let mut command = Vec::new();
         write_command(&mut command, &words);
         let (client, range) = (self.id, 0..command.len());
-        if self.chunk_size.is_none() || !plane.accepts_visitors() {
+        if self.chunk_size.is_none() || !plane.can_execute_inline() {
             plane.handle_input(now, client, &command);
-        } else if plane.handle_inputs_as_visitor(now, &command, &[ClientInput { client, range }]) {
+        } else if plane.handle_inputs_inline(now, &command, &[ClientInput { client, range }]) {
             plane.catch_up(now);
         }
     }
@@ -130,7 +130,7 @@ impl Client {
         while let Some(piece) = self.chunk_size.and_then(|max| plane.take_output(self.id, max)) {
             bytes.extend_from_slice(&piece);
             for waiting in [piece.len(), 0] {
-                plane.output_waits(now, self.id, waiting);
+                plane.report_buffered_output(now, self.id, waiting);
             }
         }
         loop {

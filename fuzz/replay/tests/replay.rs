@@ -4,7 +4,10 @@
 //! different mutations, and use `fuzz/campaign.sh` to search for new failures.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stderr, reason = "a failure prints the input that caused it")]
+#![allow(
+    clippy::print_stderr,
+    reason = "a failure prints the input that caused it"
+)]
 #![allow(
     clippy::duplicate_mod,
     reason = "targets share files, and are programs of their own elsewhere"

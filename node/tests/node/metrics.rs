@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-use shoal_observer::metrics::{QUESTIONS, page};
+use shoal_observer::metrics::{COMMANDS, page};
 
 use crate::harness::cluster::{Cluster, wait_long};
 use crate::harness::{Client, Server, WAIT_TIMEOUT, free_port, skip, tool, wait_for};
@@ -60,7 +60,7 @@ fn metrics_include_every_series_that_replies_of_real_redis_would_yield() {
     let redis = Server::start_program(&redis, &options);
     generate_activity(&mut redis.client());
     let mut client = redis.client();
-    let replies: Vec<_> = QUESTIONS.iter().map(|args| client.ask(args)).collect();
+    let replies: Vec<_> = COMMANDS.iter().map(|args| client.ask(args)).collect();
     let wanted = series(&page(0, &replies));
     assert!(wanted.len() > 150, "{}", wanted.len());
 

@@ -12,7 +12,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
 };
 use shoal_gossip::wire::{
-    Abilities, Body, ClusterTag, Header, Heartbeat, IpText, MessageFlags, NodeFlags, Packet,
+    Body, Capabilities, ClusterTag, Header, Heartbeat, IpText, MessageFlags, NodeFlags, Packet,
 };
 use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, SlotSet};
 use tempfile::TempDir;
@@ -158,7 +158,7 @@ fn ping() -> Vec<u8> {
         state: ClusterState::Ok,
         mflags: MessageFlags::EXT_DATA,
         cluster: ClusterTag::default(),
-        abilities: Abilities::default(),
+        abilities: Capabilities::default(),
     };
     let body = Body::Ping(Heartbeat::new());
     Packet { header, body }.encode().to_vec()

@@ -25,11 +25,11 @@ impl DiskFault {
                 let fits = bytes.len() <= *room;
                 bytes.truncate(*room);
                 *room -= bytes.len();
-                let written = files.carry_out(DiskOperation::Write { file, bytes })?;
+                let written = files.execute(DiskOperation::Write { file, bytes })?;
                 fits.then_some(written).ok_or_else(no_space)
             }
             (Self::Broken, operation) if changes(&operation) => Err(broken()),
-            (_, operation) => files.carry_out(operation),
+            (_, operation) => files.execute(operation),
         }
     }
 }
@@ -77,7 +77,7 @@ mod tests {
     fn write_to_full_disk_stores_prefix_and_fails() {
         let mut files = MemoryDisk::default();
         let (file, path) = (FILE, "file".to_owned());
-        let created = files.carry_out(DiskOperation::Create { file, path });
+        let created = files.execute(DiskOperation::Create { file, path });
         assert_eq!(created, Ok(DiskDone::Done));
         let mut full = DiskFault::Full { room: 6 };
         assert_eq!(write(&mut full, &mut files), Ok(DiskDone::Done));

@@ -158,7 +158,7 @@ impl Disk {
     pub(crate) const fn inject_bug(&mut self, bug: InjectedBug) {
         self.bug = bug;
         if matches!(bug, InjectedBug::LieAboutSyncs) {
-            self.files.lie_about_syncs();
+            self.files.ignore_syncs();
         }
     }
 
@@ -185,7 +185,7 @@ impl Disk {
         };
         let result = match &mut self.fault {
             Some(fault) => fault.carry_out(&mut self.files, operation),
-            None => self.files.carry_out(operation),
+            None => self.files.execute(operation),
         };
         DiskAnswer {
             ticket: request.ticket,

@@ -123,7 +123,7 @@ impl Node {
                     .handle_link(world.now, link, LinkInput::Bytes(payload));
             }
             Some(Wire::Client(client))
-                if process.has_io_threads && process.data.accepts_visitors() =>
+                if process.has_io_threads && process.data.can_execute_inline() =>
             {
                 return self.execute_inline(world, client, payload);
             }
@@ -153,7 +153,7 @@ impl Node {
         let (now, range) = (driver.world.now, 0..payload.len());
         let inputs = [ClientInput { client, range }];
         let data = &mut driver.process.data;
-        let mut is_deferred = data.handle_inputs_as_visitor(now, payload, &inputs);
+        let mut is_deferred = data.handle_inputs_inline(now, payload, &inputs);
         if data.may_reply_inline() {
             driver.write_output(client);
         }

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use shoal_core::{
     AllocatorRequest, ClientId, ControlEventHandler, DataEventHandler, DataLinkId, DiskRequest,
-    Generation, Graveyard, Lane, LinkInput, LogLevel, Lookup, PrimaryLinkInput, ShellOption,
+    DriverOption, Generation, Lane, LazyFreeQueue, LinkInput, LogLevel, Lookup, PrimaryLinkInput,
     ShutdownRequest, Ticket,
 };
 use shoal_gossip::nodes_conf::NodesConfText;
@@ -217,13 +217,13 @@ impl DataEventHandler for Driver<'_, '_> {
         let (now, delay) = (self.world.now, self.world.disk_delay);
         if request.lane == Lane::Now {
             let answer = self.disk.do_now(delay, request);
-            self.process.data.disk_answered(now, answer);
+            self.process.data.handle_disk_result(now, answer);
         } else {
             self.disk.submit(now.instant, delay, request);
         }
     }
 
-    fn options_changed(&mut self, ticket: Ticket, _: Vec<ShellOption>) {
+    fn options_changed(&mut self, ticket: Ticket, _: Vec<DriverOption>) {
         let now = self.world.now;
         self.process.data.options_applied(now, ticket, Ok(()));
     }
@@ -254,7 +254,7 @@ impl DataEventHandler for Driver<'_, '_> {
     fn role_changed(&mut self, _: bool) {}
 
     // There is no allocator to control, and memory is freed synchronously.
-    fn free(&mut self, _: Graveyard) {}
+    fn free(&mut self, _: LazyFreeQueue) {}
     fn allocator(&mut self, _: Ticket, _: AllocatorRequest) {}
 
     // No scenario uses the commands that cause these events.
@@ -299,7 +299,7 @@ impl ControlEventHandler for Driver<'_, '_> {
     // Simulated hosts have no DNS names.
     fn look_up(&mut self, lookup: Lookup) {
         let (now, control) = (self.world.now, &mut self.process.control);
-        control.looked_up(now, &lookup, Err("unknown host"));
+        control.handle_lookup_result(now, &lookup, Err("unknown host"));
     }
 }
 

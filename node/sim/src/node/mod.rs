@@ -86,7 +86,7 @@ impl Process {
                 self.control
                     .save_failed(now, generation, "Input/output error");
             }
-            Done::Answer(answer) => self.data.disk_answered(now, answer),
+            Done::Answer(answer) => self.data.handle_disk_result(now, answer),
         }
     }
 }
@@ -171,7 +171,7 @@ impl Node {
         self.flush(world);
         while let Some(answer) = self.disk.answer_now() {
             if let Some(process) = &mut self.process {
-                process.data.disk_answered(world.now, answer);
+                process.data.handle_disk_result(world.now, answer);
             }
             self.flush(world);
         }
@@ -257,7 +257,7 @@ impl Node {
             return;
         };
         driver.serve_control();
-        if driver.process.control.has_news_for_data() {
+        if driver.process.control.has_message_for_data() {
             return self.flush(world);
         }
         while let Some(transmit) = driver.process.control.poll_transmit() {

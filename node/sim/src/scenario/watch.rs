@@ -213,7 +213,7 @@ impl<'a> Watch<'a> {
         };
         let reached = |host| {
             self.client_side
-                .is_none_or(|it| world.network().joins(it, host))
+                .is_none_or(|it| world.network().can_communicate(it, host))
         };
         let answers = |host: HostId| world.is_running(host) && reached(host);
         let health = |host: HostId| {
@@ -262,7 +262,7 @@ impl<'a> Watch<'a> {
             let slots = gossip.slots_of(&gossip.my_id());
             if gossip.myself().is_primary() && !slots.is_subset(&taken) {
                 statuses[host.0 as usize].owns_slots = true;
-                let reached = |client_side| world.network().joins(client_side, host);
+                let reached = |client_side| world.network().can_communicate(client_side, host);
                 if gossip.state() == ClusterState::Ok && self.client_side.is_none_or(reached) {
                     snapshot.served += slots.difference(&taken).len();
                 }
@@ -270,7 +270,7 @@ impl<'a> Watch<'a> {
             }
             // Skip a node that flags the same peers as a node already processed, which is the
             // common case. Only the observer feed needs to know every node that set a flag.
-            if !digests.insert(gossip.unwell_digest()) && self.feed.is_none() {
+            if !digests.insert(gossip.failure_digest()) && self.feed.is_none() {
                 continue;
             }
             let suspected = gossip.suspected_ids().map(|id| (id, false));
@@ -296,9 +296,9 @@ impl<'a> Watch<'a> {
 fn best_connected(world: &World) -> Option<HostId> {
     let (network, hosts) = (world.network(), world.hosts());
     let reached = |from: &HostId| {
-        let joined = |to: &&HostId| network.joins(*from, **to);
+        let joined = |to: &&HostId| network.can_communicate(*from, **to);
         hosts.iter().filter(joined).count()
     };
-    let cut = network.is_cut().then_some(&hosts);
+    let cut = network.is_partitioned().then_some(&hosts);
     cut?.iter().copied().max_by_key(reached)
 }

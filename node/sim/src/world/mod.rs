@@ -90,7 +90,7 @@ impl World {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut network = Network::new(rng.next_u64(), options.faults);
         if options.nodes > MANY_NODES {
-            network.set_grain(GRAIN);
+            network.set_granularity(GRAIN);
         }
         let nodes = (0..options.nodes).map(|number| {
             let (host, disk) = (HostId(number), Disk::default());

@@ -266,12 +266,12 @@ fn import_from_rdb_or_server_keeps_hash_field_ttls_if_target_supports_them() {
     const YEAR_2100_MS: i64 = 4_102_444_800_000;
     let mut writer = Writer::new(WriterConfig::default());
     let attributes = Attributes::default();
-    let mut hash = writer.entry(&attributes, b"file").timed_hash(3);
-    hash.timed(b"timed", b"1", Some(YEAR_2100_MS));
-    hash.timed(b"expired", b"2", Some(1));
-    hash.timed(b"lasting", b"3", None);
-    let mut hash = writer.entry(&attributes, b"gone").timed_hash(1);
-    hash.timed(b"expired", b"1", Some(1));
+    let mut hash = writer.entry(&attributes, b"file").hash_with_ttls(3);
+    hash.pair_with_ttl(b"timed", b"1", Some(YEAR_2100_MS));
+    hash.pair_with_ttl(b"expired", b"2", Some(1));
+    hash.pair_with_ttl(b"lasting", b"3", None);
+    let mut hash = writer.entry(&attributes, b"gone").hash_with_ttls(1);
+    hash.pair_with_ttl(b"expired", b"1", Some(1));
     let files = tempfile::tempdir().unwrap();
     let file = files.path().join("backup.rdb");
     std::fs::write(&file, writer.finish()).unwrap();

@@ -4,8 +4,8 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use shoal_aof::{LogItem, LogLimits, LogReader, Place, TornKind};
-use shoal_platform::system_text;
+use shoal_aof::{AofEntry, AofLimits, AofReader, TransactionPosition, TruncationKind};
+use shoal_platform::error_text;
 
 use super::Invalid;
 use crate::check_rdb;
@@ -53,7 +53,7 @@ pub(super) fn check_file(
     mode: Mode,
 ) -> Result<Checked, Invalid> {
     let cannot_open = |error: io::Error| {
-        let (path, error) = (path.display(), system_text(&error));
+        let (path, error) = (path.display(), error_text(&error));
         Invalid::because(&format!("Cannot open file {path}: {error}, aborting..."))
     };
     let opened = OpenOptions::new()
@@ -118,11 +118,11 @@ fn read_commands(
         ))
     };
     file.seek(SeekFrom::Start(start)).map_err(failed)?;
-    let limits = LogLimits {
+    let limits = AofLimits {
         bulk_len_max: i64::MAX as u64,
-        ..LogLimits::default()
+        ..AofLimits::default()
     };
-    let mut reader = LogReader::starting_at(start, limits);
+    let mut reader = AofReader::starting_at(start, limits);
     let mut parsed = ParseResult {
         valid_len: start,
         line: 1,
@@ -135,7 +135,7 @@ fn read_commands(
         let len = file.read(&mut buffer).map_err(failed)?;
         reader.feed(buffer.get(..len).unwrap_or_default());
         let more = take_items(&mut reader, name, &mut parsed, mode)?;
-        parsed.valid_len = reader.sound_up_to();
+        parsed.valid_len = reader.valid_len();
         if !more {
             return Ok(parsed);
         }
@@ -146,8 +146,8 @@ fn read_commands(
     parsed.not_aof = false;
     if let Err(torn) = reader.finish() {
         let text = match torn.kind {
-            TornKind::Item => "Unexpected end of file in a command",
-            TornKind::Transaction => "Reached EOF before reading EXEC for MULTI",
+            TruncationKind::Item => "Unexpected end of file in a command",
+            TruncationKind::Transaction => "Reached EOF before reading EXEC for MULTI",
         };
         parsed.error = Some((reader.position(), text.to_owned()));
     }
@@ -156,16 +156,16 @@ fn read_commands(
 
 /// Parses all buffered items. Returns `false` if parsing must stop.
 fn take_items(
-    reader: &mut LogReader,
+    reader: &mut AofReader,
     name: &str,
     parsed: &mut ParseResult,
     mode: Mode,
 ) -> Result<bool, Invalid> {
     loop {
-        let valid_len = reader.sound_up_to();
+        let valid_len = reader.valid_len();
         match reader.next() {
             Ok(None) => return Ok(true),
-            Ok(Some(LogItem::Annotation {
+            Ok(Some(AofEntry::Annotation {
                 text, timestamp, ..
             })) => {
                 let Mode::TruncateTo(until) = mode else {
@@ -182,7 +182,7 @@ fn take_items(
                     _ => {}
                 }
             }
-            Ok(Some(LogItem::Command {
+            Ok(Some(AofEntry::Command {
                 args,
                 offset,
                 place,
@@ -190,8 +190,8 @@ fn take_items(
             })) => {
                 parsed.not_aof = false;
                 let wrong = match place {
-                    Place::NestedBegin => "MULTI",
-                    Place::StrayEnd => "EXEC",
+                    TransactionPosition::NestedBegin => "MULTI",
+                    TransactionPosition::StrayEnd => "EXEC",
                     _ => {
                         parsed.line += 1 + 2 * args.len() as u64;
                         continue;
@@ -201,7 +201,7 @@ fn take_items(
                 return Ok(false);
             }
             Err(error) => {
-                let not_aof = matches!(error.kind, shoal_aof::LogErrorKind::UnexpectedByte { .. });
+                let not_aof = matches!(error.kind, shoal_aof::AofErrorKind::UnexpectedByte { .. });
                 if not_aof {
                     print(&format!("AOF {name} format error"));
                 }

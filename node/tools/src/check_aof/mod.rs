@@ -9,9 +9,9 @@ use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 
-use shoal_aof::{FileInfo, Form, Manifest};
+use shoal_aof::{FileFormat, FileInfo, Manifest};
 use shoal_config::read_text;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 
 use crate::terminal::print;
 use file::{Checked, Mode, check_file};
@@ -55,7 +55,7 @@ fn run(program: &str, args: &[String]) -> Result<(), Invalid> {
         check_parts(path, mode)
     } else {
         print("Start checking Old-Style AOF");
-        let preamble = Form::of(&start) == Some(Form::Rdb);
+        let preamble = FileFormat::of(&start) == Some(FileFormat::Rdb);
         let checked = check_file(name, path, preamble, true, mode)?;
         print_result(checked, name, "AOF", mode);
         Ok(())
@@ -67,7 +67,7 @@ fn read_start(path: &Path) -> Result<Vec<u8>, Invalid> {
     let mut start = Vec::new();
     let read = File::open(path).and_then(|file| file.take(64 * 1024).read_to_end(&mut start));
     read.map(|_| start).map_err(|error| {
-        let error = system_text(&error);
+        let error = error_text(&error);
         Invalid::because(&format!("Cannot open file {}: {error}", path.display()))
     })
 }
@@ -88,7 +88,7 @@ fn check_parts(path: &Path, mode: Mode) -> Result<(), Invalid> {
     let last = manifest.files().last().map(|file| file.name.clone());
     let check = |info: &FileInfo, kind: &str| {
         let path = directory.join(&info.name);
-        let preamble = Form::of(&read_start(&path)?) == Some(Form::Rdb);
+        let preamble = FileFormat::of(&read_start(&path)?) == Some(FileFormat::Rdb);
         if kind == "BASE AOF" {
             let form = if preamble { "RDB" } else { "RESP" };
             print(&format!("Start to check BASE AOF ({form} format)."));
@@ -113,7 +113,7 @@ fn check_parts(path: &Path, mode: Mode) -> Result<(), Invalid> {
 
 fn read_manifest(path: &Path) -> Result<Manifest, Invalid> {
     let text = std::fs::read(path).map_err(|error| {
-        let error = system_text(&error);
+        let error = error_text(&error);
         Invalid::because(&format!(
             "Fatal error: can't open the AOF manifest file {} for reading: {error}",
             path.display()

@@ -8,7 +8,7 @@ use std::io::Read;
 use std::process::ExitCode;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use shoal_rdb::{Item, Limits, Reader};
 
 use crate::terminal::print;
@@ -31,7 +31,7 @@ pub fn main(name: &str, args: &[String]) -> ExitCode {
     };
     let checked = File::open(path)
         .map_err(|error| {
-            let reason = system_text(&error);
+            let reason = error_text(&error);
             print(&format!("Cannot open file {path}: {reason}"));
         })
         .and_then(|mut file| check(path, &mut file).map_err(|_| ()));
@@ -54,7 +54,7 @@ pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
         ..Limits::default()
     });
     // A file can be valid even if Shoal does not support some of its values.
-    reader.leave_out_unknown();
+    reader.skip_unsupported();
     let mut report = Report::default();
     let style = ProgressStyle::with_template("[{bar:50}] {percent}%");
     let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
@@ -74,7 +74,7 @@ pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
         match file.read(&mut buffer) {
             Ok(0) => break Err("Unexpected EOF reading RDB file".to_owned()),
             Ok(len) => reader.feed(buffer.get(..len).unwrap_or_default()),
-            Err(error) => break Err(system_text(&error)),
+            Err(error) => break Err(error_text(&error)),
         }
     };
     progress.finish_and_clear();

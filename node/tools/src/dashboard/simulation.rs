@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use shoal_observer::Node;
-use shoal_sim::{Scenario, Trouble};
+use shoal_sim::{BuiltInScenario, Scenario};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
@@ -39,11 +39,11 @@ pub(super) fn scenarios(nodes: &[Node]) -> Vec<NamedScenario> {
     cluster.shards = u16::try_from(shards).unwrap_or(most).clamp(1, most);
     // Shorten the idle period, so that the replay reaches the first fault quickly.
     cluster.quiet = Duration::from_secs(2);
-    let named = |fault: Trouble| NamedScenario {
+    let named = |fault: BuiltInScenario| NamedScenario {
         name: fault.name(),
         text: cluster.clone().with(fault).to_string(),
     };
-    Trouble::ALL.map(named).into()
+    BuiltInScenario::ALL.map(named).into()
 }
 
 /// Simulates the scenario in `text`, and returns the HTML replay.

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use shoal_rdb::{Limits, TimedField, Value, dump};
+use shoal_rdb::{FieldWithTtl, Limits, Value, dump};
 use shoal_resp::{Frame, write_command};
 
 use super::budget::Budget;
@@ -175,14 +175,14 @@ fn is_same(one: &[u8], other: &[u8]) -> bool {
     let until = now_ms() + TTL_SLACK_MS;
     let read =
         |payload| dump::read(payload, &Limits::default()).map(|value| drop_expiring(value, until));
-    matches!((read(one), read(other)), (Ok(one), Ok(other)) if one.holds_same(&other))
+    matches!((read(one), read(other)), (Ok(one), Ok(other)) if one.has_same_content(&other))
 }
 
 /// Removes the hash fields that expire at or before `until`, in Unix milliseconds. Comparisons
 /// ignore those fields, because one server may already have deleted them while the other has not.
 fn drop_expiring(mut value: Value, until: i64) -> Value {
     if let Value::TimedHash(fields) = &mut value {
-        fields.retain(|TimedField { expire_at, .. }| expire_at.is_none_or(|at| at > until));
+        fields.retain(|FieldWithTtl { expire_at, .. }| expire_at.is_none_or(|at| at > until));
     }
     value
 }

@@ -120,7 +120,7 @@ impl Import {
         // accepts either format.
         let mut for_valkey = Vec::new();
         for (entry, error) in self.restore(entries, stats).await? {
-            let version = Family::Valkey.version_with_timed_fields();
+            let version = Family::Valkey.version_with_field_ttls();
             let converted = dump::family(&entry.payload)
                 .and_then(|_| dump::for_version(&entry.payload, version).ok())
                 .map(|payload| payload.into_owned().into());

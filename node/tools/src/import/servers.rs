@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use shoal_observer::Info;
-use shoal_rdb::{VERSION_WITH_TIMED_FIELDS, dump};
+use shoal_rdb::{VERSION_WITH_FIELD_TTLS, dump};
 use shoal_resp::{Frame, write_command};
 use shoal_slots::{Slot, SlotMap};
 
@@ -320,7 +320,7 @@ impl SourceDatabase {
                 }
             };
             let lowered = dump::for_version(payload, VERSION)
-                .or_else(|_| dump::for_version(payload, VERSION_WITH_TIMED_FIELDS));
+                .or_else(|_| dump::for_version(payload, VERSION_WITH_FIELD_TTLS));
             match lowered {
                 Ok(lowered) => entries.push(Entry {
                     database: self.database,

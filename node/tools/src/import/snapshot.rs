@@ -139,7 +139,7 @@ impl Items {
     fn open(path: &Path) -> Result<Self, String> {
         let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
         let mut reader = Reader::new(Limits::default());
-        reader.leave_out_unknown();
+        reader.skip_unsupported();
         Ok(Self {
             file,
             reader,

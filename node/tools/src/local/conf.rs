@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use shoal_config::{quote, split_words};
+use shoal_config::{quote, split_args};
 
 /// The initial content of a new file. `CONFIG REWRITE` may add to it.
 const INITIAL_CONF: &[u8] = b"\
@@ -54,7 +54,7 @@ fn missing(old: &[u8], port: u16, home: &Path) -> Vec<u8> {
     ];
     let lines: Vec<Vec<Vec<u8>>> = old
         .split(|byte| *byte == b'\n')
-        .filter_map(split_words)
+        .filter_map(split_args)
         .collect();
     let mut more = Vec::new();
     for (name, value) in wanted {

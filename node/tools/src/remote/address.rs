@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use shoal_slots::NamedPlace;
+use shoal_slots::UnresolvedAddress;
 
 const PORT: u16 = 6379;
 
@@ -68,7 +68,7 @@ impl FromStr for Address {
         match host {
             "" if text.is_empty() => Err(wrong("the host is missing")),
             "" => Ok(Self::local(port)),
-            host if NamedPlace::is_bare_number(host) => Err(wrong(&format!(
+            host if UnresolvedAddress::is_bare_number(host) => Err(wrong(&format!(
                 "'{host}' is neither a host name nor an IP address"
             ))),
             host => Ok(Self {

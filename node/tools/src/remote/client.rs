@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use shoal_observer::Info;
-use shoal_platform::system_text;
+use shoal_platform::error_text;
 use shoal_platform::tls::{self, Stream};
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -51,7 +51,7 @@ impl Failure {
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        Self::Unreachable(system_text(&error))
+        Self::Unreachable(error_text(&error))
     }
 }
 
@@ -176,6 +176,6 @@ async fn dial(access: &Access, address: &Address) -> io::Result<Stream> {
     let stream = TcpStream::connect((host.as_str(), *port)).await?;
     match &access.connector {
         None => Ok(Stream::Plain(stream)),
-        Some(connector) => tls::begin(connector, host, stream).await,
+        Some(connector) => tls::connect(connector, host, stream).await,
     }
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use shoal_config::Config;
-use shoal_sim::{Happening, Moment, Report, Scenario, Traffic};
+use shoal_sim::{Report, Scenario, ScenarioEvent, TimedEvent, Traffic};
 
 use crate::terminal::{self, plural, print};
 use options::Options;
@@ -81,7 +81,7 @@ pub fn main() -> ExitCode {
     };
     let started = Instant::now();
     let spinner = ProgressBar::new_spinner();
-    let mut on_event = |moment: &Moment| {
+    let mut on_event = |moment: &TimedEvent| {
         if let Some(trace) = &mut trace {
             trace.write(format_args!("{}\n", trace::line(moment)));
         }
@@ -148,10 +148,10 @@ fn timeout(assumed: Duration) -> String {
 
 /// Returns whether an event is printed to the terminal. Server log lines, vote requests and votes
 /// appear only in the `--trace` and `--view` files.
-const fn is_printed(moment: &Moment) -> bool {
+const fn is_printed(moment: &TimedEvent) -> bool {
     !matches!(
         moment.what,
-        Happening::Noted(..) | Happening::Stands(_) | Happening::Voted(_)
+        ScenarioEvent::Noted(..) | ScenarioEvent::Stands(_) | ScenarioEvent::Voted(_)
     )
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use shoal_config::read_text;
-use shoal_sim::{Scenario, Trouble};
+use shoal_sim::{BuiltInScenario, Scenario};
 
 /// Simulate a failure scenario on a whole cluster in virtual time, and print the events.
 ///
@@ -58,12 +58,12 @@ pub(super) struct Options {
 /// The value of `--scenario`: a built-in scenario or a parsed file.
 #[derive(Clone, Debug)]
 enum Source {
-    Named(Trouble),
+    Named(BuiltInScenario),
     File(Box<Scenario>),
 }
 
 fn help() -> String {
-    let names = Trouble::ALL.map(Trouble::name).join(", ");
+    let names = BuiltInScenario::ALL.map(BuiltInScenario::name).join(", ");
     format!("A built-in scenario ({names}) or the path of a scenario file")
 }
 
@@ -72,7 +72,7 @@ fn read(text: &str) -> Result<Source, String> {
         return Ok(Source::Named(fault));
     }
     let file = std::fs::read(text).map_err(|error| {
-        let names = Trouble::ALL.map(Trouble::name).join(", ");
+        let names = BuiltInScenario::ALL.map(BuiltInScenario::name).join(", ");
         format!("not a built-in scenario ({names}) or a readable file: {error}")
     })?;
     let file = read_text(&file).map_err(|error| format!("{text}: {error}"))?;

@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 
-use shoal_sim::Moment;
+use shoal_sim::TimedEvent;
 
 /// Formats an event as `{"at":22.05,"what":"failed","nodes":["10.0.0.1"],"text":""}`, where `at` is
 /// the virtual time in seconds.
-pub(super) fn line(moment: &Moment) -> String {
-    let Moment { at, what } = moment;
+pub(super) fn line(moment: &TimedEvent) -> String {
+    let TimedEvent { at, what } = moment;
     let nodes: Vec<String> = what
         .hosts()
         .iter()
@@ -45,21 +45,21 @@ fn quoted(text: &str) -> String {
 mod tests {
     use std::time::Duration;
 
-    use shoal_sim::{Happening, HostId};
+    use shoal_sim::{HostId, ScenarioEvent};
 
     use super::*;
 
     #[test]
     fn event_is_formatted_as_one_json_line() {
-        let noted = Moment {
+        let noted = TimedEvent {
             at: Duration::from_micros(22_050_000),
-            what: Happening::Noted(HostId(0), "said \"no\"\n\\o/ ü".into()),
+            what: ScenarioEvent::Noted(HostId(0), "said \"no\"\n\\o/ ü".into()),
         };
         let expected = r#"{"at":22.050000,"what":"noted","nodes":["10.0.0.1"],"text":"said \"no\"\u000a\\o/ ü"}"#;
         assert_eq!(line(&noted), expected);
-        let failed = Moment {
+        let failed = TimedEvent {
             at: Duration::from_secs(1),
-            what: Happening::Failed(vec![HostId(0), HostId(2)]),
+            what: ScenarioEvent::Failed(vec![HostId(0), HostId(2)]),
         };
         let expected =
             r#"{"at":1.000000,"what":"failed","nodes":["10.0.0.1","10.0.0.3"],"text":""}"#;

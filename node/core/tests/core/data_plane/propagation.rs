@@ -97,8 +97,8 @@ fn without_xgroup_setid(mut stream: Vec<Vec<String>>) -> Vec<Vec<String>> {
 /// propagates, so that the two can be compared.
 fn with_portable_payload(mut command: Vec<String>) -> Vec<String> {
     for word in &mut command {
-        if let Ok(body) = shoal_rdb::dump::open(&latin1(word)) {
-            let payload = shoal_rdb::dump::seal(body.to_vec(), 10);
+        if let Ok(body) = shoal_rdb::dump::strip_footer(&latin1(word)) {
+            let payload = shoal_rdb::dump::append_footer(body.to_vec(), 10);
             *word = payload.into_iter().map(char::from).collect();
         }
     }
