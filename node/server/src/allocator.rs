@@ -1,7 +1,7 @@
 //! Statistics and control of jemalloc. They cover the whole process, so a node uses them only under
 //! [`ProcessControl::ALLOCATOR`](crate::ProcessControl::ALLOCATOR).
 
-use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryFacts};
+use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryStats};
 
 const NOT_PERMITTED: &str = "Operation not permitted";
 const NOT_SUPPORTED: &str = "Stats not supported for the current allocator";
@@ -71,7 +71,7 @@ pub(crate) struct Probe(#[cfg(feature = "jemalloc")] std::cell::OnceCell<jemallo
 
 impl Probe {
     /// Returns all statistics except the RSS. Memory in thread caches counts as free.
-    pub(crate) fn read(&self) -> MemoryFacts {
+    pub(crate) fn read(&self) -> MemoryStats {
         flush_thread_cache();
         if_jemalloc!(self.0.get_or_init(jemalloc::Probe::new).read(), None).unwrap_or_default()
     }
@@ -79,7 +79,7 @@ impl Probe {
 
 #[cfg(feature = "jemalloc")]
 mod jemalloc {
-    use shoal_core::MemoryFacts;
+    use shoal_core::MemoryStats;
     use tikv_jemalloc_ctl::{
         Access, AsName, Name, arenas, background_thread, epoch, epoch_mib, stats, stats_print,
         version,
@@ -111,16 +111,16 @@ mod jemalloc {
             Self(names())
         }
 
-        pub(super) fn read(&self) -> Option<MemoryFacts> {
+        pub(super) fn read(&self) -> Option<MemoryStats> {
             let names = self.0.as_ref()?;
             // jemalloc refreshes its statistics only when the epoch advances.
             names.epoch.advance().ok()?;
             let cached: usize = CACHED.name().read().unwrap_or(0);
-            Some(MemoryFacts {
+            Some(MemoryStats {
                 allocated: names.allocated.read().ok()?.saturating_sub(cached) as u64,
                 active: names.active.read().ok()? as u64,
                 resident: names.resident.read().ok()? as u64,
-                ..MemoryFacts::default()
+                ..MemoryStats::default()
             })
         }
     }

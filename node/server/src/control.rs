@@ -146,7 +146,7 @@ impl Plane for ControlPlane {
 
     fn before_call(&mut self, io: &ControlIo) {
         let heartbeat = io.heartbeat.load(Ordering::Relaxed);
-        self.data_turned(Instant::from_micros(heartbeat));
+        self.record_data_heartbeat(Instant::from_micros(heartbeat));
     }
 
     fn drain(&mut self, control: &Rc<Control>) {

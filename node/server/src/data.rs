@@ -10,7 +10,7 @@ use bytes::Bytes;
 use shoal_config::{Config, LINE_LEN_MAX};
 use shoal_core::{
     AllocatorRequest, ClientId, ClientInput, DataEventHandler, DataLinkId, DataPlane, DiskAnswer,
-    DiskRequest, LazyFreeQueue, LogLevel, ProcessFacts, ShellOption, ShutdownRequest, Ticket,
+    DiskRequest, DriverOption, LazyFreeQueue, LogLevel, ProcessInfo, ShutdownRequest, Ticket,
     ToData,
 };
 use shoal_platform::error_text;
@@ -120,7 +120,7 @@ impl Plane for DataPlane {
         let now = data.clock.now();
         data.call_without_activity(|plane| plane.handle_timeout(now));
         let took = data.clock.now().instant.since(now.instant);
-        data.plane.lock().timeout_took(took);
+        data.plane.lock().record_timeout_duration(took);
     }
 
     /// Serves the clients that became ready while the timer task yielded, so that their commands
@@ -157,7 +157,7 @@ impl Data {
             self.drain(&mut plane);
         }
         let result = take(&mut plane);
-        if plane.has_become_due() {
+        if plane.take_timeout_changed() {
             self.rearm_timer();
         }
         result
@@ -186,7 +186,7 @@ impl Data {
     pub(crate) fn refresh_memory(self: &Rc<Self>, probe: &Probe) {
         // Read the allocator statistics while the data plane is locked. Otherwise an I/O thread
         // could execute a command in between, whose memory would be counted twice or not at all.
-        self.call_without_activity(|plane| plane.set_memory_facts(stats::memory(probe)));
+        self.call_without_activity(|plane| plane.set_memory_stats(stats::memory(probe)));
     }
 
     /// Completes the work that I/O threads leave to the data thread when they execute commands
@@ -204,13 +204,13 @@ impl Data {
         self: &Rc<Self>,
         from_control: Option<mpsc::UnboundedReceiver<ToData>>,
         from_disk: mpsc::UnboundedReceiver<DiskAnswer>,
-        mut info: ProcessFacts,
+        mut info: ProcessInfo,
     ) {
         stats::refresh_cpu_time(&mut info);
-        self.plane.lock().set_process_facts(info.clone());
+        self.plane.lock().set_process_info(info.clone());
         self.plane
             .lock()
-            .set_memory_facts(stats::memory(&Probe::default()));
+            .set_memory_stats(stats::memory(&Probe::default()));
         spawn_local(clients::serve(self.clone()));
         spawn_local(io_threads::serve(self.clone()));
         spawn_local(metrics::serve_pipes(self.clone()));
@@ -249,7 +249,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn close(&mut self, client: ClientId) {
-        let close = if self.plane.is_cut_off(client) {
+        let close = if self.plane.should_discard_output(client) {
             Close::Now
         } else {
             Close::AfterOutput
@@ -324,7 +324,7 @@ impl DataEventHandler for Handler<'_> {
         self.plane.config_rewritten(now, ticket, result);
     }
 
-    fn options_changed(&mut self, ticket: Ticket, options: Vec<ShellOption>) {
+    fn options_changed(&mut self, ticket: Ticket, options: Vec<DriverOption>) {
         // Ignore a send error, which occurs only while the node is stopping.
         let _ = self.data.io.changed_options.send((ticket, options));
     }
@@ -344,12 +344,12 @@ impl DataEventHandler for Handler<'_> {
     fn allocator(&mut self, ticket: Ticket, request: AllocatorRequest) {
         let answer = allocator::answer(request);
         let now = self.data.clock.now();
-        self.plane.allocator_answered(now, ticket, answer);
+        self.plane.handle_allocator_result(now, ticket, answer);
     }
 
     fn disk(&mut self, request: DiskRequest) {
         if let Some(answer) = self.data.io.lanes.submit(request) {
-            self.plane.disk_answered(self.data.clock.now(), answer);
+            self.plane.handle_disk_result(self.data.clock.now(), answer);
         }
     }
 
@@ -365,7 +365,7 @@ impl DataEventHandler for Handler<'_> {
 /// Periodically refreshes the statistics for `INFO`. CPU time is read every second. Memory usage is
 /// read every 100 ms while the node is active, but only every second while it is idle, because
 /// querying the allocator is the main CPU cost of an idle node.
-async fn refresh_stats(data: Rc<Data>, mut info: ProcessFacts) {
+async fn refresh_stats(data: Rc<Data>, mut info: ProcessInfo) {
     const BUSY: Duration = Duration::from_millis(100);
     const IDLE: Duration = Duration::from_secs(1);
     let probe = Probe::default();
@@ -383,7 +383,7 @@ async fn refresh_stats(data: Rc<Data>, mut info: ProcessFacts) {
         if now.since(refreshed) >= IDLE {
             refreshed = now;
             stats::refresh_cpu_time(&mut info);
-            data.plane.lock().set_process_facts(info.clone());
+            data.plane.lock().set_process_info(info.clone());
         }
     }
 }
@@ -395,7 +395,7 @@ async fn receive_disk_results(data: Rc<Data>, mut from_disk: mpsc::UnboundedRece
         let now = data.clock.now();
         data.call(|plane| {
             for answer in answers.drain(..) {
-                plane.disk_answered(now, answer);
+                plane.handle_disk_result(now, answer);
             }
         });
     }

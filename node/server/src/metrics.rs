@@ -15,7 +15,7 @@ use axum::routing::get;
 use bytes::BytesMut;
 use shoal_config::Config;
 use shoal_core::PeerInfo;
-use shoal_observer::metrics::{QUESTIONS, page};
+use shoal_observer::metrics::{COMMANDS, page};
 use shoal_observer::{Info, readiness};
 use shoal_platform::error_text;
 use shoal_platform::http;
@@ -165,7 +165,7 @@ async fn metrics(
     State(connections): State<Sender<InternalClient>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
-    match query(&connections, peer, &QUESTIONS).await {
+    match query(&connections, peer, &COMMANDS).await {
         Ok(replies) => {
             let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
             let now = now.unwrap_or_default().as_secs();

@@ -286,7 +286,7 @@ impl Node {
 /// Creates the data plane and loads its ACL users.
 fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
     let mut plane = DataPlane::from_disk(config.clone(), seed(), clock.now());
-    plane.lend_stopwatch(Box::new(move || clock.nanos()));
+    plane.set_stopwatch(Box::new(move || clock.nanos()));
     let mut secret = [0; 32];
     if getrandom::fill(&mut secret).is_ok() {
         plane.set_secret(secret);
@@ -294,7 +294,7 @@ fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
     let file = plane
         .acl_path()
         .map(|path| std::fs::read(path).map_err(|error| error_text(&error)));
-    plane.start_users(file)?;
+    plane.load_acl_users(file)?;
     Ok(plane)
 }
 

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use shoal_config::Config;
-use shoal_core::{Concern, NotApplied, ShellOption, Ticket};
+use shoal_core::{Concern, DriverOption, NotApplied, Ticket};
 use shoal_platform::error_text;
 use shoal_slots::Role;
 use tokio::sync::mpsc;
@@ -15,7 +15,7 @@ use crate::{allocator, context, descriptors, log, process};
 
 /// The options that one `CONFIG SET` changed, with the ticket that identifies that request when the
 /// result is reported to the data plane.
-pub(crate) type Changed = (Ticket, Vec<ShellOption>);
+pub(crate) type Changed = (Ticket, Vec<DriverOption>);
 
 /// Applies the options that `CONFIG SET` changes, and reports each result to the data plane. Runs
 /// until the node stops.
@@ -40,7 +40,7 @@ pub(crate) async fn apply_changes(
 async fn apply_all(
     data: &Data,
     accepting: &mut Accepting,
-    options: &[ShellOption],
+    options: &[DriverOption],
 ) -> Result<(), NotApplied> {
     let config = data.plane.lock().config().clone();
     for option in options {

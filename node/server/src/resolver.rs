@@ -60,11 +60,11 @@ async fn resolve(control: Rc<Control>, lookup: Lookup) {
     match found {
         Ok(ips) => {
             let ips: Vec<IpAddr> = ips.into_iter().collect();
-            control.call(|plane| plane.looked_up(now, &lookup, Ok(&ips)));
+            control.call(|plane| plane.handle_lookup_result(now, &lookup, Ok(&ips)));
         }
         Err(error) => {
             let reason = error_text(&error);
-            control.call(|plane| plane.looked_up(now, &lookup, Err(&reason)));
+            control.call(|plane| plane.handle_lookup_result(now, &lookup, Err(&reason)));
         }
     }
 }

@@ -30,7 +30,7 @@ pub(crate) async fn serve_requests(
             () = tokio::time::sleep(POLL_INTERVAL), if !reports.is_empty() => None,
             else => return,
         };
-        if !data.plane.lock().is_ending() && context::current().lifetime.exit().is_none() {
+        if !data.plane.lock().is_shutting_down() && context::current().lifetime.exit().is_none() {
             reports.drain(..).for_each(|it| _ = it.send(ShutdownError));
         }
         if let Some(report) = request {
@@ -80,7 +80,7 @@ pub(crate) async fn handle_signals(data: Rc<Data>) {
             _ = term.recv() => "SIGTERM",
             _ = int.recv() => "SIGINT",
         };
-        if name == "SIGINT" && data.plane.lock().is_ending() {
+        if name == "SIGINT" && data.plane.lock().is_shutting_down() {
             log::warning("You insist... exiting now.");
             if let Some(path) = data.plane.lock().unfinished_snapshot() {
                 let _ = std::fs::remove_file(path);

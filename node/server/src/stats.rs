@@ -1,6 +1,6 @@
 //! Process and memory statistics for INFO.
 
-use shoal_core::{MemoryFacts, ProcessFacts};
+use shoal_core::{MemoryStats, ProcessInfo};
 
 use crate::allocator::{self, Probe};
 use crate::process::usage::{self, CpuTime};
@@ -8,11 +8,11 @@ use crate::{ProcessControl, context};
 
 /// Returns the process information for `INFO` that never changes, such as the PID, OS and
 /// executable.
-pub(crate) fn process_info(config_file: Option<&str>) -> ProcessFacts {
+pub(crate) fn process_info(config_file: Option<&str>) -> ProcessInfo {
     let system = rustix::system::uname();
     let word = |text: &std::ffi::CStr| text.to_string_lossy().into_owned();
     let executable = std::env::current_exe().unwrap_or_default();
-    ProcessFacts {
+    ProcessInfo {
         pid: std::process::id(),
         os: format!(
             "{} {} {}",
@@ -24,12 +24,12 @@ pub(crate) fn process_info(config_file: Option<&str>) -> ProcessFacts {
         config_file: config_file.unwrap_or_default().to_owned(),
         allocator: allocator::name(),
         system_memory_bytes: usage::system_memory().unwrap_or(0),
-        ..ProcessFacts::default()
+        ..ProcessInfo::default()
     }
 }
 
 /// Updates the CPU times. Must be called on the data thread.
-pub(crate) fn refresh_cpu_time(info: &mut ProcessFacts) {
+pub(crate) fn refresh_cpu_time(info: &mut ProcessInfo) {
     if let Some(time) = CpuTime::of_process() {
         (info.cpu_user, info.cpu_sys) = (time.user, time.system);
     }
@@ -39,11 +39,11 @@ pub(crate) fn refresh_cpu_time(info: &mut ProcessFacts) {
 }
 
 /// Returns the current memory statistics. Uses the RSS if the allocator reports nothing.
-pub(crate) fn memory(probe: &Probe) -> MemoryFacts {
+pub(crate) fn memory(probe: &Probe) -> MemoryStats {
     if !context::controls(ProcessControl::ALLOCATOR) {
         // An embedded node shares the process with other code, so process-wide statistics would be
         // misleading. Return zeros, which makes the data plane use its own memory accounting.
-        return MemoryFacts::default();
+        return MemoryStats::default();
     }
     let mut stats = probe.read();
     stats.rss = usage::resident_memory().unwrap_or(0);

@@ -1,4 +1,5 @@
 //! Deprecated items, kept so that existing programs compile.
+#![allow(deprecated)]
 
 use shoal_observer::Message;
 

@@ -49,7 +49,7 @@ fn serve(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {
 /// HTTP client `peer`.
 pub(crate) fn serve_internal(data: &Rc<Data>, stream: DuplexStream, peer: PeerInfo) {
     let (now, stream) = (data.clock.now(), Box::new(stream));
-    match data.call(|plane| plane.connect_own(now, peer)) {
+    match data.call(|plane| plane.connect_internal(now, peer)) {
         Ok(client) => data.io.connections.borrow_mut().add(client, stream),
         Err(rejected) => reject(stream, rejected),
     }

@@ -29,7 +29,7 @@ pub(crate) fn serve_ready(data: &Rc<Data>) {
     connections.borrow_mut().queue_ready();
     write(data);
     while connections.borrow().has_reads() {
-        let missing = |client| data.plane.lock().missing_of(client);
+        let missing = |client| data.plane.lock().missing_input_len(client);
         connections.borrow_mut().read(&mut batch, missing);
         for (inputs, ended) in batch.split_at_disconnects() {
             data.execute(batch.buffer(), inputs);

@@ -87,11 +87,11 @@ impl InlineExecutor {
         let Some(mut plane) = (0..LOCK_SPINS).find_map(try_lock) else {
             return false;
         };
-        if pending_replies.load(Ordering::Relaxed) > 0 || !plane.accepts_visitors() {
+        if pending_replies.load(Ordering::Relaxed) > 0 || !plane.can_execute_inline() {
             return false;
         }
         let now = self.clock.now();
-        let mut has_deferred = plane.handle_inputs_as_visitor(now, batch.buffer(), batch.inputs());
+        let mut has_deferred = plane.handle_inputs_inline(now, batch.buffer(), batch.inputs());
         let may_reply = plane.may_reply_inline();
         for client in batch.inputs().iter().map(|input| input.client) {
             // Take at most one output window, and only if the client has no unsent output. The data
@@ -104,7 +104,7 @@ impl InlineExecutor {
             }
             has_deferred |= plane.announce_output(client);
         }
-        has_deferred |= plane.has_become_due();
+        has_deferred |= plane.take_timeout_changed();
         drop(plane);
         self.notifier.mark_active();
         if has_deferred {

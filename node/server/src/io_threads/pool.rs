@@ -422,7 +422,7 @@ pub(crate) async fn serve(data: Rc<Data>) {
                     let waiting = pool.borrow_mut().record_progress(client, progress);
                     if let Some(len) = waiting {
                         let now = data.clock.now();
-                        data.call(|plane| plane.output_waits(now, client, len));
+                        data.call(|plane| plane.report_buffered_output(now, client, len));
                     }
                 }
                 FromWorker::Load(percent) => pool.borrow_mut().record_load(thread, percent),

@@ -9,7 +9,7 @@ pub(crate) fn pin(list: Option<&str>) {
     let Some(list) = list else {
         return;
     };
-    let Some(processors) = shoal_config::processors(list) else {
+    let Some(processors) = shoal_config::parse_cpu_list(list) else {
         crate::log::warning(&format!("Invalid CPU list: {list}"));
         return;
     };

@@ -23,6 +23,7 @@ use crate::world::{Options, SimError, World};
 /// The safeguard that prevents the failure of a [`Regression`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
+#[allow(deprecated, reason = "two deprecated variants hold a deprecated type")]
 pub enum Prevention {
     /// A safety rule in the code. The named patch in `fuzz/mutants` removes the rule, which makes
     /// the scenario fail.
