@@ -8,9 +8,11 @@
 
 use crate::table::{Cells, Table};
 
-/// Compaction runs only if the hash tables' cell arrays take at least this many bytes in total.
+/// Minimum total size in bytes of a database's hash table buckets (cell arrays) for compaction to
+/// run.
 const MIN_BYTES: usize = 1 << 20;
-/// Number of bytes that each table deducts from the compaction budget, even if it moves no memory.
+/// Fixed cost of visiting a table, in bytes of the compaction budget. It applies even if the table
+/// has no memory to move.
 const PER_TABLE: usize = 64;
 
 /// The state of an incremental compaction pass over all tables of a database.
@@ -54,7 +56,8 @@ impl Compaction {
         old_cells
     }
 
-    /// Returns `true` if the total size has changed by more than 1/16 since the last pass started.
+    /// Returns `true` if a new compaction pass should start. That requires `cell_bytes` to be at
+    /// least [`MIN_BYTES`], and to have changed by more than 1/16 since the last pass started.
     const fn is_due(&self, cell_bytes: usize) -> bool {
         cell_bytes >= MIN_BYTES && cell_bytes.abs_diff(self.bytes_before) > cell_bytes / 16
     }

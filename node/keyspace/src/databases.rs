@@ -122,8 +122,10 @@ impl Databases {
         }
     }
 
-    /// Removes a whole table in constant time and returns its number of keys. The table goes to the
-    /// lazy-free queue, unless a snapshot in progress has yet to write it and keeps it until then.
+    /// Removes a whole table in constant time and returns its number of keys.
+    ///
+    /// If a snapshot in progress has yet to write the table, the snapshot keeps it until it is
+    /// written. Otherwise, the table goes straight to the lazy-free queue.
     pub(crate) fn detach(
         &mut self,
         db: usize,
@@ -175,10 +177,10 @@ impl Databases {
         exist
     }
 
-    /// Takes over the snapshot in progress from `old`, the databases that these ones replace.
+    /// Moves the snapshot in progress from `old` to `self`, which replaces `old`.
     ///
-    /// `old` must have been cleared. Clearing hands the unwritten tables to the snapshot, which
-    /// then writes only those tables and ignores the new data.
+    /// The caller must have cleared `old`, which hands its unwritten tables to the snapshot. The
+    /// snapshot then writes only those tables, and ignores the data in `self`.
     pub(crate) fn take_over_from(&mut self, old: &mut Self) {
         self.snapshot = old.snapshot.take();
         if let Some(snapshot) = &mut self.snapshot {
@@ -203,9 +205,9 @@ impl Databases {
         Some((snapshot, &self.all))
     }
 
-    /// Starts a snapshot, which the closure creates. The closure receives the databases and a mark
-    /// number that no entry has, with which the snapshot labels the entries to skip (see
-    /// [`Marks`]).
+    /// Starts the snapshot that the closure creates. The closure receives the databases and an
+    /// unused mark number. The snapshot uses that number to label the entries that it must skip
+    /// (see [`Marks`]).
     pub(crate) fn begin(&mut self, snapshot: impl FnOnce(&[Database], u8) -> Snapshot) {
         let mark = self.marks.begin(&self.all);
         self.snapshot = Some(Box::new(snapshot(&self.all, mark)));

@@ -1,7 +1,9 @@
 //! `DEBUG DIGEST`: a hash of the dataset that does not depend on the iteration order of tables.
 //!
-//! A digest starts as 20 zero bytes. An unordered item is added by XORing its SHA-1 into the
-//! digest. After an ordered item, the digest is also replaced by its own SHA-1.
+//! A digest starts as 20 zero bytes, and items are added in one of two ways:
+//!
+//! - If order does not matter: `digest ^= SHA1(item)`.
+//! - If order matters: `digest = SHA1(digest ^ SHA1(item))`.
 
 use sha1::{Digest as _, Sha1};
 use shoal_rdb::listpack::Element;

@@ -51,8 +51,8 @@ pub struct Effects {
     pub wanted_events: EventClass,
     /// The recorded keyspace events.
     pub events: Vec<KeyEvent>,
-    /// A corrupt serialized value that the command rejected, as `RESTORE` may. If this is set,
-    /// `propagation` is not `Verbatim`.
+    /// Set if the command rejected a serialized value as corrupt, as `RESTORE` can. In that case,
+    /// `propagation` is never `Verbatim`.
     pub damaged: Option<DamagedValue>,
 }
 

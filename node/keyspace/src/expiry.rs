@@ -9,7 +9,7 @@ use crate::key_counts::KeyFilter;
 use crate::keyspace::{Access, Keyspace, Location, is_expired};
 use crate::table::END;
 
-/// Units of the expiry cycle's budget that deleting a key costs. Checking a key costs one unit.
+/// Cost of deleting a key, in units of the expiry cycle's budget. Checking a key costs one unit.
 const DELETION_COST: usize = 4;
 
 /// The position at which the expiry cycle resumes.

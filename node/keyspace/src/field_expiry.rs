@@ -15,8 +15,8 @@ use crate::table::END;
 
 /// Approximate number of fields of a large hash that are checked in one step.
 const FIELDS_PER_STEP: usize = 64;
-/// Number of fields without a TTL that count as one unit of the expiry budget. A small hash has no
-/// index of its TTLs, so active expiry must read these fields too.
+/// Reading this many fields without a TTL costs one unit of the expiry budget. Active expiry has to
+/// read such fields in a small hash, which has no index of its TTLs.
 const SKIPPED_PER_UNIT: usize = 32;
 
 /// The position at which the field expiry cycle resumes.
@@ -32,8 +32,8 @@ pub(crate) struct FieldCycle {
     position_in_hash: u64,
 }
 
-/// The result of one call of [`Keyspace::expire_fields`]. A call covers a single database, so that
-/// its effects can be propagated to that database.
+/// The result of one call of [`Keyspace::expire_fields`]. Each call works on a single database,
+/// `db`, so that all its deletions can be propagated under one `SELECT`.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct FieldCycleReport {
@@ -69,10 +69,10 @@ impl Keyspace {
         (0..self.databases.len()).any(|db| self.hashes_with_field_ttls(db) > 0)
     }
 
-    /// Removes expired hash fields, resuming a scan over all hashes with field TTLs. Propagate
-    /// `effects` in the database that the report names.
+    /// Removes expired hash fields, resuming a scan over all hashes with field TTLs.
     ///
-    /// Does nothing on a replica, which receives the deletions from its primary.
+    /// The caller must propagate `effects` in the database [`FieldCycleReport::db`]. Does nothing
+    /// on a replica, which receives the deletions from its primary.
     pub fn expire_fields(
         &mut self,
         now: UnixMillis,

@@ -7,9 +7,9 @@
 
 use crate::entry::Entry;
 
-/// Number of adjacent tables in a group, the smaller range for which key counts are summed.
+/// Number of adjacent tables in a *group*. Key counts are summed per group and per block.
 pub(crate) const GROUP: usize = 8;
-/// Number of adjacent tables in a block, the larger range for which key counts are summed.
+/// Number of adjacent tables in a *block*, which consists of 16 groups.
 pub(crate) const BLOCK: usize = 128;
 
 /// Selects the keys that a count or a scan covers.
@@ -105,8 +105,9 @@ impl KeyCounts {
         }
     }
 
-    /// Returns the first table index at or after `table` whose group of 8 tables has a key that
-    /// matches `filter`. The table at that index may itself have none.
+    /// Starting at index `table`, skips all groups of 8 tables that have no key matching `filter`.
+    /// Returns the first table index that was not skipped. That table may still have no matching
+    /// key, because the counts cover whole groups.
     pub(crate) fn skip_empty(&self, table: usize, filter: KeyFilter) -> Option<usize> {
         let mut table = table;
         loop {
@@ -124,7 +125,7 @@ impl KeyCounts {
     }
 
     /// Finds the group of 8 tables that holds the `nth` key matching `filter`. Returns the index of
-    /// the group's first table, and the number of matching keys before that key in the group.
+    /// the group's first table, and the key's index among the group's matching keys.
     pub(crate) fn group_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
         let (block, left) = walk(&self.blocks, nth, filter)?;
         let first = block * (BLOCK / GROUP);

@@ -196,16 +196,17 @@ impl Keyspace {
         self.replica = replica;
     }
 
-    /// Provides the input buffer that contains the next commands, or clears it with `None`.
+    /// Shares the input buffer of the next commands with the keyspace, so that a large string can
+    /// be stored without copying. `None` releases the buffer.
     ///
-    /// A string that makes up nearly all of the buffer is stored without copying, and keeps the
-    /// buffer alive. This pays off only for buffers of several megabytes.
+    /// A string avoids the copy only if it makes up nearly all of the buffer, which it then keeps
+    /// alive. Sharing pays off only for buffers of several megabytes.
     pub fn share_input(&mut self, input: Option<Bytes>) {
         self.shared_input.set(input);
     }
 
-    /// Provides further buffers that a stored string may share, in addition to the one from
-    /// [`Self::share_input`]. Use this for large arguments that have their own allocations.
+    /// Like [`Self::share_input`], but shares additional buffers. Use this for large arguments that
+    /// have their own allocations.
     pub fn share_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
         self.shared_input.add(arguments);
     }
@@ -393,8 +394,8 @@ impl Keyspace {
         &self.lazy_free_queue
     }
 
-    /// Returns the lazy-free queue, whose contents can be [taken](Graveyard::take) and dropped on
-    /// another thread.
+    /// Returns the lazy-free queue, whose contents can be [taken](LazyFreeQueue::take) and dropped
+    /// on another thread.
     pub const fn lazy_free_queue_mut(&mut self) -> &mut LazyFreeQueue {
         &mut self.lazy_free_queue
     }

@@ -297,8 +297,8 @@ impl LazyFree for Table {
     }
 }
 
-/// Frees the old hash table allocations that remain after defragmentation, one per unit of the
-/// budget.
+/// Frees the old hash table allocations that remain after defragmentation. One unit of the budget
+/// frees one allocation.
 impl LazyFree for Vec<Cells> {
     fn free_some(&mut self, budget: usize) -> usize {
         let freed = budget.min(self.len());

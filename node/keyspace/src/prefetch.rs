@@ -91,8 +91,8 @@ impl Keyspace {
         }
     }
 
-    /// Describes the memory that a command will access, for [`Self::prefetch`]: its only key,
-    /// `key`, and for a collection the element that the arguments name.
+    /// Creates the [`Self::prefetch`] input for a single-key command. For a command on a
+    /// collection, the hint also identifies the element that `args` names.
     #[inline(always)]
     #[must_use]
     pub fn prefetch_hint(

@@ -32,7 +32,8 @@ pub enum Interest {
     Watched,
 }
 
-/// The registered interests in keys, and the changes that the caller has not yet collected.
+/// The keys that clients are blocked on, watch or track, and the changes to those keys that the
+/// caller has not yet collected.
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
     pub(crate) interests: InterestTable,
@@ -92,7 +93,8 @@ impl Signals {
         }
     }
 
-    /// Records a change that is independent of the command's result, such as expiry or eviction.
+    /// Records a key as modified, whether or not the current command changes data. Used for changes
+    /// such as expiry and eviction.
     #[cold]
     pub(crate) fn touched(&mut self, hash: u64, db: usize, key: &[u8]) {
         if let Some(name) = self.name_if_observed(hash, db, key) {
@@ -100,7 +102,8 @@ impl Signals {
         }
     }
 
-    /// Returns the key if it is watched or tracked, or if a migration is in progress.
+    /// Returns an owned copy of the key if its changes must be reported. That is the case if a
+    /// client watches or tracks the key, if all keys are tracked, or if a migration is in progress.
     fn name_if_observed(&self, hash: u64, db: usize, key: &[u8]) -> Option<KeyName> {
         let record = self.interests.find(hash, db, key);
         let observed = record.is_some_and(KeyInterest::is_watched)
@@ -226,9 +229,10 @@ impl Keyspace {
         touched
     }
 
-    /// Returns the keys whose metadata (the consumer groups of a stream) but not whose value
-    /// changed since the last call. Such keys are recorded only during a migration. Call this after
-    /// every command, with `changed` set if the command changed data.
+    /// Returns the keys with metadata-only changes since the last call. Such changes affect the
+    /// consumer groups of a stream, and are recorded only during a migration.
+    ///
+    /// Call this after every command, with `changed` set if the command changed data.
     pub fn take_metadata_touched(&mut self, changed: bool) -> Vec<KeyName> {
         let metadata_touched = core::mem::take(&mut self.signals.metadata_touched);
         if changed {
@@ -238,9 +242,11 @@ impl Keyspace {
         }
     }
 
-    /// Returns `true` if `key` holds a value of the type that a blocked command waits for. An
-    /// expired key counts too, so that the command is retried, deletes the key and propagates the
-    /// deletion.
+    /// Returns `true` if `key` holds a value of the type `awaited`, which a blocked command is
+    /// waiting for.
+    ///
+    /// Expiry is ignored. For an expired key, the caller therefore retries the command, which
+    /// deletes the key and propagates the deletion.
     #[must_use]
     pub fn holds(&self, db: usize, key: &[u8], awaited: Awaited) -> bool {
         let location = self.locate(Access::plain(db, UnixMillis(0)), key);
@@ -271,9 +277,8 @@ impl Keyspace {
         self.signal_waiting(filter);
     }
 
-    /// Reports all existing keys that match `filter` as changed, but only to blocked and watching
-    /// clients. A flush uses this, because it invalidates all tracked keys at once instead of one
-    /// by one.
+    /// Like [`Self::signal_all`], but reports only to blocked and watching clients. A flush uses
+    /// this method, because tracking clients get a single invalidation for the whole flush.
     pub(crate) fn signal_waiting(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
         if self.signals.is_idle() {
             return;
@@ -292,8 +297,8 @@ impl Keyspace {
         }
     }
 
-    /// Takes over the blocked-on, watched and tracked keys of `old`, which this keyspace replaces.
-    /// Every key counts as modified.
+    /// Moves the registrations of blocked, watching and tracking clients from `old` to this
+    /// keyspace, which replaces `old`. All keys are reported as modified.
     pub fn inherit_signals(&mut self, old: &mut Self) {
         old.signal_waiting(|_, _| true);
         old.signals.note_flush();

@@ -250,8 +250,7 @@ impl LazyFree for TrackingTable {
 pub struct TrackingStats {
     /// Number of tracked keys.
     pub keys: usize,
-    /// Number of tracked keys summed over all clients. A key that two clients have cached counts
-    /// twice.
+    /// Number of (key, client) pairs. A key that two clients have cached counts twice.
     pub readers: usize,
 }
 

@@ -12,13 +12,12 @@ use crate::keyspace::Keyspace;
 const CLOCK_MASK: u32 = 0x00ff_ffff;
 /// The largest backward jump of the wall clock that is tolerated, in seconds.
 ///
-/// After such a jump, some access times lie in the future. The stored times wrap around, so they
-/// would look like the distant past. An access time up to this far in the future therefore counts
-/// as the present.
+/// After such a jump, some access times lie in the future. An access time up to this far ahead is
+/// treated as the current time. It would otherwise look very old, because stored times wrap around.
 const STEP_BACK_MAX_SECS: u32 = 24 * 60 * 60;
 /// The longest idle time that can be represented, in seconds: 193 days.
 const IDLE_MAX_SECS: u32 = CLOCK_MASK - STEP_BACK_MAX_SECS;
-/// The longest time over which an LFU counter decays, in minutes: 44 days.
+/// The longest time since an LFU counter's last decay that can be represented, in minutes: 44 days.
 const DECAY_MAX_MINUTES: u32 = 0xffff - STEP_BACK_MAX_SECS / 60;
 /// Initial LFU counter, which keeps a new key from being evicted first.
 const LFU_INIT: u32 = 5;

@@ -8,10 +8,10 @@ use crate::ctx::Ctx;
 /// A function that executes a command on the keyspace.
 pub type KeyspaceHandler = fn(&mut Ctx<'_>);
 
-/// The executor of a command.
+/// Specifies how a command is executed.
 ///
-/// Only [`Keyspace`](Self::Keyspace) commands can be executed with this crate. Identify the others
-/// by their name or [attributes](super::attributes).
+/// This crate executes only [`Keyspace`](Self::Keyspace) commands. The caller must dispatch all
+/// other commands by their name or [attributes](super::attributes).
 #[derive(Clone, Copy, Debug, Default)]
 #[allow(deprecated, reason = "`Node` is kept for compatibility")]
 pub enum Handler {

@@ -222,7 +222,7 @@ fn commands_access_only_keys_declared_by_key_specs() {
         }
     }
     assert_eq!(undeclared, BTreeMap::new());
-    // If all generated requests of a command failed, its handler may never have reached its keys.
-    // That is acceptable only for a command with one key at a fixed position.
+    // Every command must have succeeded at least once, or its handler may never have accessed its
+    // keys. Commands with a single key at a fixed position are exempt.
     assert_eq!(never_succeeded, [""; 0]);
 }

@@ -11,8 +11,8 @@ pub(crate) fn plain(value: f64) -> Vec<u8> {
 
 /// Formats a distance with four decimal places.
 pub(crate) fn four_places(value: f64) -> Vec<u8> {
-    // Count in units of 0.0001. As with C's conversion on x86, a count that overflows an `i64`
-    // becomes `i64::MIN`.
+    // Convert the value to an integer number of ten-thousandths. On overflow, the result is
+    // `i64::MIN`, as with a C cast on x86.
     let scaled = (value * 10_000.0).round_ties_even();
     let units = if scaled.abs() < 9.3e18 && scaled as i64 != i64::MAX {
         scaled as i64

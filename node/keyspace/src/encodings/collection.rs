@@ -69,8 +69,8 @@ impl Keyspace {
 
     /// Modifies the metadata of an existing collection, such as the consumer groups of a stream.
     ///
-    /// A migration of the key sees this as a modification. Unlike a normal write, it does not abort
-    /// transactions that `WATCH` the key or invalidate client-side caches.
+    /// Unlike a normal write, this neither aborts transactions that `WATCH` the key nor invalidates
+    /// client-side caches. The change is reported only to a migration in progress.
     pub(crate) fn update_metadata<C: Collection, R: Default>(
         &mut self,
         location: Location,
@@ -86,8 +86,8 @@ impl Keyspace {
         .0
     }
 
-    /// Calls `change` on an existing collection. Returns its result, and whether the collection is
-    /// now empty. `record_change` is called to record that the key was modified.
+    /// Calls `change` on an existing collection, and `record_change` to record the key as modified.
+    /// Returns the result of `change`, and whether the collection is now empty.
     fn edit_collection<C: Collection, R: Default>(
         &mut self,
         location: Location,
@@ -111,8 +111,8 @@ impl Keyspace {
                 Some((result, collection.is_empty()))
             })
         });
-        // `change` is not called if the value has another type, and the default result is returned.
-        // That does not normally happen, because the caller has already checked the type.
+        // Return the default result if `change` was not called because the value has another type.
+        // Callers check the type first, so this should not happen.
         changed.flatten().flatten().unwrap_or_default()
     }
 

@@ -14,7 +14,7 @@ const PREFIX_LEN: usize = 16;
 pub(super) struct EncodedNeedle<'a> {
     element: EncodedElement<'a>,
     first: u128,
-    /// Selects the bytes of `first` that belong to the element. All bits are set unless the encoded
+    /// A mask for the bytes of `first` that are in use. It excludes the padding if the encoded
     /// element is shorter than [`PREFIX_LEN`].
     mask: u128,
 }

@@ -166,8 +166,8 @@ impl Entry {
         Self::new(key, payload, self.expiry())
     }
 
-    /// Returns the value that is stored inside this entry, in the form needed to create another
-    /// entry. The value must not be boxed; a boxed value yields an empty string.
+    /// Returns the entry's inline value as a [`Payload`], from which another entry can be created.
+    /// Must not be called on a boxed value, for which it returns an empty string.
     fn inline_payload(&self) -> Payload<'_> {
         match self.view() {
             View::Int(value) => Payload::Int(value),
@@ -178,11 +178,12 @@ impl Entry {
         }
     }
 
-    /// Applies `change` to the value, and then stores the result inside the entry if it is small
-    /// enough, or in a box otherwise. Returns `None` for a string that is stored inside the entry.
+    /// Applies `change` to the value and returns its result. Returns `None` without calling
+    /// `change` if the value is a string that is stored inside the entry.
     ///
-    /// A collection inside the entry is first copied to `scratch`, a buffer that is reused between
-    /// calls.
+    /// A collection that is stored inside the entry is first copied to `scratch`, a reusable
+    /// buffer. Afterwards, the value is stored inside the entry if it is small enough, and boxed
+    /// otherwise.
     pub(crate) fn update_value<R>(
         &mut self,
         scratch: &mut Vec<u8>,

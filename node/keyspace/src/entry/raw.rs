@@ -68,8 +68,8 @@ const _: () = assert!(size_of::<Option<Entry>>() == 8);
 const _: () = assert!(size_of::<Header>() == Shape::COMPACT_HEADER);
 const _: () = assert!(size_of::<WideHeader>() == Shape::WIDE_HEADER);
 
-/// Rounds `bytes` up to a size class of the common allocators, which have four classes per power
-/// of two. The extra bytes are room to grow at no cost.
+/// Rounds `bytes` up to an allocator size class. Common allocators have four classes per power of
+/// two and would round up anyway, so the extra bytes give the entry room to grow at no cost.
 const fn size_class(bytes: usize) -> usize {
     let step = bytes.next_power_of_two() / 8;
     bytes.next_multiple_of(if step > STEP { step } else { STEP })
@@ -90,8 +90,8 @@ impl Entry {
         let shape = Shape::new(key.len(), payload.len(), expiry.is_some());
         let mut units = size_class(shape.end() + spare) / STEP;
         if !shape.wide {
-            // The compact header stores `units` in one byte. An entry with this header needs at
-            // most 526 bytes, so the cap can only reduce the spare room.
+            // Cap `units` at 255, because the compact header stores it in one byte. The cap affects
+            // only the spare room: an entry with this header needs at most 526 bytes.
             units = units.min(u8::MAX.into());
         }
         assert!(shape.end() <= units * STEP, "entry size overflows");
@@ -101,7 +101,8 @@ impl Entry {
             handle_alloc_error(layout)
         };
         if base.addr().get() & !ADDRESS != 0 {
-            // The address uses pointer bits that are reserved for the hash tag and the flags.
+            // Treat this as an allocation failure. The address has bits set that the entry's
+            // pointer reserves for hash bits and flags.
             handle_alloc_error(layout);
         }
         let mut header = Header {
@@ -150,11 +151,11 @@ impl Entry {
         self.base().wrapping_add(offset).cast()
     }
 
-    /// Prefetches a small entry: its first cache line, and the next one if it may extend into it.
+    /// Prefetches the start of the entry, which takes one or two cache lines.
     #[inline]
     pub(crate) fn prefetch(&self) {
-        /// The offset of the second prefetch. An entry with a key and a value of about 16 bytes
-        /// each extends beyond it, possibly into the next cache line.
+        /// Byte offset of the second prefetch. A typical entry, with a 16-byte key and a 16-byte
+        /// value, is longer than this and may straddle two cache lines.
         const NEXT: usize = 32;
         prefetch(self.base());
         prefetch(self.at::<u8>(NEXT));

@@ -12,8 +12,8 @@ use crate::table::{END, POSITION_BITS, Table};
 /// Number of random hash table cells that are probed for each sample, before sampling falls back to
 /// [`search`]. Most cells hold an entry, so few probes are needed.
 const PROBES: usize = 4;
-/// Number of adjacent matching entries among which [`search`] picks one at random. Taking the first
-/// match after a random position would favor entries that follow a long gap.
+/// [`search`] picks at random among this many consecutive matching entries. Always taking the first
+/// match would be biased toward entries that follow many non-matching ones.
 const NEIGHBORS: usize = 4;
 
 /// Maximum number of entries that are sampled in one batch.
@@ -66,11 +66,11 @@ impl<'k> Source<'k> {
     }
 }
 
-/// Returns `count` random entries that match `filter`, at most [`BATCH_SIZE`], padded with `None`.
-/// All keys have nearly the same probability.
+/// Samples `count` random entries that match `filter`, with nearly equal probability. The result
+/// holds at most [`BATCH_SIZE`] samples, and its unused elements are `None`.
 ///
-/// Sampling is dominated by cache misses. To overlap them, the hash table cells of all samples are
-/// prefetched first, and then the entries that those cells point to.
+/// Sampling is dominated by cache misses. To overlap them, this function first prefetches the hash
+/// table cells of all samples, and then the entries that those cells point to.
 pub(super) fn sample<'k>(
     databases: &'k [Database],
     filter: KeyFilter,

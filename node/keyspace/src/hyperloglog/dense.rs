@@ -34,7 +34,7 @@ pub(super) fn count_registers(body: &[u8], histogram: &mut [u32; 64]) {
     }
 }
 
-/// Sets each of `registers` to the maximum of itself and the packed register in `body`.
+/// Merges the packed registers in `body` into `registers`, keeping the larger value of each.
 pub(super) fn merge_into(body: &[u8], registers: &mut [u8; REGISTERS]) {
     let groups = body.as_chunks::<3>().0;
     for (four, &group) in registers.as_chunks_mut::<4>().0.iter_mut().zip(groups) {
@@ -51,7 +51,8 @@ pub(super) fn write(body: &mut [u8], registers: &[u8; REGISTERS]) {
     }
 }
 
-/// Sets a register to `value` if it is lower. Returns `true` if the register changed.
+/// Raises register `index` to `value`, unless the register is already that high. Returns `true` if
+/// the register changed.
 pub(super) fn raise(body: &mut [u8], index: usize, value: u8) -> bool {
     let Some(group) = body.as_chunks_mut::<3>().0.get_mut(index / 4) else {
         return false;

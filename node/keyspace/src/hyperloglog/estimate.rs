@@ -4,7 +4,8 @@
 
 use super::REGISTERS;
 
-/// Number of hash bits in which trailing zeros are counted (`q` in the paper).
+/// Number of hash bits in which trailing zeros are counted. Ertl's HyperLogLog paper calls this
+/// `q`.
 const ZEROS_MAX: usize = 50;
 /// 0.5 / ln 2.
 const ALPHA: f64 = 0.721_347_520_444_481_7;
@@ -31,7 +32,8 @@ fn round(estimate: f64) -> u64 {
     }
 }
 
-/// The paper's σ correction, where `x` is the fraction of registers that are zero.
+/// Computes the correction term σ(x) of Ertl's estimator. `x` is the fraction of registers that are
+/// zero.
 fn sigma(mut x: f64) -> f64 {
     if x == 1.0 {
         return f64::INFINITY;
@@ -48,7 +50,8 @@ fn sigma(mut x: f64) -> f64 {
     }
 }
 
-/// The paper's τ correction, where `x` is the fraction of registers that are not saturated.
+/// Computes the correction term τ(x) of Ertl's estimator. `x` is the fraction of registers that are
+/// not saturated.
 fn tau(mut x: f64) -> f64 {
     if x == 0.0 || x == 1.0 {
         return 0.0;

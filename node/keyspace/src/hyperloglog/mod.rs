@@ -123,8 +123,8 @@ impl<'a> Hll<'a> {
         Ok(estimate::cardinality(&histogram))
     }
 
-    /// Sets each of `registers` to the maximum of itself and this HyperLogLog's register. An error
-    /// may leave the merge incomplete.
+    /// Merges this HyperLogLog into `registers`, keeping the larger value of each register. An
+    /// error may leave the merge incomplete.
     pub(crate) fn merge_into(&self, registers: &mut Registers) -> Result<(), Corrupt> {
         match self.encoding {
             Encoding::Dense => dense::merge_into(self.body, &mut registers.0),
@@ -192,8 +192,8 @@ impl<'a> HllMut<'a> {
         Ok(dense::raise(&mut self.text[HEADER..], index, value))
     }
 
-    /// Overwrites this HyperLogLog's registers with `registers`. None may decrease, so `registers`
-    /// must be a union that includes this HyperLogLog.
+    /// Overwrites this HyperLogLog's registers with `registers`. No register may decrease, so the
+    /// caller must have merged this HyperLogLog into `registers` first.
     pub(crate) fn raise_all(&mut self, registers: &Registers) -> Result<(), Corrupt> {
         for (index, value) in registers.filled() {
             if self.encoding() == Encoding::Dense {

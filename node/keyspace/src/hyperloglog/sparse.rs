@@ -34,8 +34,9 @@ impl Run {
         let low = usize::from(byte & 0x3f);
         let (value, len, bytes) = match byte >> 6 {
             0 => (0, low + 1, 1),
-            // A run of many zeros takes two bytes. If the string ends after the first, use zero for
-            // the second, as Redis does by reading the string's terminating NUL.
+            // The XZERO opcode, a long run of zeros, takes two bytes. If the second byte is
+            // missing, treat it as zero. Redis does the same, because it reads the string's
+            // terminating NUL.
             1 => (0, (low << 8 | second(body, at)) + 1, 2),
             _ => ((byte >> 2 & 0x1f) + 1, low % VALUE_RUN_MAX + 1, 1),
         };

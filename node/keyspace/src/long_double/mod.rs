@@ -9,7 +9,7 @@ mod parse;
 
 use big::Big;
 
-/// Numbers of at least 2 to this power overflow to infinity.
+/// The exponent limit. A magnitude of `2^EXPONENT_MAX` or more overflows to infinity.
 const EXPONENT_MAX: i32 = 16384;
 /// Maximum number of decimal places in formatted output.
 const FRACTION_DIGITS: usize = 17;
@@ -223,8 +223,8 @@ mod tests {
             ("2.0005", 2001),
             ("1e-300", 1),
             ("-0.0001", 0),
-            // The binary approximation of -0.002, times 1000, is slightly greater than -2. It
-            // therefore rounds up to -1.
+            // -0.002 is not exact in binary. Multiplied by 1000, it is slightly greater than -2, so
+            // its ceiling is -1.
             ("-0.002", -1),
             ("-1", -1000),
             ("9223372036854775", 9_223_372_036_854_775_000),

@@ -10,8 +10,10 @@ use crate::entry::{Entry, View};
 use crate::table::Table;
 use crate::value::Value;
 
-/// Prefetches the value of an entry that is already in the CPU cache. Returns the value if it has
-/// its own allocation, in which case [`prefetch_step`] continues with its elements.
+/// Prefetches the value of `entry`. The entry itself should already be in the CPU cache.
+///
+/// Returns the value if it is boxed, so that the caller can prefetch its elements with
+/// [`prefetch_step`].
 #[inline]
 pub(super) fn prefetch_value(entry: &Entry) -> Option<&Value> {
     match entry.view() {

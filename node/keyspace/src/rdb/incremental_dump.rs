@@ -11,8 +11,8 @@ use crate::value::Value;
 
 /// The partly built `DUMP` payload of a long string.
 ///
-/// The string is shared with its key. If a client modifies the key in the meantime, the key gets a
-/// copy and this payload is discarded.
+/// This struct shares the string's buffer with the keyspace. If a client modifies the string in the
+/// meantime, the keyspace copies the buffer first, and this payload is discarded.
 #[derive(Debug)]
 pub struct IncrementalDump(LongString);
 
@@ -48,8 +48,8 @@ impl Keyspace {
         now: UnixMillis,
     ) -> Option<IncrementalDump> {
         let location = self.locate(Access::plain(db, now), key);
-        // Sharing the buffer does not change the value. Edit the database directly, so that `WATCH`
-        // and client tracking do not see a modification.
+        // Edit the entry through `databases` directly, so that `WATCH` and client tracking see no
+        // modification. Sharing the buffer needs mutable access, but does not change the value.
         let text = self
             .databases
             .edit(location, |entry| match entry.boxed_mut() {

@@ -197,8 +197,10 @@ fn save_as<C: RdbCollection>(entry: &Entry, out: ValueWriter<'_>) {
     }
 }
 
-/// Returns the `DUMP` payload of an entry in RDB version `version`. A hash with field TTLs needs a
-/// newer version, which depends on whether `family` is Redis or Valkey.
+/// Returns the `DUMP` payload of an entry in RDB version `version`.
+///
+/// For a hash with field TTLs, `version` is ignored. The payload then uses the version in which
+/// `family` (Redis or Valkey) encodes such hashes.
 pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     let version = if entry.has_field_ttls() {
         family.version_with_field_ttls()
@@ -220,8 +222,8 @@ pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>
     if u16::from_le_bytes([low, high]) <= PORTABLE_VERSION {
         return None;
     }
-    // A value type that version 10 knows is encoded identically in later versions. For such a type,
-    // replace only the footer, which avoids serializing and compressing the value again.
+    // If the value's type already exists in RDB version 10, replace only the footer. Later versions
+    // encode such types identically, so the value need not be serialized and compressed again.
     Some(if *body.first()? <= LAST_PORTABLE_TYPE {
         payload::append_footer(body.to_vec(), PORTABLE_VERSION)
     } else {

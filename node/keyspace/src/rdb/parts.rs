@@ -44,12 +44,12 @@ pub(crate) enum Part<'a> {
 pub(crate) enum PartCursor {
     /// A scan position in a hash table.
     Position(u64),
-    /// The number of sorted set members that remain to be written. These are the lowest-ranked
-    /// ones, because RDB stores members in descending order.
+    /// The number of sorted set members that remain to be written. Members are written in
+    /// descending order, so the remaining ones have the lowest ranks.
     Remaining(usize),
     /// The index of a list node.
     Node(usize),
-    /// The lowest ID of the next stream node.
+    /// A stream ID. Writing resumes at the first node whose ID is at least this one.
     Id(StreamId),
 }
 

@@ -15,8 +15,8 @@ pub(crate) const NONE: u8 = 0;
 /// Allocates the mark numbers for successive snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
-    /// The number of the latest snapshot, which is the highest mark that an entry may still have.
-    /// It is `NONE` after a complete snapshot.
+    /// The number of the latest snapshot. No entry has a higher mark. Reset to `NONE` when a
+    /// snapshot completes.
     last: u8,
 }
 

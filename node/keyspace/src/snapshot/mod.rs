@@ -102,16 +102,17 @@ impl Keyspace {
         snapshot.map_or(0, |snapshot| snapshot.output().buffered())
     }
 
-    /// Returns the extra memory that the snapshot holds, in bytes. This is its buffered output,
-    /// mostly old values of changed keys, plus flushed or dropped hash tables that it has yet to
-    /// write.
+    /// Returns the extra memory that the snapshot holds, in bytes. This includes:
+    ///
+    /// - its buffered output, which is mostly old values of changed keys, and
+    /// - the hash tables of flushed databases and dropped slots that it has yet to write.
     #[must_use]
     pub fn snapshot_memory(&self) -> usize {
         self.databases.snapshot().map_or(0, Snapshot::memory)
     }
 
-    /// Returns the part of [`Self::snapshot_memory`] that belongs to flushed databases and dropped
-    /// slots, whose keys the snapshot has yet to write. The unit is bytes.
+    /// Returns the memory in bytes that the snapshot holds for flushed databases and dropped slots,
+    /// because it has yet to write their keys. This is a part of [`Self::snapshot_memory`].
     #[must_use]
     pub fn snapshot_flushed_memory(&self) -> usize {
         self.databases
@@ -119,11 +120,11 @@ impl Keyspace {
             .map_or(0, Snapshot::detached_bytes)
     }
 
-    /// Returns the value of [`Self::snapshot_memory`] at which a batch of deletions that starts now
-    /// should stop.
+    /// Returns a memory limit for a batch of deletions. Call this when the batch starts, and end
+    /// the batch when [`Self::snapshot_memory`] exceeds the result.
     ///
     /// During a snapshot, each deletion may serialize the old value into the snapshot's buffer.
-    /// Stopping lets the caller drain that buffer before it grows further.
+    /// Ending the batch lets the caller drain that buffer before it grows further.
     #[must_use]
     pub fn snapshot_batch_limit(&self) -> usize {
         self.snapshot_memory() + BATCH_MAX

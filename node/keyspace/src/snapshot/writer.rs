@@ -12,8 +12,8 @@ use crate::rdb::{self, LargeValue, PartCursor, PartWriter};
 pub enum SnapshotWriter {
     /// The RDB format. The caller writes AUX fields and functions before the snapshot begins.
     ///
-    /// If any hash has field TTLs when the snapshot begins, RDB versions 10 and 11 are raised to
-    /// 12. That changes the header, so take no output from the writer beforehand.
+    /// Do not take output from the writer before the snapshot begins, because the version in the
+    /// header may still change: if any hash has field TTLs, versions 10 and 11 are raised to 12.
     Rdb(Writer),
     /// RESP commands, as in an AOF. The caller writes the timestamp and functions before the
     /// snapshot begins.
@@ -24,9 +24,9 @@ impl SnapshotWriter {
     /// Selects an RDB version that can encode hash field TTLs.
     pub(super) fn allow_field_ttls(&mut self) {
         if let Self::Rdb(writer) = self {
-            // This fails if the caller has already taken the file header with the old version.
-            // Ignore the error, because Shoal and Redis 8 can still read such a file; see
-            // `Writer::check_version`.
+            // Raising the version fails if the caller has already taken the file header from the
+            // writer. Ignore the error, because Shoal and Redis 8 can read field TTLs even in a
+            // file with the old version; see `Writer::check_version`.
             let _ = writer.allow_field_ttls();
         }
     }

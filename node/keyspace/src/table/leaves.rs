@@ -26,7 +26,7 @@ pub(super) struct Leaf {
 
 #[derive(Clone, Debug)]
 pub(super) struct Leaves {
-    /// The leaf index for each value of the first `depth` bits of a hash.
+    /// Maps the first `depth` bits of a hash to an index in `leaves`.
     directory: Vec<u32>,
     depth: u32,
     leaves: Vec<Leaf>,
@@ -36,14 +36,14 @@ pub(super) struct Leaves {
     cell_bytes: usize,
     /// The largest number of cells (buckets) that any segment has had.
     cells_max: usize,
-    /// If the table was presized, the number of entries that each segment is expected to reach at
-    /// least. Segments grow faster up to this size. Zero if the table was not presized.
+    /// A lower estimate of each segment's final number of entries, or zero if the table was not
+    /// presized. Segments grow in larger steps until they reach this size.
     expected: usize,
 }
 
 impl Leaves {
-    /// Creates a directory whose only element is `single`, the full segment of a table that is
-    /// about to split for the first time.
+    /// Creates a directory with `single` as its only segment. A table calls this when its first
+    /// segment is full and is about to be split.
     pub(super) fn new(single: Segment) -> Self {
         let (len, cell_bytes) = (single.len(), single.bytes());
         let cells_max = single.capacity();
@@ -122,8 +122,8 @@ impl Leaves {
         self.leaves.get(self.index_of(hash) as usize)
     }
 
-    /// Returns the leaf (segment) that `hash` belongs to, if it has entries that match `filter`.
-    /// Otherwise returns the next leaf in hash order that may have some.
+    /// Returns the first leaf (segment) that may have entries matching `filter`. The search starts
+    /// at the leaf that `hash` belongs to, and continues in hash order.
     pub(super) fn leaf_with(&self, hash: u64, filter: KeyFilter) -> Option<&Leaf> {
         let leaf = self.leaf_of(hash)?;
         if leaf.segment.count(filter) > 0 {
@@ -134,14 +134,14 @@ impl Leaves {
         self.leaves.get(*index as usize)
     }
 
-    /// Returns the first directory index for the hashes that start with the `depth` bits of
-    /// `prefix`.
+    /// Returns the first directory index that a hash prefix covers. `depth` is the length of
+    /// `prefix` in bits.
     const fn directory_index(&self, prefix: u32, depth: u32) -> usize {
         (prefix as usize) << (self.depth - depth)
     }
 
-    /// Updates the bitmap of segments that hold entries with TTLs, after the number of such entries
-    /// in segment `index` has changed.
+    /// Records in the TTL bitmaps whether segment `index` holds entries with TTLs. Call this when
+    /// the segment's number of such entries has changed.
     #[inline]
     pub(super) fn reindex(&mut self, index: u32) {
         if let Some(leaf) = self.leaves.get(index as usize) {
@@ -290,11 +290,11 @@ impl Leaves {
         Some(entry)
     }
 
-    /// Merges a segment with its sibling, whose hash prefix differs only in the last bit, if both
-    /// have few entries.
+    /// Merges a segment with its sibling if both have few entries. Siblings are segments whose hash
+    /// prefixes differ only in the last bit.
     ///
-    /// No key is rehashed. An entry's tag holds the 16 hash bits after the prefix, so the new tag
-    /// is the bit that distinguished the siblings, followed by the first 15 bits of the old tag.
+    /// No key is rehashed. Each entry stores the 16 hash bits that follow the prefix (its tag).
+    /// Merging shortens the prefix by one bit, so that bit is shifted into the front of each tag.
     fn merge_with_sibling(&mut self, index: u32) {
         let Some(leaf) = self.leaves.get(index as usize) else {
             return;

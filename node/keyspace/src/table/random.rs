@@ -22,8 +22,8 @@ impl Table {
 
     /// Returns the position of a random entry, or `None` if the table is empty.
     pub(crate) fn random_position<R: Rng>(&self, rng: &mut R) -> Option<Position> {
-        // Usually, about half of the random cells hold an entry. Only a nearly emptied table can
-        // fail this many times, and then falls back to a linear search.
+        // Maximum number of random cells to try before falling back to a linear search. About half
+        // of all tries usually find an entry, so only a nearly empty table needs the fallback.
         const DRAWS: usize = 200;
         if self.is_empty() {
             return None;

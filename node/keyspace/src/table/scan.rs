@@ -1,9 +1,8 @@
 //! Incremental scanning of a table that may change between steps.
 //!
 //! A scan position is the first 38 bits of a hash. Entries are visited in the order of these bits,
-//! regardless of how the table is divided into segments. Splitting a segment does not move an entry
-//! from one side of the position to the other, so a scan returns every entry that is present
-//! throughout.
+//! regardless of how the table is divided into segments. Splitting a segment does not change this
+//! order, so a scan returns every entry that exists for the whole scan.
 
 use super::{Table, tag_at};
 use crate::entry::Entry;
@@ -36,11 +35,11 @@ impl Table {
         position_after(prefix, depth, segment.scan(tag_at(hash, depth), f))
     }
 
-    /// Like [`Self::scan`], but calls `f` only for entries that match `filter`, at most about eight
-    /// per call.
+    /// Like [`Self::scan`], but calls `f` only for entries that match `filter`. One call yields up
+    /// to about eight entries.
     ///
-    /// If the filter selects entries with TTLs, a complete scan takes at most one call per such
-    /// entry plus one, whatever the size of the table.
+    /// With a TTL filter and `n` matching entries, a complete scan takes at most `n + 1` calls,
+    /// regardless of the table's size.
     pub(crate) fn scan_filtered<'t>(
         &'t self,
         position: u64,
@@ -65,10 +64,10 @@ impl Table {
     /// Like [`Self::scan`], but never returns an entry twice, even if the table shrinks between
     /// calls.
     ///
-    /// A scan finds its place by the hash bits that are stored with each entry (the tag). After
-    /// segments merge, the tags hold fewer hash bits than `position`, so entries with the same tag
-    /// may lie on either side of it. This method hashes those keys again and skips the ones before
-    /// `position`.
+    /// `scan` compares `position` only with the hash bits that are stored with each entry (its
+    /// tag). After segments merge, tags are less precise than `position`. An entry whose tag ties
+    /// with `position` may then have been returned already. This method hashes the keys of such
+    /// entries again, and skips those that lie before `position`.
     pub(crate) fn scan_once<'t>(
         &'t self,
         position: u64,
@@ -85,9 +84,10 @@ impl Table {
     }
 }
 
-/// Converts a position within a segment (`tag`) to a scan position in the whole table. `None`
-/// yields the position just after the segment. `prefix` and `depth` are the segment's hash prefix
-/// and its length in bits.
+/// Converts `tag`, a cursor within one segment, to a scan position in the whole table. If `tag` is
+/// `None`, returns the position just after the segment.
+///
+/// The segment is identified by its hash prefix `prefix`, which is `depth` bits long.
 fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
     let start = u64::from(prefix) << (POSITION_BITS - depth);
     match tag {

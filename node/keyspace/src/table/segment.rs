@@ -26,8 +26,8 @@ const SIZES: [usize; 16] = [1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16, 20, 24, 28, 
 pub(super) const CELLS_MAX: usize = 32 * GROUP;
 /// The most entries that a segment holds before it has to be split.
 pub(super) const MAX_ENTRIES: usize = limit(CELLS_MAX);
-/// Two segments that resulted from one split are merged again if neither has more entries than
-/// this.
+/// Merge threshold. The two halves of a split segment are merged again once each has at most this
+/// many entries.
 pub(super) const FEW_ENTRIES: usize = MAX_ENTRIES / 6;
 
 /// Returns the maximum number of entries for a segment of `cells` cells. The load factor is 90%, or
@@ -113,8 +113,10 @@ impl Segment {
         (tag as usize * self.groups()) >> 16
     }
 
-    /// Returns the smallest tag (16 bits of a hash) for which probing starts at `group`. This is
-    /// the inverse of [`Self::home`]. Returns 65536 if `group` is the number of groups.
+    /// Returns the smallest tag (16 bits of a hash) whose probe sequence starts at `group`. This is
+    /// the inverse of [`Self::home`].
+    ///
+    /// If `group` equals the number of groups, the result is 65536, one more than the largest tag.
     const fn first_tag(&self, group: usize) -> u32 {
         ((group << 16).div_ceil(self.groups())) as u32
     }
@@ -204,9 +206,10 @@ impl Segment {
         self.insert_towards(entry, 0);
     }
 
-    /// Inserts an entry into a segment that is expected to reach `expected` entries. Each resize
-    /// moves all entries, so the capacity doubles until it reaches `expected`. Beyond that, it
-    /// grows in the usual small steps.
+    /// Inserts an entry into a segment that is expected to grow to `expected` entries.
+    ///
+    /// Below that size, a full segment doubles its capacity, because every resize has to move all
+    /// entries. Above that size, the segment grows in the usual small steps.
     #[inline]
     pub(super) fn insert_towards(&mut self, entry: Entry, expected: usize) {
         if self.len() >= limit(self.cells.len()) {
@@ -240,10 +243,10 @@ impl Segment {
 
     /// Stores an entry during a resize, usually without searching for a free cell.
     ///
-    /// A resize fills each group of cells from its start, and `filled` counts the entries that this
-    /// method has stored in each group, so the count is the index of the next free cell. If the
-    /// group is full, or an entry from another group has overflowed into that cell, this falls back
-    /// to [`Segment::place`].
+    /// `filled[g]` is the number of entries that this method has stored in cell group `g`. Groups
+    /// fill from their start, so that number is also the index of the group's next free cell. Falls
+    /// back to [`Segment::place`] if the group is full, or if an entry from another group has
+    /// overflowed into that cell.
     #[inline]
     fn place_next(&mut self, entry: Entry, filled: &mut [u8]) {
         let home = self.home(entry.tag());
@@ -288,9 +291,9 @@ impl Segment {
     /// Repairs the probe sequences after the entry in cell `at` was removed (backward-shift
     /// deletion).
     ///
-    /// A lookup stops at the first group with an empty cell, so it would miss entries that
-    /// overflowed past the new hole. This moves such an entry back into the hole, and repeats with
-    /// the resulting hole until it reaches a group that was not full.
+    /// A lookup stops at the first group that has an empty cell. The new hole would therefore hide
+    /// entries that overflowed into later groups. This method moves one such entry back into the
+    /// hole, which leaves another hole. It repeats until it reaches a group that was not full.
     fn close_hole(&mut self, at: usize) {
         let groups = self.groups();
         let mut hole = at;
@@ -327,9 +330,11 @@ impl Segment {
         core::mem::take(&mut self.cells).into_iter().flatten()
     }
 
-    /// Performs one scan step. Calls `f` for the entries whose tag (16 hash bits) is at least
-    /// `from`, and whose probing starts in the same group of cells as for `from`. Returns the tag
-    /// at which to resume, or `None` after the last group.
+    /// Performs one scan step, which covers one group of eight cells.
+    ///
+    /// The cursor `from` is a tag (16 bits of a hash), and selects the group. Calls `f` for each
+    /// entry that hashes to this group and has a tag of at least `from`. Returns the next cursor,
+    /// or `None` after the last group.
     pub(super) fn scan<'s>(&'s self, from: u16, f: &mut dyn FnMut(&'s Entry)) -> Option<u16> {
         let groups = self.groups();
         let home = self.home(from);
@@ -351,8 +356,10 @@ impl Segment {
         }
     }
 
-    /// Like [`Self::scan`], but calls `f` only for entries that match `filter`. The rarer those
-    /// entries are, the more groups of cells one call covers, so that it finds about eight of them.
+    /// Like [`Self::scan`], but calls `f` only for entries that match `filter`.
+    ///
+    /// Each call covers enough cells to find about eight matches, so it covers more cells if
+    /// matches are rare.
     pub(super) fn scan_filtered<'s>(
         &'s self,
         from: u16,
@@ -371,8 +378,9 @@ impl Segment {
                     f(entry);
                 }
             }
-            // Stop at the first group with an empty cell once the requested range is covered.
-            // Entries overflow only out of full groups, so none of the range can lie further on.
+            // Stop once `span` groups have been scanned and the current group has an empty cell.
+            // Entries overflow only out of full groups, so later groups hold no entry with a tag in
+            // `tags`.
             if step + 1 >= span && cells.iter().any(Option::is_none) {
                 break;
             }
@@ -384,12 +392,12 @@ impl Segment {
 /// Compares a group of cells with the hash bits `tag`. Returns a bit mask of the cells that match,
 /// and whether any cell is empty.
 ///
-/// The comparison is branchless. The matching cell is unpredictable, and a misprediction would keep
-/// the CPU from overlapping the cache miss with the next command.
+/// The comparison is branchless, because the CPU cannot predict which cell matches. A mispredicted
+/// branch would stop the CPU from starting on the next command during the cache miss.
 #[inline]
 fn compare(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
-    // Most groups have all eight cells. Passing them as an array gives the inlined loop a constant
-    // length.
+    // Convert a full group of eight cells, the common case, to an array. The compiler then knows
+    // the length of the inlined loop.
     match cells.first_chunk::<GROUP>() {
         Some(group) => compare_all(group, tag),
         None => compare_all(cells, tag),

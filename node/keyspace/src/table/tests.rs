@@ -34,8 +34,8 @@ fn scan_all(table: &Table) -> BTreeMap<Vec<u8>, usize> {
     seen
 }
 
-/// Checks that a filtered scan returns each matching entry exactly once. A scan for entries with
-/// TTLs must also take at most one step per such entry, plus one.
+/// Checks that a filtered scan returns each matching entry exactly once. With a TTL filter and `n`
+/// matching entries, the scan must also finish within `n + 1` steps.
 fn check_scan_filtered(table: &Table) {
     for filter in [KeyFilter::All, KeyFilter::Expiring, KeyFilter::FieldTtls] {
         let (mut seen, mut position, mut steps) = (Vec::new(), 0, 0);
@@ -287,9 +287,9 @@ fn scan_once_returns_no_entry_before_its_cursor_position() {
     (0..200).for_each(|n| insert(&mut table, &hasher, n));
     let position = |entry: &Entry| position_of(hasher.hash(entry.key()));
     for entry in table.iter() {
-        // A cursor that was issued before two segments merged is more precise than the hash bits
-        // that the table now stores. A scan that resumes exactly at the entry's position must
-        // return it, and a scan that resumes one position later must not.
+        // Resume the scan exactly at the entry's position, and then one position later. Only the
+        // first scan may return the entry. Such cursors are more precise than the hash bits that
+        // the table stores, as happens when segments merge during a scan.
         for start in [position(entry), position(entry) + 1] {
             let mut found_entry = false;
             table.scan_once(start, &hasher, &mut |found| {

@@ -1,9 +1,8 @@
-//! Finding the entries with a TTL in a table where most have none.
+//! An index for finding the entries with a TTL in a table where most have none.
 //!
 //! An entry is *volatile* if it has a TTL or is a hash with field TTLs. Each segment counts its
-//! volatile entries, and a table with a directory has bitmaps of the segments whose counts are not
-//! zero. A scan therefore reads only segments that hold an entry it is looking for, and the index
-//! needs no memory per entry.
+//! volatile entries. A table with several segments also keeps bitmaps of the segments that have
+//! any, so a scan can skip all other segments. The index needs no memory per entry.
 
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
@@ -19,7 +18,7 @@ pub(super) struct VolatileCounts {
 }
 
 impl VolatileCounts {
-    /// Returns the counts for a single entry, each of which is 0 or 1.
+    /// Returns the contribution of `entry` to its segment's counts: 0 or 1 in each field.
     #[inline]
     pub(super) fn of(entry: &Entry) -> Self {
         Self {
@@ -57,12 +56,12 @@ struct Word {
     timed: u64,
 }
 
-/// Two bitmaps that show which segments of a table hold keys with a TTL, and which hold hashes with
-/// field TTLs.
+/// Two bitmaps over the segments of a table. One shows which segments hold keys with a TTL, and the
+/// other which hold hashes with field TTLs.
 ///
-/// Each bitmap has one bit per index of the table's directory. Several indexes may point to the
-/// same segment, in which case only the first one's bit is used. A 64-bit word covers several
-/// thousand entries, so a linear search takes microseconds even in a table of a hundred million.
+/// Each bitmap has one bit per index of the table's directory. If several indexes point to the same
+/// segment, only the bit of the first index is used. A 64-bit word covers several thousand entries,
+/// so a linear search takes microseconds even with a hundred million entries.
 #[derive(Clone, Debug)]
 pub(super) struct VolatileIndex(Box<[Word]>);
 
@@ -77,8 +76,8 @@ impl VolatileIndex {
         size_of_val::<[Word]>(&self.0)
     }
 
-    /// Sets or clears the bits of the segment whose first directory index is `slot`, depending on
-    /// whether its `counts` of entries with TTLs are nonzero.
+    /// Updates a segment's bit in both bitmaps: a bit is set if the corresponding count in `counts`
+    /// is nonzero. `slot` is the segment's first directory index.
     #[inline]
     pub(super) fn set(&mut self, slot: usize, counts: VolatileCounts) {
         if let Some(word) = self.0.get_mut(slot / WORD_BITS) {

@@ -4,7 +4,8 @@ use crate::commands::is_word;
 use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
-/// Maximum number of bytes that a field can overlap, reached by 64 bits that are not byte-aligned.
+/// Maximum number of bytes that a field can span. A 64-bit field spans nine if it is not
+/// byte-aligned.
 const FIELD_BYTES_MAX: usize = 9;
 
 /// The OVERFLOW policy for a result that does not fit in its field.
@@ -93,8 +94,8 @@ impl Field {
         u64::MAX >> (u64::BITS - self.width)
     }
 
-    /// Returns the right shift that moves the field to the lowest bits of the `u128` that
-    /// [`Self::window`] loads.
+    /// Returns the number of bits below the field in the result of [`Self::window`]. Shifting right
+    /// by this number moves the field to the lowest bits.
     const fn shift(&self) -> u32 {
         u128::BITS - (self.at % 8) as u32 - self.width
     }
@@ -124,8 +125,8 @@ impl Field {
         }
     }
 
-    /// Computes the edit that sets the field to `value`. Returns a byte offset in the string and
-    /// the bytes to write there, in which the bits around the field keep their values from `text`.
+    /// Computes the edit that sets the field to `value`, without applying it. Returns a byte offset
+    /// in `text` and the bytes to write there. Bits outside of the field keep their values.
     pub(super) fn written(&self, text: &[u8], value: i64) -> (usize, FieldBytes) {
         let bits = u128::from(value as u64 & self.mask()) << self.shift();
         let others = self.window(text) & !(u128::from(self.mask()) << self.shift());
@@ -156,11 +157,11 @@ impl Field {
         }
     }
 
-    /// Checks whether `value + by` overflows the signed field, and if so returns the limit to
-    /// saturate to.
+    /// Returns the limit to saturate to if `value + by` overflows the signed field, or `None` if
+    /// the sum fits.
     ///
-    /// The intermediate subtractions wrap, as they do in Redis. As a result, setting a narrow field
-    /// to a value far below its minimum saturates to the maximum.
+    /// As in Redis, the intermediate subtractions wrap around. Setting a narrow field to a value
+    /// far below its minimum therefore saturates to the maximum.
     const fn exceeded_signed_bound(&self, value: i64, by: i64) -> Option<i64> {
         let max = (self.mask() >> 1) as i64;
         let min = -max - 1;

@@ -113,10 +113,11 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Returns whether this is a RESTORE-ASKING of the value that the key already holds.
+/// Returns `true` if the command is RESTORE-ASKING and the key already holds the same value.
 ///
-/// MIGRATE resends a key when the reply was lost and the source still has its copy. Replying
-/// BUSYKEY would keep the slot open until an operator has compared the two values.
+/// This happens when MIGRATE resends a key because the first reply was lost and the source kept its
+/// copy. The retry must succeed. A BUSYKEY error would stall the slot migration until an operator
+/// has compared the two values.
 fn is_migrate_retry(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, ErrorReply> {
     if !is_word(ctx.arg(0), "RESTORE-ASKING") {
         return Ok(false);

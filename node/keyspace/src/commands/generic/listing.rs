@@ -38,8 +38,9 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) {
 
 /// Runs SCAN.
 ///
-/// In cluster mode, each slot has its own hash table. The upper bits of the cursor select the
-/// table, and the lower bits are the position within it, as a bit-reversed prefix of the key hash.
+/// The upper bits of the cursor select a hash table, because in cluster mode each slot has its own.
+/// The lower bits are the position within that table: a prefix of the key hash, with its bits
+/// reversed.
 fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
@@ -90,8 +91,9 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `RANDOMKEY`.
 pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
-    // Maximum number of random keys to try. A replica does not delete expired keys, so it could
-    // draw them forever. After this many tries, the last key is returned even if it has expired.
+    // Maximum number of random keys to try. If all of them have expired, the last one is returned
+    // anyway. Without this limit, a replica could loop forever, because it does not delete expired
+    // keys.
     const TRIES: usize = 100;
     let access = ctx.access();
     let mut chosen = None;

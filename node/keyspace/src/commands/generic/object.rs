@@ -47,9 +47,9 @@ pub(crate) fn object_encoding(ctx: &mut Ctx<'_>) {
 
 /// Implements `OBJECT REFCOUNT key`.
 pub(crate) fn object_refcount(ctx: &mut Ctx<'_>) {
-    // The reference count that Redis reports for its shared objects for small integers. Redis
-    // shares them unless the eviction policy needs per-key LRU or LFU data. Shoal has no shared
-    // objects, but gives the same replies.
+    // The reference count that Redis reports for a small integer, which it stores as a shared
+    // object. Redis disables this sharing if the eviction policy needs per-key LRU or LFU data.
+    // Shoal has no shared objects, but gives the same replies.
     const SHARED: i64 = 2_147_483_647;
     let options = &ctx.keyspace.options;
     let shares = !(options.memory_is_limited && options.policy.is_lru_or_lfu());

@@ -40,8 +40,8 @@ pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
             1 => !above,
             _ => true,
         };
-        // With a geohash precision of less than 2 bits per coordinate, a cell covers a quarter of
-        // the map, so all adjacent cells are searched without checking for overlap.
+        // At the lowest geohash precision (`steps < 2`), search all adjacent cells without checking
+        // for overlap. Each cell then covers a quarter of the map.
         steps < 2
             || (reaches(
                 east,

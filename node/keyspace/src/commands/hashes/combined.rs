@@ -179,8 +179,8 @@ fn set_and_remove(ctx: &mut Ctx<'_>, location: Location, fields: Args<'_>) {
         hash.remove_all(removed.iter().copied(), context)
     });
     record_deleted_by_expiry(ctx, key, &removed, updated.emptied);
-    // HSETEX behaves as if it set every field and the fields then expired at once. Fields that did
-    // not exist before therefore count as expired too.
+    // Also count the fields that did not exist as expired. HSETEX behaves as if it had set every
+    // field and all of them had then expired immediately.
     ctx.keyspace.stats.expired_fields += (fields.len() / 2 - removed.len()) as u64;
 }
 

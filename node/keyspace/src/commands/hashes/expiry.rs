@@ -72,8 +72,8 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     if codes.iter().any(|code| *code > 0) {
         let updated = ctx.update(key, location, |hash: &mut Hash, context| {
             for (code_of, name) in codes.iter_mut().zip(fields.iter()) {
-                // Recompute the field's reply code. If the command names a field twice, the first
-                // occurrence has already changed its TTL or deleted it.
+                // Recompute the reply code, because the command may name a field twice. The first
+                // occurrence may then have changed the field's TTL or deleted the field.
                 *code_of = code(hash.as_ref(), name, context.hasher);
                 match *code_of {
                     1 => hash.set_expiry(name, Some(when), context),

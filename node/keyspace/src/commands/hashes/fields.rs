@@ -26,8 +26,8 @@ pub(super) fn fields_and_options<'a, T>(
     let (fields, after) = split_fields(args.slice(at + 2..), int_of(number)?, width)?;
     match (at, after.is_empty()) {
         (_, true) => Ok((fields, before)),
-        // An argument after the fields that is not a valid option could be a surplus field, so it
-        // is reported as a `numfields` mismatch.
+        // If the arguments after the fields are not valid options, report a `numfields` mismatch,
+        // because they could be extra fields.
         (0, false) => Ok((fields, options(after).map_err(|_| BAD_NUMFIELDS)?)),
         (_, false) => Err(BAD_NUMFIELDS),
     }

@@ -1,8 +1,8 @@
 //! Replication and AOF output for hash fields that may have a TTL.
 //!
-//! Such fields are propagated as `HSET` followed by `HPEXPIREAT`, never as `HSETEX`. Redis 7.4
-//! supports field TTLs but lacks `HSETEX`, and servers without field TTLs can still apply the
-//! `HSET` as long as no field has a TTL.
+//! Such fields are propagated as `HSET` followed by `HPEXPIREAT`, never as `HSETEX`, for
+//! compatibility with older servers. Redis 7.4 supports field TTLs but lacks `HSETEX`. If no field
+//! has a TTL, only the `HSET` is sent, which even servers without field TTLs can apply.
 
 use std::collections::BTreeMap;
 

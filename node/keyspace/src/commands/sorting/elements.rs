@@ -112,9 +112,9 @@ impl Elements {
 
     /// Copies the members of a set.
     ///
-    /// A set has no defined order, so the result of `BY nosort` would be arbitrary. If
-    /// `deterministic` is set, an ALPHA sort is forced instead, so that STORE gives the same result
-    /// on replicas and scripts see a stable order.
+    /// If `deterministic` is set, this replaces `BY nosort` with an ALPHA sort. A set has no
+    /// defined order, but STORE must give the same result on replicas, and scripts must see a
+    /// stable order.
     fn take_set(&mut self, set: SetRef<'_>, request: &mut Request<'_>, deterministic: bool) {
         if request.unsorted && deterministic {
             request.unsorted = false;

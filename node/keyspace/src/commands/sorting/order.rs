@@ -10,8 +10,8 @@ use crate::ctx::Ctx;
 use crate::double;
 use crate::error_reply::ErrorReply;
 
-/// With `BY pattern ALPHA`, a looked-up value longer than this many bytes is stored once and shared
-/// by all equal elements, instead of being copied for each.
+/// Length in bytes above which a value from `BY pattern ALPHA` is shared. Equal elements then refer
+/// to one copy of the value instead of each having their own.
 const SHARED_WEIGHT_LEN: usize = 256;
 
 /// The values by which SORT compares the elements, which Redis calls weights.

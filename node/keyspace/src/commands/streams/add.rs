@@ -55,8 +55,8 @@ fn next_id(
         }
         .max(after_last),
         Some(Parsed { ms, seq: Seq::Next }) if ms == last.ms && after_last.ms == ms => after_last,
-        // If `ms-*` has run out of sequence numbers, this arm yields `ms-0`. That is not greater
-        // than the last ID, so the check below rejects it.
+        // This arm also handles an `ms-*` ID whose sequence numbers are exhausted. The result,
+        // `ms-0`, is not greater than the last ID, so the check below rejects it.
         Some(Parsed { ms, seq }) => match seq {
             Seq::Given(seq) => StreamId { ms, seq },
             Seq::Missing | Seq::Next => StreamId { ms, seq: 0 },

@@ -113,8 +113,8 @@ fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_
             propagate_pel(ctx, target, consumer, id, change, last_id);
         }
     }
-    // Each XCLAIM that was propagated above also carries the group's last delivered ID. If that ID
-    // advanced but no XCLAIM was propagated, send it as an XGROUP SETID.
+    // If the group's last delivered ID advanced but no XCLAIM was propagated, send that ID as an
+    // XGROUP SETID. Otherwise this is unnecessary, because every XCLAIM carries the ID.
     if moved && changes.iter().all(Option::is_none) {
         propagate_position(ctx, target, last_id, read);
         ctx.effects.changed(1);

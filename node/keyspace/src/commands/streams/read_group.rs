@@ -41,8 +41,8 @@ impl<'a> ReadGroup<'a> {
             return false;
         };
         if reader.new && (self.no_ack || !delivers) {
-            // Replicas normally create a new consumer when they apply the XCLAIM of a delivered
-            // entry. This read propagates no XCLAIM, so propagate the creation explicitly.
+            // Propagate the creation of the consumer explicitly. Replicas normally create it when
+            // they apply the XCLAIM for a delivered entry, but this read propagates no XCLAIM.
             propagate_consumer(ctx, self.target(), self.consumer);
         }
         match start {

@@ -1,5 +1,7 @@
-//! XDELEX and XACKDEL, and the options that they share with XADD and XTRIM to control how deleting
-//! an entry affects the groups' pending entries lists (PELs).
+//! XDELEX and XACKDEL, and the KEEPREF, DELREF and ACKED options.
+//!
+//! These options control how deleting an entry affects the consumer groups' pending entries lists
+//! (PELs). XADD and XTRIM accept them too.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -188,8 +190,8 @@ impl Deletions {
             .take(usize::try_from(most).unwrap_or(usize::MAX))
             .collect();
         if references == References::Delete {
-            // Unlike ACKED, DELREF never skips an entry. `ids` therefore holds exactly the oldest
-            // entries, and an ordinary trim by length removes them.
+            // With DELREF, `ids` holds exactly the oldest entries, so an ordinary trim by length
+            // removes them. This would not work for ACKED, which may skip entries.
             let left = length - ids.len() as u64;
             stream.trim(Trim {
                 keep: Keep::Length(left),

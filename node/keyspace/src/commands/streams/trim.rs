@@ -67,9 +67,11 @@ pub(super) struct ParsedTrim {
 #[derive(Debug, Default)]
 pub(super) struct Trimmed {
     pub(super) deleted: u64,
-    /// For an approximate (`~`) trim, the exact MAXLEN or MINID threshold that has the same effect.
-    /// Replicas receive this threshold, because the effect of `~` depends on how entries are split
-    /// into nodes. Empty for an exact trim.
+    /// The exact MAXLEN or MINID threshold that is equivalent to an approximate (`~`) trim. Empty
+    /// if the trim was already exact.
+    ///
+    /// Replicas receive this threshold instead of `~`, whose effect depends on how entries are
+    /// split into nodes.
     pub(super) exact_threshold: Vec<u8>,
     /// The deletions to propagate, if DELREF or ACKED was given.
     pub(super) removed: Option<Deletions>,
@@ -118,13 +120,15 @@ impl AddOrTrim {
         Ok(parsed)
     }
 
-    /// Rewrites XADD or XTRIM for replicas and the AOF, if the original command is not
-    /// deterministic or older servers would reject it.
+    /// Rewrites XADD or XTRIM for replicas and the AOF, so that the command is deterministic and
+    /// older servers accept it:
     ///
-    /// `generated_id` replaces the ID argument of XADD, and `threshold` makes an approximate trim
-    /// exact. The KEEPREF, DELREF or ACKED option is dropped, because only Redis 8.2 and newer
-    /// accept it. A trim whose result depends on that option must be propagated through
-    /// [`Deletions`] instead.
+    /// - `generated_id` replaces the ID argument of XADD.
+    /// - An approximate (`~`) trim becomes an exact trim to `threshold`.
+    /// - KEEPREF, DELREF and ACKED are dropped, because they require Redis 8.2.
+    ///
+    /// If the result of the trim depends on the dropped option, the caller must propagate it
+    /// through [`Deletions`] instead.
     pub(super) fn propagate(
         &self,
         ctx: &mut Ctx<'_>,

@@ -119,9 +119,8 @@ impl Options {
 struct Paths {
     /// The length of the longest common subsequence.
     len: u32,
-    /// The backtracking direction of each table cell, as a bitmap. When the two strings' bytes at a
-    /// cell differ, a set bit means to drop the byte of the first string, and a clear bit means to
-    /// drop that of the second.
+    /// One bit per table cell, which gives the backtracking direction where the strings differ. A
+    /// set bit skips a byte of the first string, and a clear bit skips a byte of the second.
     up: Vec<u64>,
     width: usize,
 }

@@ -21,11 +21,11 @@ pub(super) enum By {
 pub(super) struct Form {
     /// Argument index of the source key.
     pub(super) key_at: usize,
-    /// The kind of range that the command implies, as ZRANGEBYSCORE does. `None` if the BYSCORE and
-    /// BYLEX options choose it, as in ZRANGE.
+    /// The kind of range, if the command name fixes it, as with ZRANGEBYSCORE. `None` for a command
+    /// such as ZRANGE, which takes the BYSCORE and BYLEX options.
     pub(super) by: Option<By>,
-    /// Whether the command implies descending order, as ZREVRANGE does. `None` if the REV option
-    /// chooses the order, as in ZRANGE.
+    /// Whether the order is descending, if the command name fixes it, as with ZREVRANGE. `None` for
+    /// a command such as ZRANGE, which takes the REV option.
     pub(super) reverse: Option<bool>,
     /// Whether the command accepts WITHSCORES.
     pub(super) may_have_scores: bool,

@@ -6,8 +6,9 @@ use crate::options::Options;
 pub(super) const FRAME: usize = 7;
 /// Redis' estimate of the encoding overhead per element, in bytes.
 const OVERHEAD: usize = 8;
-/// Size limit in bytes of a multi-element node when `list-max-listpack-size` is positive. The
-/// option then limits only the element count, so this keeps nodes with long elements small.
+/// Size limit in bytes of a multi-element node when `list-max-listpack-size` is positive. A
+/// positive value limits only the element count, so nodes with long elements could otherwise become
+/// very large.
 const SAFE_BYTES: usize = 8192;
 /// The node size limits in bytes for `list-max-listpack-size` values of -1 to -5.
 const SIZES: [usize; 5] = [4096, 8192, 16384, 32768, 65536];
@@ -70,8 +71,9 @@ impl Limits {
         len >= self.plain
     }
 
-    /// Returns the extra size limit in bytes that applies when `list-max-listpack-size` is an
-    /// element count. Returns `usize::MAX` when the option is already a size.
+    /// Returns [`SAFE_BYTES`] if `list-max-listpack-size` limits the element count. Returns
+    /// `usize::MAX` if the option limits the size in bytes, because no additional size limit is
+    /// needed then.
     const fn safe_bytes(&self) -> usize {
         if self.bytes == usize::MAX {
             SAFE_BYTES

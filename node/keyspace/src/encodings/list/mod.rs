@@ -1,12 +1,13 @@
-//! The in-memory encodings of lists.
+//! The in-memory encodings of lists. From smallest to largest, they are:
 //!
-//! A tiny list is a [`Pack`], a compact form of listpack that is stored inline with its key. A
-//! larger list is a single [`Node`] as long as Redis would store it as a listpack, and a
-//! [`Quicklist`] of nodes beyond that.
+//! - [`Pack`]: a compact form of listpack, which is stored inline with its key.
+//! - A single [`Node`], for any other list that Redis would store as one listpack.
+//! - [`Quicklist`]: a sequence of nodes.
 //!
 //! `OBJECT ENCODING` reports the first two as `listpack` and the last as `quicklist`. As in Redis
-//! 7.2, a list becomes a quicklist before it would exceed `list-max-listpack-size`, and a listpack
-//! again when it is a single node of at most half that size. `list-compress-depth` has no effect.
+//! 7.2, a list becomes a quicklist before it would exceed `list-max-listpack-size`. It becomes a
+//! listpack again once it is a single node of at most half that size. `list-compress-depth` has no
+//! effect.
 
 mod limits;
 mod loading;
@@ -208,8 +209,9 @@ impl List {
             Self::Listpack(node) => {
                 *self = Self::Quicklist(Quicklist::of_node(core::mem::take(node)))
             }
-            // A `Pack` omits the length that follows each element of a listpack. Those lengths at
-            // most double the size, so if twice the size fits, the exact size is not needed.
+            // Fast path: skip computing the exact listpack size if an upper bound fits. A listpack
+            // is at most twice as large as a `Pack`, because it only adds a length after each
+            // element.
             Self::Pack(pack) if !exceeds(2 * pack.as_bytes().len() + limits::FRAME, pack.len()) => {
             }
             Self::Pack(pack) => {

@@ -3,9 +3,10 @@
 //! A small set is an intset if all members are integers, and otherwise a [`Pack`] (a compact form
 //! of listpack). A large set is a hash table with the members as keys and no values.
 //!
-//! `OBJECT ENCODING` exposes the encoding, so it changes exactly when it does in Redis 7.2, and
-//! removing members never converts a set back. Redis 7.0 has no listpack sets, so with
-//! `encodings_of_7_0` a set with a non-integer member is a hash table.
+//! A set changes its encoding exactly when it would in Redis 7.2, because `OBJECT ENCODING` shows
+//! the encoding to clients. Removing members never converts a set back. With the `encodings_of_7_0`
+//! option, any set with a non-integer member is a hash table, because Redis 7.0 has no listpack
+//! sets.
 
 mod algebra;
 mod ints;

@@ -92,10 +92,10 @@ impl Set {
     /// Removes `count` random members and passes each to `popped`. `count` must be less than the
     /// size of the set.
     ///
-    /// If only a few members of a hash table remain, it is cheaper to move them to a new set than
-    /// to remove all the others. In that case, the old table is returned for the caller to free.
-    /// The new set's encoding is visible to clients, so both the threshold and the encoding match
-    /// Redis.
+    /// If only a few members of a hash table will remain, they are moved to a new set, which is
+    /// cheaper than removing all the others. The old table is then returned for the caller to free.
+    /// The threshold for this and the new set's encoding match Redis, because clients can see the
+    /// encoding.
     pub(crate) fn pop_some<R: Rng>(
         &mut self,
         count: usize,

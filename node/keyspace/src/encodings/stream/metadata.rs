@@ -1,10 +1,11 @@
-//! The counters of a stream, and the `entries-read` and `lag` that they yield for consumer groups.
+//! Stream metadata, and the computation of a consumer group's `entries-read` and `lag`.
 //!
-//! A group's `entries-read` is the number of entries ever added to the stream up to the group's
-//! last delivered ID, including entries that have since been removed. Reading an entry normally
-//! increments it. If entries were removed before the group read them, an increment would miss
-//! those, so the counter becomes unknown. It is known again once the group reaches the first or the
-//! last entry, where it can be derived from the stream's counters.
+//! `entries-read` counts all entries ever added to the stream up to the group's last delivered ID,
+//! including entries that were removed later. It is normally incremented for each entry read.
+//!
+//! Incrementing would skip entries that were removed before the group read them, so in that case
+//! the counter becomes unknown. When the group reaches the stream's first or last entry, the
+//! counter can be derived from the stream's metadata again.
 
 use super::group::Group;
 use super::id::{self, StreamId};
@@ -56,10 +57,11 @@ impl Metadata {
         group.entries_read.filter(|_| !trimmed && !deleted)
     }
 
-    /// Returns the number of entries ever added with an ID of at most `id`, if it can be derived.
+    /// Returns the number of entries that were ever added with an ID of at most `id`, or `None` if
+    /// that number is unknown. It is known if:
     ///
-    /// That is possible if `id` is the last ID of the stream. It is also possible if `id` is at or
-    /// before the first entry, provided that `XDEL` has left no gap after the first entry.
+    /// - `id` is the stream's last ID, or is below it and the stream is empty, or
+    /// - `id` is at or before the first entry, and `XDEL` has left no gap after that entry.
     fn entries_up_to(&self, id: StreamId) -> Option<u64> {
         if self.entries_added == 0 {
             return Some(0);

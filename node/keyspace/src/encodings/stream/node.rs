@@ -136,8 +136,8 @@ impl Node {
         self.set_count(0, live + 1)
     }
 
-    /// Marks entries as deleted. Each item of `entries` is an entry's current flags and the byte
-    /// offset of those flags. The offsets must be in ascending order.
+    /// Marks entries as deleted. `entries` holds one `(flags, byte offset of the flags)` pair per
+    /// entry, in ascending order of offset.
     pub(super) fn mark_deleted(&mut self, entries: &[(i64, usize)]) -> Result<(), ListpackFull> {
         let Some(header) = self.header() else {
             return Ok(());

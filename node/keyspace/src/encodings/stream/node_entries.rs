@@ -94,8 +94,8 @@ impl<'a> Iterator for NodeEntriesBack<'a> {
         let elements = &mut self.0.elements;
         let count = usize::try_from(number(elements.back()?)?).ok()?;
         if count == 0 {
-            // Every entry ends with a nonzero element count. A zero is the end of the node's
-            // header, so the iteration has passed the first entry.
+            // The iteration has passed the first entry and reached the zero that ends the node's
+            // header. An entry cannot end in zero, because its element count is always positive.
             return None;
         }
         elements.skip_back(count)?;

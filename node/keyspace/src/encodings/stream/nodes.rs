@@ -117,8 +117,8 @@ impl Nodes {
     /// node starts small, because the stream may stay small.
     fn first_capacity(&self, text_len: usize) -> usize {
         const SMALL: usize = 64;
-        /// Upper bound on the capacity taken over from the previous node. It equals the default of
-        /// `stream-node-max-bytes`.
+        /// Maximum capacity in bytes that is reserved based on the previous node's size. It equals
+        /// the default of `stream-node-max-bytes`.
         const MAX: usize = 4096;
         let predecessor = self.last.as_ref().map_or(0, |(_, node)| node.heap_bytes());
         predecessor.clamp(SMALL, MAX).max(text_len + SMALL)

@@ -7,8 +7,10 @@ use super::Stream;
 use super::node::Node;
 
 impl Stream {
-    /// Appends a node loaded from RDB. Its ID must be greater than all others, and the caller must
-    /// have validated its entries. Does not update the stream's length or other metadata.
+    /// Appends a node loaded from RDB, without updating the stream's length or other metadata.
+    ///
+    /// `id` must be greater than the IDs of all existing nodes. The caller must have validated the
+    /// entries in `bytes`.
     pub(crate) fn push_node(&mut self, id: StreamId, bytes: Vec<u8>) -> Result<(), ListpackError> {
         self.nodes
             .push(id, Node::from_listpack(Listpack::from_bytes(bytes)?));

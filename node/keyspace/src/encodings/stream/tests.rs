@@ -187,8 +187,8 @@ proptest! {
                     if trim.approximate {
                         prop_assert!(deleted <= old);
                         prop_assert!(trim.limit == 0 || deleted <= trim.limit);
-                        // Approximate trimming removes only whole nodes, so it may keep too many
-                        // entries, but fewer than one node holds.
+                        // Approximate trimming removes only whole nodes, so it may keep extra
+                        // entries. Without a LIMIT, the surplus must be smaller than one node.
                         let rest = LIMITS.entries as u64;
                         prop_assert!(trim.limit > 0 || old - deleted < rest);
                     } else {
@@ -360,8 +360,8 @@ fn large_stream_is_freed_incrementally() {
         calls += 1;
         assert!(calls < 20);
     }
-    // There are 700 items to free at 50 per call: 100 nodes, and 300 pending entries that are
-    // listed by both the group and its consumer.
+    // Freeing takes 700 units of work, at 50 per call. The 100 nodes cost one unit each. The 300
+    // pending entries cost two each, because both the group and the consumer list them.
     assert_eq!(calls, 14);
     assert_eq!((stream.node_count(), stream.groups().len()), (0, 0));
 }

@@ -86,9 +86,11 @@ impl Zset {
         matches!(self, Self::Tree(tree) if tree.len() > 64)
     }
 
-    /// Prepares for a command that adds `count` members, counting duplicates: converts the sorted
-    /// set to a tree up front whenever Redis would convert it to a skiplist. `first_len` is the
-    /// length of the first member in bytes, which matters only if the set is empty.
+    /// Converts the sorted set to a tree before `count` members are added, if Redis would convert
+    /// it to a skiplist at this point. `count` includes duplicates.
+    ///
+    /// `first_len` is the length in bytes of the first new member. It is checked only if the set is
+    /// empty.
     pub(crate) fn prepare_for_insert(
         &mut self,
         count: usize,

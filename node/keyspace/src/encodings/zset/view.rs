@@ -73,8 +73,9 @@ impl<'a> ZsetRef<'a> {
 
     /// Returns the ranks of the members within a score range or a lexicographical range.
     ///
-    /// A listpack-encoded set is scanned with the predicates `below` and `not_above`. For a tree,
-    /// `seek` returns the start of the range when passed `true`, and its end when passed `false`.
+    /// For the listpack encoding, each member is tested with `below` and `not_above`. For the tree
+    /// encoding, `seek(tree, true)` must return the start rank, and `seek(tree, false)` the end
+    /// rank.
     fn between(
         self,
         below: impl Fn(&[u8], f64) -> bool,

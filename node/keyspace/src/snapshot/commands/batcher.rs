@@ -6,19 +6,19 @@ use shoal_resp::{ReplyWriter, push_shortest_double};
 /// Maximum number of elements per command.
 const ITEMS_MAX: usize = 64;
 
-/// The progress of writing one collection as a series of commands. All counts are in arguments, of
-/// which an element takes one or two.
+/// The progress of writing one collection as a series of commands. The fields count command
+/// arguments, not elements. An element takes one or two arguments.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchState {
     /// Maximum number of arguments per command, not counting the command name and the key.
     args_max: usize,
-    /// Number of arguments that the current command has announced but that are not yet written.
+    /// Number of arguments that remain to be written for the current command.
     args_pending: usize,
     /// Number of arguments that remain for the commands after the current one.
     left: usize,
 }
 
-/// Writes the arguments that make up a collection, divided among commands.
+/// Writes the elements of a collection as a series of commands of bounded size.
 pub(super) struct Batcher<'w> {
     out: ReplyWriter<'w>,
     name: &'w [u8],

@@ -19,20 +19,21 @@ use crate::table::Table;
 #[derive(Debug)]
 pub(super) struct QueuedValue {
     pub(super) db: usize,
-    /// The index of the key's hash table. `None` means that the table was removed from its database
-    /// and is now the first one in `Snapshot::detached`.
+    /// The index of the key's hash table within its database. `None` if that table was removed from
+    /// the database, in which case it is the first table in `Snapshot::detached`.
     pub(super) table: Option<usize>,
     pub(super) hash: u64,
     pub(super) key: Box<[u8]>,
 }
 
-/// Size in bytes above which a command that modifies a value should wait until the snapshot has
-/// written it. Smaller values are serialized on the spot, which takes at most about 1 ms.
+/// Size threshold in bytes for delaying writes. A command that modifies a larger value should wait
+/// until the snapshot has written that value. Smaller values are serialized immediately, which
+/// takes at most about 1 ms.
 const HUGE: usize = 512 * 1024;
 
 impl Snapshot {
-    /// Returns `true` if the snapshot has yet to write the entry, and its value is so large that a
-    /// command that modifies it should be delayed.
+    /// Returns `true` if a command that modifies `entry` should be delayed. That is the case if the
+    /// value is larger than [`HUGE`] and the snapshot has not finished writing it.
     pub(crate) fn must_write_first(&self, location: &Location, entry: &Entry) -> bool {
         let huge = LargeValue::large(entry).is_some() && entry.memory() > HUGE;
         huge && (self.position_of_large(location, entry).is_some()
@@ -118,7 +119,8 @@ impl Snapshot {
         }
     }
 
-    /// Writes the rest of all queued large values that belong to a table, which is being removed.
+    /// Finishes writing all queued large values of `table`. Called when the table is removed from
+    /// its database.
     pub(super) fn finish_all_in(&mut self, db: usize, index: usize, table: &Table) {
         let here = |large: &QueuedValue| large.db == db && large.table == Some(index);
         while let Some(first) = self.large.iter().position(here) {

@@ -1,14 +1,14 @@
-//! The traversal that writes a snapshot, and the saving of entries that are about to change.
+//! The keyspace traversal that writes a snapshot, and the handling of concurrent writes.
 //!
-//! The traversal visits databases and tables by index, and entries by hash, so one comparison shows
-//! whether it has passed a key. Changes of keys that it has passed need no action. For all other
-//! keys:
+//! The traversal visits databases and tables by index, and entries by hash. One comparison
+//! therefore shows whether it has passed a key. Keys that it has passed can change freely. For all
+//! other keys, these rules apply:
 //!
-//! - An entry is written before it is changed or removed, and is [marked](super::marks) so that the
-//!   traversal skips it.
+//! - Before an entry is changed or removed, it is written and [marked](super::marks). The traversal
+//!   skips marked entries.
 //! - A new entry is marked too, because it does not belong in the snapshot.
-//! - A table that is removed as a whole, as by `FLUSHDB`, is *detached*: the snapshot keeps it
-//!   until the traversal has written it.
+//! - If a whole table is removed, as by `FLUSHDB`, the snapshot keeps that table until the
+//!   traversal has written it. Such a table is called *detached*.
 
 mod large;
 
@@ -27,8 +27,8 @@ use crate::rdb::LargeValue;
 use crate::table::{self, END, Table};
 use large::QueuedValue;
 
-/// Number of bytes that each traversal step deducts from the budget, in addition to the bytes that
-/// it writes. This bounds the number of steps that write nothing.
+/// Fixed cost of a traversal step, in bytes of the budget. It is added to the bytes that the step
+/// writes, so that steps that write nothing still use up the budget.
 const STEP_COST: usize = 32;
 
 /// The position of the traversal. `db` is the database's index when the snapshot began.
@@ -52,8 +52,8 @@ struct Detached {
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     output: Output,
-    /// The number with which entries are marked if this snapshot must skip them, because they are
-    /// already written or were created after it began.
+    /// This snapshot's number. The traversal skips entries that are marked with it, which are those
+    /// that were already written or were created after the snapshot began.
     mark: u8,
     /// The hasher of the tables that the snapshot writes. The snapshot has its own copy, because a
     /// full resync may replace the keyspace with one that has a different seed.
@@ -189,8 +189,8 @@ impl Snapshot {
         }
     }
 
-    /// Stops traversing the live databases, because a new dataset has replaced them. The snapshot
-    /// then writes only the removed tables that it has kept.
+    /// Stops traversing the keyspace's databases, because a new dataset has replaced them. From
+    /// then on, the snapshot writes only the tables that it has kept from the old dataset.
     pub(crate) const fn leave_databases(&mut self) {
         self.cursor.db = usize::MAX;
     }

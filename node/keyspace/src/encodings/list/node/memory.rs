@@ -47,8 +47,9 @@ impl Node {
         self.memory.get_mut(from..from + new).unwrap_or_default()
     }
 
-    /// Decides whether the bytes before or after an edit are shifted to open a gap of `more` bytes.
-    /// Prefers the side with fewer bytes to move, and reallocates if there is not enough room.
+    /// Chooses which elements to shift to open a gap of `more` bytes: those before the gap
+    /// (`End::Left`) or those after it (`End::Right`). Prefers the side with fewer bytes to move,
+    /// and reallocates if there is not enough room.
     #[inline]
     fn side_for(&mut self, before: usize, after: usize, more: usize) -> End {
         let (left, right) = (self.start, self.memory.len() - self.end);

@@ -297,8 +297,8 @@ impl Node {
     }
 }
 
-/// Discards the decoded element and returns the number that comes with it: the element's size for
-/// `first_element`, or its start offset for `last_element`.
+/// Extracts the number from a decoding result. `first_element` returns the element's size there,
+/// and `last_element` returns its start offset.
 fn size(found: (Element<'_>, usize)) -> usize {
     found.1
 }

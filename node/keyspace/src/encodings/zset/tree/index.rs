@@ -25,8 +25,8 @@ pub(crate) const END: u64 = 1 << 32;
 /// member and its score are stored.
 #[derive(Clone, Debug)]
 pub(super) struct Index {
-    /// The extendible-hashing directory. It maps the first `depth` bits of a hash to the position
-    /// in `segments` of the sub-table that holds this hash.
+    /// The extendible-hashing directory, which maps the first `depth` bits of a hash to an index in
+    /// `segments`.
     directory: Vec<u32>,
     depth: u32,
     segments: Vec<Segment>,

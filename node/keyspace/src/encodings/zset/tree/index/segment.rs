@@ -10,8 +10,8 @@ use shoal_prefetch::prefetch;
 
 use crate::encodings::zset::tree::members::Handle;
 
-/// Number of buckets, including the overflow buckets, at which a full segment is split instead of
-/// grown. This many buckets fill two 4 KiB pages.
+/// Maximum number of buckets in a segment, including the overflow buckets. A full segment of this
+/// size is split instead of grown. The buckets then take two 4 KiB pages.
 const BUCKETS_MAX: usize = 1024;
 /// Number of overflow buckets at the end of the table. Probing does not wrap around, so items that
 /// collide near the end spill into these buckets.
@@ -179,8 +179,8 @@ impl Segment {
         }
     }
 
-    /// Empties the bucket at `at` by backward-shift deletion: the following items that collisions
-    /// had displaced each move back by one bucket.
+    /// Empties the bucket at `at` by backward-shift deletion. The items after it move back by one
+    /// bucket, up to the first empty bucket or the first item that no collision has displaced.
     fn shift_back(&mut self, at: usize) {
         let rest = self.buckets.get(at + 1..).unwrap_or_default();
         let displaced = |(i, bucket): &(usize, &Bucket)| {
@@ -196,7 +196,7 @@ impl Segment {
     }
 
     /// Splits the segment in two by the first hash bit after the shared prefix. Members with that
-    /// bit set move to a new segment, which is returned with the lowest hash that it covers.
+    /// bit set move to a new segment. Returns the new segment and the lowest hash that it covers.
     pub(super) fn split(&mut self) -> (Self, u32) {
         let all = core::mem::take(&mut self.buckets);
         let bit = 1 << (31 - self.depth);

@@ -31,8 +31,8 @@ impl Handle {
     }
 }
 
-/// Maximum number of slab pages. It is one less than a `u32` member ID could address, because the
-/// hash index stores each ID plus one, which must not overflow.
+/// Maximum number of slab pages. A `u32` member ID can address 2^24 pages, but the last one is left
+/// unused: the hash index stores `ID + 1`, which must not overflow.
 const PAGES_MAX: usize = (1 << 24) - 1;
 
 #[derive(Clone, Debug)]

@@ -26,8 +26,8 @@ pub(super) const fn class_of(len: usize) -> usize {
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     body: Body,
-    /// The index of the next page in the linked list of pages that have this size class and a free
-    /// slot.
+    /// The index of the next page in a linked list. Each size class has one such list, which links
+    /// its pages that have a free slot.
     pub(super) next: u32,
     /// The first slot in this page's free list. Each freed slot stores the index of the next one.
     free: u16,
@@ -41,8 +41,8 @@ pub(super) struct Page {
 enum Body {
     /// Contiguous slots. The buffer grows on demand, up to 256 slots.
     Slots(Vec<u8>),
-    /// Storage for members that are too long for a slab slot, with one allocation per member. A
-    /// freed item holds only the two-byte index of the next item in the free list.
+    /// Storage for members that are too long for a slab slot, with one allocation per member. When
+    /// a member is freed, its allocation is replaced by a two-byte link to the next free index.
     Long(Vec<Box<[u8]>>),
 }
 

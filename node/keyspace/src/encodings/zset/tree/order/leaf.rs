@@ -88,8 +88,8 @@ impl Leaf {
     }
 
     /// Tries to change the score of the member at index `at` without moving the member. Returns
-    /// `true` on success, which requires that both adjacent members are in this leaf and that the
-    /// new score is strictly between their scores.
+    /// `false` and changes nothing unless both neighbors are in this leaf and the new score is
+    /// strictly between their scores.
     pub(super) fn rescore(&mut self, at: usize, score: f64) -> bool {
         let neighbors = (
             at.checked_sub(1).and_then(|left| self.scores.get(left)),

@@ -51,7 +51,8 @@ impl Default for Node {
 }
 
 /// Whether a node is the first or the last node on its level of the tree. Such nodes split
-/// unevenly, so that inserting in sorted order leaves full nodes behind.
+/// unevenly, so that inserting members in sorted order produces full nodes instead of half-full
+/// ones.
 #[derive(Clone, Copy, Debug)]
 struct Edge {
     first: bool,
