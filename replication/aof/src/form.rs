@@ -13,8 +13,8 @@ pub enum FileFormat {
 }
 
 impl FileFormat {
-    /// Detects the format from the first bytes of a file. Returns `None` if more bytes are needed;
-    /// if the file has no more, treat it as commands.
+    /// Detects the format from the first bytes of a file. Returns `None` if `start` is too short to
+    /// decide. If the whole file is that short, the caller should treat it as [`Self::Commands`].
     #[must_use]
     pub fn of(start: &[u8]) -> Option<Self> {
         if SIGNATURES.iter().any(|known| start.starts_with(known)) {

@@ -41,11 +41,12 @@ pub enum TransactionPosition {
     /// A `MULTI` inside an open transaction, which can occur in an AOF that Redis has repaired. The
     /// transaction stays open.
     NestedBegin,
-    /// `EXEC` without `MULTI`: nothing to execute.
+    /// An `EXEC` without a preceding `MULTI`. It has no commands to execute.
     StrayEnd,
 }
 
-/// Corruption in an AOF. Unlike a truncated file, it cannot be repaired, and reading stops.
+/// The error for a corrupt AOF. Reading cannot continue after it. A file that is merely cut short
+/// causes [`TruncatedAof`] instead, and can be repaired.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{kind} at offset {offset}")]
 pub struct AofError {

@@ -104,7 +104,8 @@ impl Manifest {
         self.base.is_none() && self.increments.is_empty()
     }
 
-    /// Makes a single-file AOF from before Redis 7 the base file, and returns its entry.
+    /// Registers an existing single-file AOF (the format before Redis 7) as the base file. Returns
+    /// its manifest entry.
     pub fn adopt(&mut self, names: &Names) -> &FileInfo {
         self.base_seq = 1;
         self.base.insert(FileInfo {

@@ -79,7 +79,8 @@ impl Manifest {
         Ok(())
     }
 
-    /// Prevents reuse of a history file's sequence number, because the file may still exist.
+    /// Reserves the sequence number of a superseded (history) file, so that no new file gets the
+    /// same name. The superseded file may still exist on disk.
     fn reserve_seq(&mut self, file: &FileInfo) {
         if file.name.ends_with(".incr.aof") {
             self.increment_seq = self.increment_seq.max(file.seq);
