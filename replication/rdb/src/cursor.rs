@@ -140,8 +140,8 @@ impl<'a> Cursor<'a> {
                 let packed_len = self.number()?;
                 let len = self.number()?;
                 let len = self.within_limit(len, at)?;
-                // `counted` applies the string limit to the compressed length too, so that an
-                // oversized string is rejected without waiting for its bytes to arrive.
+                // The string limit also applies to the compressed length. `counted` checks it, and
+                // rejects an oversized string without waiting for its bytes to arrive.
                 let packed = self.counted(packed_len, at)?;
                 self.inflated = self.inflated.saturating_add(len);
                 Ok(RawString::Lzf { packed, len })

@@ -42,7 +42,8 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     if compress && text.len() > COMPRESS_MIN {
         let start = out.len();
         if lzf::compress_onto(text, packed_len_max(text.len()), out) {
-            // The header needs the compressed length, so append it now and rotate it to the front.
+            // The header contains the compressed length, which is known only now. Append the header
+            // after the compressed data, and then rotate it to the front.
             let packed = out.len() - start;
             packed_head(packed, text.len(), out);
             return out[start..].rotate_left(packed);
@@ -53,8 +54,8 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     out.extend_from_slice(text);
 }
 
-/// Returns the length that the compressed form of a `len`-byte string must stay below. A longer
-/// result saves too little, and the string is stored uncompressed.
+/// Returns the exclusive upper limit on the compressed length of a `len`-byte string. A string that
+/// does not compress below this limit is stored uncompressed.
 pub(crate) const fn packed_len_max(len: usize) -> usize {
     len.saturating_sub(SAVING_MIN) + 1
 }

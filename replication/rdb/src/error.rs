@@ -61,7 +61,7 @@ pub enum RdbErrorKind {
     /// The input does not start with `REDIS` or `VALKEY` and a version number.
     #[error("wrong signature")]
     BadSignature,
-    /// The whole file is compressed, as Valkey 9.2 can write it.
+    /// The whole file is compressed, which is an option in Valkey 9.2.
     #[error(
         "compressed as a whole, which is not supported; set 'rdbcompression yes' on the server that wrote it and save again"
     )]
@@ -223,13 +223,16 @@ pub enum StreamError {
     /// A node's ID is not greater than the last entry of the previous node.
     #[error("stream nodes out of order")]
     NodesUnordered,
-    /// The stored length is wrong. No longer returned, because the reader recounts the entries.
+    /// The stored length of the stream is wrong. The reader no longer returns this error, and
+    /// recounts the entries instead.
     #[error("stream length does not match its number of entries")]
     WrongLength,
-    /// An entry's ID exceeds the last ID. No longer returned: the reader raises the last ID.
+    /// An entry's ID exceeds the stream's last ID. The reader no longer returns this error, and
+    /// increases the last ID instead.
     #[error("stream entry ID exceeds the stream's last ID")]
     BeyondLastId,
-    /// A counter is out of range. No longer returned, because the reader treats it as unknown.
+    /// A stream counter is out of range. The reader no longer returns this error, and treats the
+    /// counter as unknown instead.
     #[error("stream counter out of range")]
     BadCounter,
     /// Two consumer groups have the same name.

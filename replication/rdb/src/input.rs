@@ -20,8 +20,8 @@ const RECORDS_PER_STEP: u64 = 1024;
 #[derive(Debug)]
 pub(crate) struct Input {
     front: Bytes,
-    /// Input that can still be appended to, because nothing has been consumed from it since the
-    /// last call to `feed`.
+    /// The buffer to which `feed` appends new input. Its content moves to `front` when consumption
+    /// begins.
     back: BytesMut,
     /// File offset of the first unconsumed byte.
     pub(crate) offset: u64,
@@ -72,8 +72,9 @@ impl Input {
     }
 
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
-        // Copy out the unconsumed bytes and drop `front`. It shares an allocation with `back`,
-        // which can reuse that allocation only when no other reference to it remains.
+        // Move the unconsumed bytes from `front` to `back` through a temporary copy, so that
+        // `front` is dropped first. The two share an allocation, which `back` can reuse only if
+        // nothing else refers to it.
         let remainder = self.take_front().to_vec();
         self.back.extend_from_slice(&remainder);
         self.back.extend_from_slice(bytes);
@@ -145,7 +146,8 @@ impl Input {
         self.consume(used, |bytes| R::take(&raw, bytes))
     }
 
-    /// Consumes complete records up to `budget`, passing each to `accept`, which may reject it.
+    /// Consumes complete records until `budget` is exhausted, and passes each record to `accept`.
+    /// Fails if `accept` returns an error.
     pub(crate) fn records<R: Record>(
         &mut self,
         budget: Budget,
@@ -156,8 +158,8 @@ impl Input {
         for _ in 0..budget.records.min(RECORDS_PER_STEP) {
             match R::scan(&mut cursor) {
                 Ok(raw) => raws.push((end, raw)),
-                // Decode the records before this one first, because an error in one of them must be
-                // reported first. The next call encounters this error again.
+                // Postpone this error until the earlier records are decoded, so that errors are
+                // reported in file order. The next call encounters this error again.
                 Err(_) if !raws.is_empty() => break,
                 Err(stop) => return Err(stop),
             }

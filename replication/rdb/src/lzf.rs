@@ -31,8 +31,8 @@ const LITERAL_MAX: usize = 32;
 /// extra length byte adds up to 255, and the stored length is 2 less than the real one.
 const MATCH_MAX: usize = 264;
 const DISTANCE_MAX: usize = 8192;
-/// After a match, the compressor adds this many of its last positions to the hash table that it
-/// uses to find later matches.
+/// Number of positions at the end of each match that the compressor adds to its hash table, as
+/// candidates for later matches.
 const INDEXED_TAIL: usize = 2;
 /// Minimum length in bytes of a back-reference. Encoding a shorter match would save no space.
 const MATCH_MIN: usize = 3;
@@ -44,8 +44,9 @@ pub(crate) const BLOCK: usize = 256 * 1024;
 /// The compressor skips ahead faster the longer it finds no match, so that incompressible data is
 /// scanned quickly. It skips one more position for every `SKIP_AFTER` bytes since the last match.
 const SKIP_AFTER: usize = 64;
-/// Maximum number of positions that the compressor skips between two searches for a match. It then
-/// advances by 13 bytes, a prime, which rarely aligns with fixed-size records in the data.
+/// Maximum number of positions that the compressor skips between two searches for a match. At this
+/// maximum, the stride is 13 bytes. A prime stride rarely aligns with fixed-size records in the
+/// data.
 const SKIP_MAX: usize = 12;
 
 /// Decompresses `input` to exactly `len` bytes.
@@ -127,7 +128,8 @@ pub fn compress(input: &[u8], len_max: usize) -> Option<Vec<u8>> {
     compress_onto(input, len_max, &mut output).then_some(output)
 }
 
-/// Like [`compress`], but appends to `output`. On `false`, the caller must truncate `output`.
+/// Like [`compress`], but appends to `output`. Returns `false` if the result is too long. The
+/// caller must then remove the partial result from `output`.
 pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
     let len_max = len_max.saturating_add(output.len());
     let mut blocks = input.chunks(BLOCK);

@@ -67,7 +67,7 @@ impl Parts {
         Ok(Self { input, next })
     }
 
-    /// Returns whether [`next`](Self::next) has no more of the value to return.
+    /// Returns `true` if [`next`](Self::next) has returned all parts of the value.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         matches!(self.next, Next::End)
@@ -153,8 +153,8 @@ impl Next {
             return Ok(Self::Whole(blob));
         }
         let count = input.record()?;
-        // `Assembly::new` returns `None` only for module values. In those, the number just read as
-        // `count` is the module ID.
+        // `Assembly::new` returns `None` only for a module value. Such a value starts with the
+        // module ID instead of an element count, so `count` holds that ID.
         let module = || Stop::bad(RdbErrorKind::Module(ModuleName::of_id(count)), 0);
         Assembly::new(kind, base, count)
             .map(Self::First)

@@ -85,9 +85,11 @@ impl Skipper {
         Self::once(METADATA)
     }
 
-    /// Skips Valkey's record of an atomic slot migration that was importing slots when the file was
-    /// saved. The record is not needed: the keys imported so far are stored with the other keys,
-    /// and if the migration fails, the replication stream that follows the snapshot deletes them.
+    /// Skips Valkey's record of a slot import (an atomic slot migration) that was in progress when
+    /// the file was saved.
+    ///
+    /// The record is not needed. The keys imported so far are stored like all other keys. If the
+    /// import fails later, the replication stream deletes those keys.
     pub(crate) fn slot_import() -> Self {
         Self::once(SLOT_IMPORT)
     }
@@ -125,7 +127,8 @@ impl Skipper {
         result
     }
 
-    /// Skips one whole field, or nothing if it is incomplete. Returns `true` if no field remained.
+    /// Skips the next field, or consumes nothing if that field is incomplete. Returns `true` if all
+    /// fields had already been skipped.
     fn field(&mut self, cursor: &mut Cursor<'_>) -> Result<bool, Stop> {
         while let Some(frame) = self.0.last_mut() {
             if frame.times == 0 {

@@ -242,7 +242,8 @@ fn count(elements: &mut ListpackIter<'_>) -> Result<u64, StreamNodeError> {
     u64::try_from(number(elements)?).map_err(|_| StreamNodeError::BadNumber)
 }
 
-/// Skips `count` elements. Fails at the end of the listpack, so a huge `count` costs nothing.
+/// Skips `count` elements. Fails as soon as the listpack ends, so a huge `count` cannot cause a
+/// long loop.
 fn skip(elements: &mut ListpackIter<'_>, count: u64) -> Result<(), StreamNodeError> {
     for _ in 0..count {
         elements.next().ok_or(StreamNodeError::Truncated)?;

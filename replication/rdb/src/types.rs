@@ -107,7 +107,8 @@ value_types! {
 }
 
 impl ValueType {
-    /// Returns the type of `id` for this header. Redis and Valkey IDs diverge after version 11.
+    /// Returns the value type that the type byte `id` denotes in a file with this `header`. The
+    /// header matters because Redis and Valkey assign different type bytes after RDB version 11.
     pub(crate) fn for_header(header: Header, id: u8) -> Option<Self> {
         let kind = Self::from_id(id)?;
         let known = match kind {
@@ -120,9 +121,9 @@ impl ValueType {
         known.then_some(kind)
     }
 
-    /// Returns whether a value of this type starts with an 8-byte timestamp. In a `HashTimed`, the
-    /// expiry times of the fields are relative to it. In a `HashTimedListpack`, it is only a hint,
-    /// which the reader ignores.
+    /// Returns whether a value of this type starts with an 8-byte timestamp. A `HashTimed` stores
+    /// its field expiry times relative to that timestamp. A `HashTimedListpack` stores the
+    /// timestamp only as a hint, which the reader ignores.
     pub(crate) const fn begins_with_time(self) -> bool {
         matches!(self, Self::HashTimed | Self::HashTimedListpack)
     }

@@ -11,9 +11,9 @@ use crate::stream::{Stream, StreamNode};
 
 /// The value of a key, or one part of a large value (see [`Item::More`](crate::Item::More)).
 ///
-/// Compact encodings are fully validated. Element lists are checked for duplicates only by
-/// [`dump::read`](crate::dump::read). When reading in parts, the caller must detect duplicates as
-/// it inserts the elements.
+/// Compact encodings, such as listpacks, are fully validated. Other collections may contain
+/// duplicate members or fields, unless they come from [`dump::read`](crate::dump::read). A caller
+/// that reads a value in parts must detect duplicates as it inserts the elements.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value {
@@ -37,7 +37,8 @@ pub enum Value {
     HashListpack(Bytes),
     /// A hash in which at least one field has a time to live.
     TimedHash(Vec<FieldWithTtl>),
-    /// Leading nodes of a large stream, whose last part is a [`Value::Stream`].
+    /// A batch of nodes of a large stream. More parts follow, and the last one is a
+    /// [`Value::Stream`].
     StreamNodes(Vec<StreamNode>),
     /// A whole stream, or the last part of a large one.
     Stream(Box<Stream>),

@@ -21,7 +21,7 @@ pub(crate) const VERSION_VALKEY: u16 = 80;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct WriterConfig {
     /// The RDB version: 10 (Redis 7.0), 11 (Redis 7.2, Valkey 8), 12 (Redis 7.4) or 80 (Valkey 9).
-    /// Any other number selects the next lower of these, or 10.
+    /// Any other number is rounded down to one of these, with a minimum of 10.
     ///
     /// Versions 10 and 11 are raised to 12 for hash field TTLs; see [`Writer::allow_field_ttls`].
     pub version: u16,
@@ -64,8 +64,8 @@ enum HeaderState {
     Buffered,
     /// The header has been handed to the caller, so its RDB version can no longer be changed.
     Final,
-    /// The header has been handed to the caller, and a hash with field TTLs was written afterward
-    /// that needs a newer RDB version than the header states.
+    /// The header's RDB version is too old for the content. A hash with field TTLs was written
+    /// after the header had been handed to the caller.
     TooOld,
 }
 
@@ -218,8 +218,8 @@ impl Writer {
         StreamWriter::resume(self)
     }
 
-    /// Returns a separate writer that buffers other keys while this one is in the middle of a large
-    /// value, where no other key can be inserted. Pass it to [`Self::append`] once that value is
+    /// Returns a separate writer for keys that must be saved while this writer is in the middle of
+    /// a large value. Pass the returned writer to [`Self::append`] once the large value is
     /// complete.
     #[must_use]
     pub fn side_buffer(&self) -> Self {
@@ -332,7 +332,8 @@ impl Writer {
         }
     }
 
-    /// Adds the buffer to the checksum before it is handed out.
+    /// Adds the buffered output to the checksum, and marks the header as final. Must be called
+    /// before the output is handed to the caller.
     fn update_checksum(&mut self) {
         if self.header_state == HeaderState::Buffered {
             self.header_state = HeaderState::Final;

@@ -328,8 +328,8 @@ fn push_pending(pending: &mut Vec<PendingEntry>, entry: PendingEntry) -> Result<
     Ok(())
 }
 
-/// Returns the stage `next` if the sequence of records has ended. Otherwise, stays in the current
-/// stage, which `same` rebuilds from the updated `sequence`.
+/// Returns the decoding stage that follows a step through `sequence`: `next` if the sequence has
+/// ended, and otherwise `same(sequence)`, which continues the current stage.
 fn next_stage(
     sequence: Sequence,
     progress: Progress,

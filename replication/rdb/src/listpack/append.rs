@@ -67,8 +67,8 @@ impl Listpack {
     /// # Errors
     /// Returns [`ListpackFull`] if the result would be too large, leaving the listpack unchanged.
     pub fn replace_number(&mut self, position: usize, number: i64) -> Result<(), ListpackFull> {
-        // Counters and flags are almost always below 128 and take one byte. If both the old and the
-        // new value do, overwrite that byte in place.
+        // Fast path: if the old and the new value are both below 128, each takes one byte, so
+        // overwrite that byte in place. This covers almost all counters and flags.
         let small = u8::try_from(number).ok().filter(|small| *small < 0x80);
         let byte = self.0.get_mut(position).filter(|_| position >= HEADER);
         match (small, byte.filter(|first| **first < 0x80)) {

@@ -109,7 +109,8 @@ impl Listpack {
         Ok(())
     }
 
-    /// Removes up to `count` elements from a `position` returned by [`ListpackIter::position`].
+    /// Removes up to `count` elements, starting at `position`. The position must come from
+    /// [`ListpackIter::position`].
     pub fn remove(&mut self, position: usize, count: usize) {
         let (mut end, mut removed) = (position, 0);
         while removed < count

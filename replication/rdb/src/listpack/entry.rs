@@ -161,9 +161,10 @@ fn size_before(encoded: &[u8]) -> Option<(usize, usize)> {
     None
 }
 
-/// Returns the number of bytes in the back length of an element of `size` bytes. For a size of
-/// 16383, Redis uses three bytes although two would suffice. This must match, because a reader
-/// computes the size of the back length in order to skip it.
+/// Returns the number of bytes in the back length of an element of `size` bytes.
+///
+/// The thresholds must match those of Redis exactly, because readers use them to skip the back
+/// length. For example, a size of 16383 takes three bytes although two would suffice.
 pub(super) const fn back_length_size(size: usize) -> usize {
     match size {
         0..=127 => 1,

@@ -162,9 +162,11 @@ impl Reader {
         Ok(notice.map_or(Step::Continue, Step::Item))
     }
 
-    /// Returns the error for an unknown type byte. In RDB versions after 11, the byte may be a new
-    /// value type that is followed by a key. This method then returns `Stop::Incomplete` until the
-    /// key has arrived, and stores it in `refused_key` for the error report.
+    /// Returns the error for an unknown type byte.
+    ///
+    /// In RDB versions after 11, the byte may be a new value type, which is followed by a key. In
+    /// that case, this method stores the key in `refused_key` for the error report. It returns
+    /// `Stop::Incomplete` until the whole key has arrived.
     fn unknown(&mut self, code: u8) -> Stop {
         let newer = self.header.version > VERSION_MAX && code < opcode::PROTECTED;
         if newer && self.refused_key.is_none() {
@@ -183,7 +185,8 @@ impl Reader {
         Stop::bad(RdbErrorKind::UnknownOpcode(code), 0)
     }
 
-    /// Returns the error for a module value, which names the module whose ID follows the key.
+    /// Returns the error for a key that holds module data. Reads the key and the module ID after
+    /// it, so that the error can name the module.
     fn module(&mut self) -> Stop {
         let mut cursor = self.cursor();
         let mut parts = || Ok((cursor.byte()?, cursor.string()?, cursor.number()?));
@@ -356,8 +359,8 @@ impl Reader {
         };
         let (value, ended) = match partial.assembly.step(&mut self.input)? {
             Assembled::Nothing => return Ok(Step::Continue),
-            // Empty quicklist nodes are dropped, so a batch of nodes can contain no elements. Do
-            // not report it as an empty list, because later nodes may have some.
+            // Skip a part that has no elements, which happens if all its quicklist nodes were
+            // empty. The list itself may not be empty, because later nodes can have elements.
             Assembled::Part(value) if value.is_empty_aggregate() => return Ok(Step::Continue),
             Assembled::Part(value) => (value, false),
             Assembled::End(value) => (value, true),

@@ -55,8 +55,8 @@ pub struct Reader {
     header: Header,
     attributes: Attributes,
     skipped_empty: u64,
-    /// An `Item::Recounted` for the stream that was just returned. The next call to `next` returns
-    /// it.
+    /// A pending `Item::Recounted`, which [`Self::next`] returns directly after the stream that it
+    /// refers to.
     notice: Option<Item>,
     refused_key: Option<Bytes>,
     skips_unsupported: bool,

@@ -411,7 +411,7 @@ fn empty_hash_is_skipped_in_rdb_file_and_rejected_in_dump_payload() {
 }
 
 #[test]
-fn trailing_bytes_are_rejected_in_dump_payload_and_returned_after_rdb_file() {
+fn trailing_bytes_are_an_error_in_dump_payload_but_returned_to_caller_for_rdb_file() {
     let mut body = dump::strip_footer(&dump::string(b"v", 10, true))
         .unwrap()
         .to_vec();

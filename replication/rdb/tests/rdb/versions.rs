@@ -80,7 +80,7 @@ fn allow_field_ttls_before_header_is_sent_raises_rdb_version_to_12() {
 }
 
 #[test]
-fn field_ttls_after_version_10_header_was_sent_fail_version_check_but_stay_readable() {
+fn field_ttls_written_after_version_10_header_fail_check_version_but_file_is_readable() {
     let mut writer = writer(10);
     let start = writer.take();
     assert!(writer.allow_field_ttls().is_err());
