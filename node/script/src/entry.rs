@@ -68,8 +68,7 @@ pub(crate) struct ScriptEntry {
     environment: RegistryKey,
     /// The error handler.
     report: RegistryKey,
-    /// A Lua function that installs its argument, the host function, as `redis.call` in the
-    /// sandbox.
+    /// A Lua function that installs its argument as `redis.call` in the sandbox.
     attach: RegistryKey,
     attached: RefCell<Weak<RegistryKey>>,
 }

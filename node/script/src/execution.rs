@@ -111,9 +111,9 @@ impl Worker {
     }
 
     fn resume(&mut self, answer: HostResponse) -> CoroutineResult<HostRequest, Failure> {
-        // Set the allocator's mode for the resumed code, because scripts of other Lua states may
-        // have changed it on this thread. A paused script always continues in Rust code that uses
-        // the Lua stack directly, where allocations must not fail.
+        // Tell the allocator which kind of code is about to run. Scripts in other Lua states may
+        // have changed that setting on this thread. A paused script always resumes in Rust code
+        // that uses the Lua stack directly, where allocations must not fail.
         let _running = match answer {
             HostResponse::Run(_) => Running::callback(),
             _ => Running::unguarded(),
@@ -254,8 +254,9 @@ impl Execution {
         }
     }
 
-    /// Returns whether this script may be resumed. All calls into a Lua state share one stack, so
-    /// only the innermost unfinished call may continue, and a new script needs an idle state.
+    /// Returns whether this script may be resumed. A new script may start only if the Lua state is
+    /// idle. A paused script may continue only if it is the innermost unfinished call, because all
+    /// calls into a Lua state share one stack.
     fn can_run(&self) -> bool {
         self.shared.depth.get() == usize::from(self.is_running)
     }
@@ -303,8 +304,9 @@ impl Drop for Execution {
     /// stack are released.
     fn drop(&mut self) {
         if self.is_running && !self.can_run() {
-            // A library load is running above this paused script on the same Lua stack. Unwinding
-            // the script would corrupt that load, so leak the coroutine instead.
+            // A function library is being loaded on the same Lua stack, on top of this paused
+            // script. Unwinding the script would corrupt the library's stack frames, so leak the
+            // coroutine instead.
             return core::mem::forget(self.worker.take());
         }
         let Some(worker) = self.worker.as_mut().filter(|_| self.is_running) else {

@@ -100,7 +100,8 @@ impl Invocation<'_> {
         failed
     }
 
-    /// Moves the arguments from the stack into the request. Pushes an error table if invalid.
+    /// Moves the command's arguments from the Lua stack into `self.request`. If they are missing or
+    /// invalid, pushes an error table and fails.
     fn take_arguments(&mut self, stack: &mut Stack, skip: usize) -> Result<(), Raise> {
         let has_any = stack.len() > skip;
         let are_fine = has_any && self.request.fill(stack.items().skip(skip));
@@ -114,7 +115,8 @@ impl Invocation<'_> {
         Err(Raise)
     }
 
-    /// Implements `redis.log`. The prelude has already validated the level and joined the message.
+    /// Implements `redis.log`. The wrapper in `prelude.lua` has already validated the level and
+    /// joined the other arguments into one message.
     fn log(&mut self, stack: &Stack) {
         let mut items = stack.items().skip(1);
         let level = match items.next() {

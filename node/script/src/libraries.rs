@@ -19,8 +19,9 @@ const FUNCTION_OVERHEAD: usize = 40;
 
 /// The function libraries of a server and their Lua state, which is created on first use.
 ///
-/// The libraries can move to another thread. They get a new Lua state there, and each is run again
-/// when one of its functions is next started, which resets its local variables.
+/// This value can move to another thread, where it creates a new Lua state. Each library is then
+/// loaded again when one of its functions is next started. Reloading resets the library's local
+/// variables.
 #[derive(Clone, Debug, Default)]
 pub struct Libraries {
     vm: LazyVm,
@@ -254,8 +255,8 @@ impl Libraries {
     /// Returns an empty set that shares this set's Lua state, for a later [`join`](Self::join).
     #[must_use]
     pub fn empty_with_same_state(&mut self) -> Self {
-        // A function only runs in the state that compiled it. Create the state now, or each set
-        // would lazily create its own.
+        // Create the Lua state now, so that both sets share it. Otherwise each set would create its
+        // own state on first use, and a function can run only in the state that compiled it.
         let _ = self.vm.get_or_create(Purpose::Functions);
         Self {
             vm: self.vm.clone(),

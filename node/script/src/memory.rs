@@ -47,8 +47,9 @@ thread_local! {
     static RUNNER: Cell<Runner> = const { Cell::new(Runner::Callback) };
 }
 
-/// A guard that records which kind of code ([`Runner`]) is running on this thread, which tells the
-/// allocator whether it may fail. Restores the previous kind when dropped.
+/// A guard that records which kind of code ([`Runner`]) is running on this thread. The allocator
+/// uses the kind to decide whether an allocation may fail. Dropping the guard restores the previous
+/// kind.
 pub(crate) struct Running(Runner);
 
 impl Running {
@@ -94,8 +95,8 @@ where
     })
 }
 
-/// Installs this module's allocator in a Lua state. Dropping it restores mlua's allocator, because
-/// a script coroutine may keep the state alive after this value is gone.
+/// A guard that keeps this module's allocator installed in a Lua state. Dropping the guard restores
+/// mlua's allocator, because a script coroutine may keep the Lua state alive for longer.
 #[derive(Debug)]
 pub(crate) struct Memory {
     lua: Lua,
@@ -110,8 +111,9 @@ pub(crate) struct Memory {
 #[derive(Debug)]
 struct Accounting {
     used: Cell<usize>,
-    /// The memory limit in bytes, or zero for none. Only when a limit is set does mlua make its
-    /// allocating calls in protected mode, so only then may an allocation in a Rust callback fail.
+    /// The memory limit in bytes, or zero for none. An allocation in a Rust callback may fail only
+    /// if a limit is set. Without a limit, mlua allocates outside a protected call, where nothing
+    /// would catch the Lua error.
     limit: Cell<usize>,
     /// Whether memory ran out since the last call to [`Memory::take_exhausted`].
     exhausted: Cell<bool>,
@@ -156,7 +158,8 @@ impl Memory {
     /// Limits the memory of the Lua state, in bytes. Zero means no limit.
     pub(crate) fn limit(&self, bytes: usize) {
         self.uninstall();
-        // This fails only if the allocator of mlua is not installed.
+        // `set_memory_limit` requires mlua's own allocator, which `uninstall` has just restored.
+        // The call therefore cannot fail.
         let _ = self.lua.set_memory_limit(bytes);
         self.accounting.limit.set(bytes);
         self.install();
@@ -191,8 +194,8 @@ impl Accounting {
         }
     }
 
-    /// Returns whether an allocation must fail to stop the script: it comes from Lua code, and Rust
-    /// code has already had to use the `RESERVE` of system memory.
+    /// Returns whether an allocation must fail in order to stop the script. This applies to
+    /// allocations by Lua code, once Rust code has used the `RESERVE` of system memory.
     fn must_fail(&self) -> bool {
         self.reserve_used.get() && RUNNER.get() == Runner::Lua
     }
@@ -277,7 +280,8 @@ unsafe extern "C" fn allocate(
             accounting.exhausted.set(true);
             return ptr::null_mut();
         }
-        // Lua assumes that shrinking never fails, and Rust callbacks cannot handle a failure.
+        // Abort, because the caller cannot handle a failure. Either the caller is Rust code, or the
+        // block is shrinking, which Lua assumes to always succeed.
         handle_alloc_error(layout(new));
     }
     accounting.used.set(others + new);

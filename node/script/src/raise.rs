@@ -1,8 +1,8 @@
 //! Errors that Rust callbacks raise in a script.
 //!
-//! mlua wraps a Rust error in an opaque userdata. The prelude converts it to the value that Redis
-//! would raise: a string, or a table with an `err` field. The host function bypasses mlua and
-//! raises such a table directly.
+//! mlua wraps a Rust error in an opaque userdata. `prelude.lua` converts that userdata to the value
+//! that Redis would raise: a string, or a table with an `err` field. The function behind
+//! `redis.call` (see `invoke.rs`) bypasses mlua and raises such a table directly.
 
 use core::fmt;
 
@@ -55,7 +55,8 @@ pub(crate) fn wrong_type(lua: &Lua, position: usize, wanted: &str, got: Option<&
     bad_argument(lua, position, &format!("{wanted} expected, got {got}"))
 }
 
-/// Returns a table error whose message is normalized by [`with_code`].
+/// Returns an error that scripts see as the table `{err = text}`. [`with_code`] normalizes the
+/// text.
 pub(crate) fn fail_reply(text: &[u8]) -> Error {
     Error::external(Raised::Reply(with_code(text)))
 }

@@ -111,7 +111,8 @@ impl<'a> ReplyDecoder<'a> {
         Ok(())
     }
 
-    /// Pushes `true`, the value that every member of a set maps to.
+    /// Pushes `true` as the value for a set member. Lua represents a RESP3 set as a table that maps
+    /// each member to `true`.
     fn member(&mut self, _depth: usize) -> Result<(), NoMemory> {
         self.stack.push_boolean(true);
         Ok(())

@@ -183,7 +183,8 @@ impl<'a> ReplyEncoder<'a> {
         });
     }
 
-    /// Appends the body to `out`, inserting the aggregate headers.
+    /// Appends the encoded values in `self.body` to `out`, and inserts the header of each array,
+    /// map and set at its recorded offset.
     fn join(self, out: &mut Vec<u8>) {
         if self.headers.is_empty() && out.is_empty() {
             *out = self.body;

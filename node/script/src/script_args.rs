@@ -1,4 +1,4 @@
-//! Storage for a script's keys and arguments between starting it and first resuming it.
+//! A buffer that holds a script's keys and arguments until the script begins to run.
 
 use crate::run::Run;
 use crate::stack::Stack;

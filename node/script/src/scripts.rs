@@ -26,8 +26,8 @@ pub struct Scripts {
     vm: LazyVm,
     cache: BTreeMap<[u8; 40], Script>,
     /// The SHA1s of the evictable scripts, keyed by [`Script::queued_at`], oldest first. Starting a
-    /// script does not update this queue. Instead, `evict` moves a script back when it finds that
-    /// the script has been used since it was queued.
+    /// script does not update this queue. Instead, `evict` requeues a script that has been used
+    /// since it was queued.
     eviction_queue: BTreeMap<u64, [u8; 40]>,
     /// A logical clock that advances whenever a script is added or started.
     uses: Cell<u64>,
@@ -117,7 +117,8 @@ impl Scripts {
         Ok(evicted)
     }
 
-    /// Evicts least recently used scripts until the queue has room, and returns their number.
+    /// Evicts the least recently used scripts until the eviction queue has room for one more.
+    /// Returns the number of evicted scripts.
     fn evict(&mut self) -> usize {
         let (mut evicted, mut running) = (0, Vec::new());
         while self.eviction_queue.len() + running.len() >= EVICTABLE_MAX

@@ -31,12 +31,13 @@ pub(crate) enum Item<'a> {
     Other,
 }
 
-/// The top of a Lua stack: the values pushed since this was created, or the arguments of a Rust
-/// function.
+/// A view of the top part of a Lua stack. The view covers either the values pushed after its
+/// creation, or the arguments of a Rust callback.
 ///
 /// Methods panic if the values that they need are missing.
 pub(crate) struct Stack {
-    /// Valid for as long as the `Stack` exists, because this module only lends it to closures.
+    /// The Lua state. The pointer is valid for as long as the `Stack` exists, because this module
+    /// only lends a `Stack` to closures and never returns one.
     state: *mut lua_State,
     /// The number of values below this part of the stack.
     base: c_int,
@@ -90,7 +91,7 @@ impl Stack {
         self.truncate(self.top() - 1);
     }
 
-    /// Grows the Lua stack by one slot if necessary, and returns the Lua state for a push.
+    /// Makes room for one more value on the Lua stack, and returns the Lua state to push it onto.
     fn with_room(&mut self) -> *mut lua_State {
         // SAFETY: the Lua state is valid, and growing its stack cannot raise an error here.
         let has_room = unsafe { ffi::lua_checkstack(self.state, 1) } != 0;
@@ -152,16 +153,16 @@ impl Stack {
     pub(crate) fn set_field(&mut self, name: &str) {
         self.push_text(name.as_bytes());
         let state = self.with_table_below(2);
-        // SAFETY: a table is below the value and the name, which swap places. A string is a valid
-        // key.
+        // SAFETY: the stack ends with a table, the value and the name. `lua_insert` swaps the last
+        // two into the order that `lua_rawset` expects. A string is a valid table key.
         unsafe {
             ffi::lua_insert(state, -2);
             ffi::lua_rawset(state, -3);
         }
     }
 
-    /// Moves a key and the value above it into the table below them, which has fewer than
-    /// [`TABLE_LEN_MAX`] entries. Drops both if the key is nil or NaN.
+    /// Pops a value and the key below it, and stores the pair in the table below them. Discards the
+    /// pair if the key is nil or NaN. The table must have fewer than [`TABLE_LEN_MAX`] entries.
     pub(crate) fn set_pair(&mut self) {
         let state = self.with_table_below(2);
         let key = self.items().nth_back(1);
@@ -175,19 +176,21 @@ impl Stack {
     /// Moves the top value into the registry, replacing the value of `key`.
     pub(crate) fn keep(&mut self, key: &RegistryKey) {
         assert!(self.len() > 0 && key.id() > 0);
-        // SAFETY: there is a value, and the key refers to a registry slot that it owns.
+        // SAFETY: the assertion above ensures that the stack has a value to pop, and that `key`
+        // owns a registry slot.
         unsafe { ffi::lua_rawseti_(self.state, ffi::LUA_REGISTRYINDEX, key.id()) }
     }
 
-    /// Moves the top value, a table, into the function below it as its environment.
+    /// Pops a table and makes it the environment of the function below it.
     pub(crate) fn set_environment(&mut self) {
         assert!(self.len() > 1);
         // SAFETY: the top value is a table. `lua_setfenv` accepts a value of any type below it.
         unsafe { ffi::lua_setfenv(self.with_table_below(0), -2) };
     }
 
-    /// Calls the top value, with the one below it as the error handler. Leaves the result or, when
-    /// returning `false`, the result of the handler.
+    /// Calls the function on top of the stack, using the value below it as the error handler. On
+    /// success, returns `true` and leaves the result on the stack. On error, returns `false` and
+    /// leaves the handler's result.
     pub(crate) fn call_with_handler(&mut self) -> bool {
         assert!(self.len() > 1);
         let _running = Running::lua();
@@ -195,14 +198,15 @@ impl Stack {
         unsafe { ffi::lua_pcall(self.state, 0, 1, -2) == ffi::LUA_OK }
     }
 
-    /// Calls the lowest value with the others as arguments. Leaves `results` values or, when
-    /// returning `false`, the error.
+    /// Calls the lowest value as a function, with the values above it as arguments. On success,
+    /// returns `true` and leaves `results` values on the stack. On error, returns `false` and
+    /// leaves the error.
     pub(crate) fn call(&mut self, results: u8) -> bool {
         let arguments = self.top() - self.base - 1;
         assert!(arguments >= results.into());
         let _running = Running::lua();
-        // SAFETY: the callee exists, the results fit where the arguments were, and errors are
-        // caught.
+        // SAFETY: the assertion above ensures that the function is on the stack, and that the
+        // results need no more slots than the arguments. `lua_pcall` catches Lua errors.
         unsafe { ffi::lua_pcall(self.state, arguments, results.into(), 0) == ffi::LUA_OK }
     }
 }
@@ -245,7 +249,8 @@ impl MainStack {
     }
 }
 
-/// A marker that the value on top of the stack must be raised as a Lua error.
+/// The error of a Rust callback. It means that the value on top of the stack must be raised as a
+/// Lua error.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raise;
 
@@ -260,8 +265,8 @@ pub(crate) fn scoped_function<R>(
 ) -> Result<R> {
     let callback: Callback<'_> = RefCell::new(callback);
     let address = ptr::from_ref(&callback).cast_mut().cast();
-    // The Lua closure reaches the callback through a userdata block, which can be cleared without
-    // allocating and therefore without failing.
+    // The Lua closure finds the callback through a pointer that is stored in a userdata block.
+    // Clearing that pointer later needs no allocation, so it cannot fail.
     let mut block = ptr::null_mut();
     // SAFETY: mlua runs the closure in protected mode, and the block has the size of a pointer.
     // `RevokeGuard` clears the block before `callback` goes out of scope.
@@ -282,7 +287,8 @@ struct RevokeGuard(*mut *mut ());
 
 impl Drop for RevokeGuard {
     fn drop(&mut self) {
-        // SAFETY: the Lua closure, which outlives this guard, keeps its block alive.
+        // SAFETY: the pointer refers to the userdata block of the Lua closure. The closure keeps
+        // that block alive and outlives this guard.
         unsafe { self.0.write(ptr::null_mut()) }
     }
 }
@@ -294,7 +300,8 @@ impl Drop for RevokeGuard {
 /// The first upvalue must be the block created by [`scoped_function`].
 unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
     unsafe extern "C" fn run(state: *mut lua_State) -> bool {
-        // SAFETY: the upvalue is the block, which holds null or a pointer to a live callback.
+        // SAFETY: the first upvalue is the userdata block from `scoped_function`. The block holds
+        // either null or a pointer to a live callback.
         let callback = unsafe {
             let block = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1));
             block.cast::<*const Callback<'_>>().read().as_ref()

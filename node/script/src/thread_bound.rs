@@ -63,7 +63,8 @@ struct Store {
     released: Receiver<u64>,
 }
 
-/// Drops this thread's released values and calls `access`. Returns `None` during thread exit.
+/// Calls `access` with this thread's store, after dropping the values whose handles were dropped.
+/// Returns `None` if the thread is exiting.
 fn with_store<R>(access: impl FnOnce(&Store) -> R) -> Option<R> {
     thread_local! {
         static STORE: Store = {
@@ -73,8 +74,8 @@ fn with_store<R>(access: impl FnOnce(&Store) -> R) -> Option<R> {
     }
     let result = STORE.try_with(|store| {
         for key in store.released.try_iter() {
-            // Bind the value, so that `values` is no longer borrowed when its destructor runs. The
-            // destructor may use another handle.
+            // Bind the removed value to a variable, so that it is dropped after the borrow of
+            // `values` ends. Its destructor may use another handle, which borrows `values` again.
             let _value = store.values.borrow_mut().remove(&key);
         }
         access(store)

@@ -198,7 +198,8 @@ pub(crate) struct Vm {
     /// The entry point for running scripts or functions.
     call: Entry,
     load: Entry,
-    /// A registry slot that passes the script's return value from the raw stack to mlua.
+    /// A registry slot that temporarily holds the script's return value, so that mlua can read a
+    /// value that was left on the Lua stack.
     result: RegistryKey,
     stack: MainStack,
     /// The buffers for keys and arguments, reused between runs.
@@ -288,9 +289,9 @@ impl Vm {
             .set_environment(self.environment.clone())
             .into_function();
         self.lua.gc_restart();
-        // Restarting the GC makes it forget the memory allocated while it was stopped, so run a
-        // step for that amount. Otherwise, large scripts would become garbage faster than it is
-        // collected. If the step fails, the next one catches up.
+        // Run a GC step for the memory that compiling allocated, because the GC does not account
+        // for allocations made while it was stopped. Without this step, large scripts would produce
+        // garbage faster than the GC collects it. If the step fails, the next one catches up.
         let allocated_kib = self.memory.used().saturating_sub(before) / 1024;
         let _ = self.collect_garbage.call::<()>(("step", allocated_kib));
         compiled.map_err(|error| match error {
@@ -308,7 +309,8 @@ impl Vm {
         self.lua.create_registry_value(function)
     }
 
-    /// Lets the collector free the functions whose keys from [`Self::keep`] were dropped.
+    /// Removes the registry entries of dropped keys (see [`Self::keep`]), so that the garbage
+    /// collector can free their functions.
     pub(crate) fn release_dropped(&self) {
         self.lua.expire_registry_values();
     }

@@ -79,8 +79,8 @@ impl Writer<'_> {
             }
             return Ok(None);
         }
-        // Cap the length at `i32::MAX`. A Lua table cannot hold that many elements, but a sparse
-        // one can have a larger index.
+        // Cap the array length at `i32::MAX`. The length is the table's largest index, which can
+        // exceed that cap only if the table is sparse.
         Ok(Some(max.min(i64::from(i32::MAX))))
     }
 

@@ -47,7 +47,8 @@ struct Shape {
     is_array: bool,
 }
 
-/// Counts the entries of a table. It is an array if its keys are exactly 1 to that count.
+/// Returns the number of entries in a table, and whether the table is an array. A table with `n`
+/// entries is an array if its keys are exactly 1 to `n`.
 fn shape(table: &Table) -> Result<Shape> {
     let (mut count, mut max, mut is_array) = (0usize, 0i64, true);
     for pair in table.pairs::<Value, Value>() {
