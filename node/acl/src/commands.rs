@@ -18,8 +18,8 @@ pub(crate) struct AllowedCommands {
     /// that later versions add.
     starts_with_all: bool,
     allowed_commands: CommandSet,
-    /// The first arguments with which an otherwise denied command is allowed, as set by a rule such
-    /// as `+select|0`. The map key is the command's index in the command table.
+    /// Exceptions that allow a denied command if it has a specific first argument, as in the rule
+    /// `+select|0`. Maps the command's index in the command table to its allowed first arguments.
     first_args: BTreeMap<usize, BTreeSet<Vec<u8>>>,
     rules: Vec<CommandRule>,
 }
@@ -159,8 +159,7 @@ impl AllowedCommands {
         for number in number..=number + spec.subcommands.len() {
             self.allowed_commands.set(number, allow);
         }
-        // Recompute the shortcut, because allowing the last denied command makes all commands
-        // allowed.
+        // Update the cached `all` flag. It becomes `true` when the last denied command is allowed.
         self.all = self.allowed_commands == CommandSet::ALL;
     }
 
@@ -190,8 +189,8 @@ impl AllowedCommands {
 
     /// Returns the command rules that `ACL LIST` shows.
     ///
-    /// When imitating Redis 7.0, rules that do not change the set of allowed commands are omitted,
-    /// because that version generates its rules from the set.
+    /// With `policy.as_7_0`, omits the rules that have no effect. Redis 7.0 never shows such rules,
+    /// because it derives its output from the set of allowed commands.
     fn displayed_rules(&self, policy: Policy) -> Vec<&CommandRule> {
         if !policy.as_7_0 {
             return self.rules.iter().collect();

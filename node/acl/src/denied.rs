@@ -1,5 +1,5 @@
-//! Permission errors. The messages match those of Redis, which words a denial differently in a
-//! reply, a transaction, a script and `ACL DRYRUN`, and in versions 7.0 and 7.2.
+//! Permission errors, with the same messages as in Redis. The wording depends on the context (a
+//! plain command, a transaction, a script or `ACL DRYRUN`) and on the Redis version (7.0 or 7.2).
 
 use shoal_commands::Command;
 

@@ -91,8 +91,9 @@ impl Users {
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let mut user = User::new(name, self.policy);
         if name == b"default" {
-            // The `default` user exists before the configuration is applied, so its rules apply on
-            // top of `reset`. That state can differ from a new user's in `sanitize-payload`.
+            // Apply `reset` before the rules of the `default` user, because that user already
+            // exists when the configuration is applied. A reset user can differ from a new user in
+            // the flag `sanitize-payload`.
             user.apply(b"reset", self.policy)
                 .map_err(|error| error.to_string())?;
         }

@@ -7,8 +7,8 @@ use shoal_slots::UnixMillis;
 
 use crate::denied::Reason;
 
-/// Number of most recent `ACL LOG` entries that are searched for an entry into which a new denial
-/// can be merged.
+/// Number of recent `ACL LOG` entries that a new denial is compared with. If one of them matches,
+/// the denial is merged into that entry.
 const GROUPING_SCAN_LEN: usize = 10;
 /// Maximum time between two identical denials for them to be merged into one `ACL LOG` entry.
 const GROUPING_WINDOW: Duration = Duration::from_secs(60);

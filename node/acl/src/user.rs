@@ -216,8 +216,8 @@ impl User {
         self.flags = (self.flags | on) - off;
     }
 
-    /// Applies the `reset` rule, which restores the state of a new user. Unlike creating a user,
-    /// `reset` sets the flag `sanitize-payload` even when imitating Redis 7.0.
+    /// Applies the `reset` rule, which restores the state of a new user and sets the flag
+    /// `sanitize-payload`. A new user lacks that flag if the policy imitates Redis 7.0.
     fn reset(&mut self, policy: Policy) {
         let name = core::mem::take(&mut self.name);
         *self = Self::new(&name, policy);
@@ -251,8 +251,9 @@ impl User {
     /// Checks whether this user may execute a request.
     ///
     /// # Errors
-    /// Returns a denial if no selector allows the request. If the selectors fail different checks,
-    /// the latest of these checks is reported, in the order database, command, key, channel.
+    /// Returns a denial if no selector allows the request. Each selector checks the database, the
+    /// command, the keys and the channels, in this order. The denial comes from the selector that
+    /// got furthest.
     #[inline]
     pub fn check_in(
         &self,
