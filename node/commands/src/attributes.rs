@@ -1,4 +1,5 @@
-//! Properties of commands that a server acts on and `COMMAND` does not report.
+//! Command attributes: properties that affect how the server handles a command, but that `COMMAND`
+//! does not report.
 
 use bitflags::bitflags;
 
@@ -52,8 +53,9 @@ bitflags! {
         /// The command blocks only if the request has the option `BLOCK`. Redis 7.0 forbids
         /// blocking commands in scripts, but allows commands of this kind.
         const OPTIONAL_BLOCKING = 1 << 16;
-        /// A scripting command, such as `EVAL`, that Redis before 7.0 writes unchanged to the
-        /// replication stream and the AOF. A node must be able to replay the command from either.
+        /// A scripting command, such as `EVAL`, that can appear in the replication stream or the
+        /// AOF. Redis before 7.0 propagates such commands unchanged, so a node must be able to
+        /// replay them.
         const REPLAYED = 1 << 17;
         /// Sent by a primary to ask one of its replicas to take over.
         const STARTS_FAILOVER = 1 << 18;
@@ -85,8 +87,8 @@ bitflags! {
         const TAKES_PAYLOAD = 1 << 29;
         /// The reply is a `DUMP` payload of the command's key.
         const RETURNS_PAYLOAD = 1 << 30;
-        /// `CLIENT CACHING` normally applies only to the next command. A command with this
-        /// attribute does not count as that next command.
+        /// The command does not clear the effect of a preceding `CLIENT CACHING`, which normally
+        /// lasts for only one command.
         const KEEPS_CACHING = 1 << 31;
         /// Publishes to the channel in its first argument.
         const PUBLISHES = 1 << 32;
@@ -94,8 +96,8 @@ bitflags! {
         const SUBSCRIBES_CHANNELS = 1 << 33;
         /// Subscribes to the patterns in its arguments.
         const SUBSCRIBES_PATTERNS = 1 << 34;
-        /// The command is usually fast, although it lacks the flag `fast`. Its execution time may
-        /// be measured together with other fast commands, to avoid reading the clock for each.
+        /// The command is usually fast, although it lacks the flag `fast`. The server may time
+        /// several such commands together, instead of reading the clock for each one.
         const QUICK = 1 << 35;
         /// All arguments are secret, as for `AUTH`, and are redacted in the slow log and `MONITOR`.
         const SECRET_ARGS = 1 << 36;
@@ -108,8 +110,8 @@ bitflags! {
         /// The arguments are those of `MIGRATE`. The credentials after `AUTH` and `AUTH2` are
         /// redacted in the slow log and `MONITOR`.
         const SECRET_MIGRATE_OPTIONS = 1 << 39;
-        /// The trailing arguments are another command with its arguments, as in `ACL DRYRUN`. The
-        /// name of the inner command is the last argument that the arity requires.
+        /// The request contains another command with its arguments, as `ACL DRYRUN` does. The inner
+        /// command starts at the last required argument of the outer command.
         const WRAPS_COMMAND = 1 << 40;
     }
 }

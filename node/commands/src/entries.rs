@@ -216,7 +216,8 @@ impl Entry {
 }
 
 /// Returns whether the command table entry at index `number` is a subcommand. Subcommands directly
-/// follow their container, so the previous entry then starts with the same word.
+/// follow their container, so an entry is a subcommand if it starts with the same word as the
+/// previous entry.
 const fn is_subcommand(number: usize) -> bool {
     number > 0
         && str_eq(
@@ -269,8 +270,8 @@ const fn lowercase_len() -> usize {
     len
 }
 
-/// The parsed arguments of all commands. `ranges[i]` is the first index and the count of the
-/// top-level arguments of command `i` in `arguments`.
+/// The parsed arguments of all commands. `ranges[i]` locates the top-level arguments of command `i`
+/// in `arguments`, as a start index and a count.
 struct AllArguments<const N: usize> {
     arguments: Arguments<N>,
     ranges: [(usize, usize); COMMAND_COUNT],

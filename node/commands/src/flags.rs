@@ -133,8 +133,9 @@ bitflags! {
     }
 }
 
-/// Maps each flag of a bitflags type to its name in the reply to `COMMAND`, and implements
-/// formatting and parsing of these names. The flags after `but for` are never reported.
+/// Implements formatting and parsing of flag names for a bitflags type. The list maps each flag to
+/// its name in the reply to `COMMAND`. Formatting omits the flags that are given after the
+/// `but for` keyword.
 macro_rules! names {
     ($flags:ty, $prefix:literal, but for $hidden:expr, [$($flag:ident => $name:literal),+ $(,)?]) => {
         impl $flags {

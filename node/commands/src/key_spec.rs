@@ -53,8 +53,9 @@ pub enum FindKeys {
         last: i16,
         /// The number of arguments from one key to the next, such as 2 for key-value pairs.
         step: u16,
-        /// Restricts the keys to the first `1/limit` of the remaining arguments if `last` is -1.
-        /// `XREAD` uses 2, because its keys are followed by as many IDs. 0 and 1 mean no limit.
+        /// If `last` is -1, only the first `1/limit` of the remaining arguments are keys. For
+        /// example, `XREAD` uses 2, because half of its remaining arguments are keys and half are
+        /// IDs. 0 and 1 mean no limit.
         limit: u16,
     },
     /// An argument such as `numkeys` gives the number of keys.

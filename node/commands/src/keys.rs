@@ -50,9 +50,9 @@ impl Span {
 impl<H> Command<H> {
     /// Returns the keys of a request.
     ///
-    /// The iterator is empty if the request is malformed, so that a required key specification does
-    /// not match. No error is returned here, because executing the command reports the syntax
-    /// error.
+    /// The iterator is empty if the request is malformed, meaning that a required key specification
+    /// does not match its arguments. This method returns no error, because executing the command
+    /// reports the syntax error.
     #[inline]
     #[must_use]
     pub fn keys<'a>(&self, args: Args<'a>) -> Keys<'a> {
@@ -160,7 +160,8 @@ fn locate(rule: &KeySpec, args: Args<'_>) -> Option<Span> {
             Some(at) => at,
             None => return Some(Span::EMPTY),
         },
-        // The keys depend on stored data, as for the patterns of `SORT`, so the request has none.
+        // Report no keys, because they cannot be determined from the request. For example, the keys
+        // that a `SORT` pattern refers to depend on stored data.
         BeginSearch::Unknown => return Some(Span::EMPTY),
     };
     let span = match rule.find {

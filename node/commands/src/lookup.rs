@@ -28,9 +28,10 @@ struct PackedName {
 }
 
 impl<H> NameIndex<H> {
-    /// Builds the hash table of all top-level commands. `commands` is a temporary value during
-    /// const evaluation, so the buckets point into `destination`, the static that will hold these
-    /// commands.
+    /// Builds the hash table of all top-level commands.
+    ///
+    /// `destination` is the static that will hold `commands`. The buckets must point into
+    /// `destination`, because `commands` exists only during const evaluation.
     pub(crate) const fn new(
         commands: &[Command<H>; COMMAND_COUNT],
         destination: &'static [Command<H>; COMMAND_COUNT],

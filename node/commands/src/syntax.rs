@@ -44,12 +44,13 @@ impl<const N: usize> Arguments<N> {
 pub(crate) struct SyntaxParser<'a, const N: usize> {
     /// The storage to which the parsed arguments are appended.
     pub(crate) into: &'a mut Arguments<N>,
-    /// The static that will finally hold the contents of `into`. A block or choice refers to its
-    /// children as a slice of this static. `None` in the first pass, which only counts arguments.
+    /// The static variable in which the contents of `into` are stored after parsing. A block or
+    /// choice refers to its children as a slice of this variable. `None` in the first pass, which
+    /// only counts arguments.
     pub(crate) destination: Option<&'static Arguments<N>>,
     pub(crate) entry: &'static Entry,
-    /// The command's syntax string in lowercase. A keyword such as `NX` gets its argument name
-    /// (`nx`) as a slice of this string.
+    /// The command's syntax string in lowercase. Argument names are slices of this string, such as
+    /// `nx` for the keyword `NX`.
     pub(crate) lowercase: &'static str,
     /// The number of key specifications of the command.
     pub(crate) key_spec_count: usize,
@@ -310,7 +311,7 @@ impl<const N: usize> SyntaxParser<'_, N> {
     }
 }
 
-/// Returns the version under which `list` names the argument `wanted`. In the list
+/// Returns the version that `list` gives for the argument `wanted`. For example, in the list
 /// `2.6.12 EX PX; 6.0.0 KEEPTTL`, the version of `PX` is `2.6.12`.
 const fn version_of(wanted: &str, list: &'static str) -> Option<&'static str> {
     let (mut words, mut version) = (Words::of(list), "");
