@@ -63,8 +63,10 @@ impl CommandLine {
         line
     }
 
-    /// Starts a configuration line for the `--name` argument `arg`. Returns `true` if a following
-    /// argument that starts with `--` is another option, and `false` if it is this option's value.
+    /// Starts a configuration line for the command-line option `arg`, such as `--port`.
+    ///
+    /// Returns `true` if the next argument may start another option. Returns `false` if the next
+    /// argument is this option's value, even if it starts with `--`.
     fn start_option(&mut self, arg: &[u8], next: Option<&Vec<u8>>) -> bool {
         if !self.options.is_empty() {
             self.options.push(b'\n');

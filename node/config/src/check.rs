@@ -37,9 +37,11 @@ pub(crate) fn check_text(check: Check, text: &[u8]) -> Result<(), String> {
     Err(reason.into())
 }
 
-/// Returns whether a byte is allowed in a node name, which nodes.conf stores as a `name=value`
-/// field after the address. Redis also accepts spaces, commas, `=` and quotes, and then fails to
-/// parse its own nodes.conf.
+/// Returns whether a byte is allowed in a node name.
+///
+/// Spaces, commas, `=` and quotes are rejected, because nodes.conf stores the name as a
+/// `name=value` field after the address. Redis accepts these bytes, and then fails to parse its own
+/// nodes.conf.
 fn is_valid_aux_byte(byte: u8) -> bool {
     byte > b' ' && byte != 0x7f && !b"!#$%&()*+:;<>?@[]{|}~^,=\"'\\".contains(&byte)
 }

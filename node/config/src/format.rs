@@ -33,7 +33,8 @@ const fn format<T>(kind: Kind, decode: fn(&Value) -> T) -> Format<T> {
     }
 }
 
-/// A Rust type as which an integer option can be read. `Option<T>` reads zero as `None`.
+/// A Rust type that can hold the value of an integer option. For `Option<T>`, a value of zero
+/// becomes `None`.
 pub(crate) trait Integer {
     /// The smallest and largest value that an option of this type may accept.
     const RANGE: (i128, i128);
@@ -53,8 +54,8 @@ macro_rules! integers {
     )*};
 }
 
-// A `usize` option may have the range of `u64` on every target. On a 32-bit target, a value that is
-// too large is read as `usize::MAX`.
+// A `usize` option accepts the whole range of `u64` on every target. On a 32-bit target, a value
+// that does not fit is read as `usize::MAX`.
 integers!(u16: u16, u32: u32, u64: u64, i64: i64, usize: u64);
 
 impl<T: Integer> Integer for Option<T> {
@@ -106,8 +107,8 @@ pub(crate) const fn optional_text(check: Check) -> Format<Option<String>> {
     format(Kind::OptionalText(check), Value::string)
 }
 
-/// A text option that is read as `None` if it is empty. CONFIG REWRITE keeps the line of such an
-/// option, whereas it removes the line of an empty [`optional_text`] option.
+/// A text option that is read as `None` if it is empty. This format differs from [`optional_text`]
+/// only in that CONFIG REWRITE keeps the option's line when the value is empty.
 pub(crate) const TEXT_OR_NONE: Format<Option<String>> =
     format(Kind::Text(Check::Any), Value::string);
 /// A user name, password or secret. The value is read as bytes, because it need not be UTF-8, and

@@ -284,12 +284,11 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Returns whether `name` is already in use, so that `rename-command` cannot rename a command
-    /// to it.
+    /// Returns whether a command already has the name `name`. `rename-command` rejects such a name
+    /// as the new name.
     ///
-    /// The default [`Host::knows_command`] returns `true` for every name, which would make every
-    /// name appear used. Such a host is detected with a name that cannot exist, and is then
-    /// ignored.
+    /// The default [`Host::knows_command`] returns `true` for every name. This method detects that
+    /// default by asking for a name that cannot exist, and then ignores the host's answers.
     fn is_command_name_taken(&self, name: &[u8], renamed_away: bool, renamed_to: bool) -> bool {
         let host_checks_names = !self.host.knows_command(b"no such command");
         renamed_to || (host_checks_names && self.host.knows_command(name) && !renamed_away)
@@ -336,8 +335,8 @@ impl Loader<'_> {
         }
         let databases = self.config.read(options::DATABASES);
         if cluster && databases > 1 {
-            // Warn only if the operator has configured `databases`. Redis also warns when it
-            // overrides the default of 16.
+            // Warn only if the operator has changed `databases`. Unlike Redis, do not warn about
+            // overriding the default of 16.
             if !self.config.has_default(Id::DATABASES) {
                 self.warnings.push(format!(
                     "WARNING: Changing databases number from {databases} to 1 since we are in cluster mode"

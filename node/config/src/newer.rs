@@ -10,8 +10,8 @@ use std::borrow::Cow;
 use crate::error::lossy;
 use crate::options::{Definition, Id};
 
-/// The names that Redis 8 or Valkey 9 use for options that Redis 7.2 has under another name. CONFIG
-/// GET and CONFIG SET accept these names, but glob patterns do not match them.
+/// The names that Redis 8 or Valkey 9 gave to existing Redis 7.2 options. CONFIG GET and CONFIG SET
+/// accept these names, but glob patterns do not match them.
 pub(crate) const RENAMED: &[(&str, Id)] = &[
     ("aof-rewrite-cpulist", Id::AOF_REWRITE_CPULIST),
     ("bgsave-cpulist", Id::BGSAVE_CPULIST),
@@ -46,11 +46,11 @@ const VALUES: &[(Id, &str, &str)] = &[
 pub(crate) enum Handling {
     /// The option is silently ignored, because it has no visible effect.
     Ignore,
-    /// The option is ignored with a warning, unless its value is in the list of harmless values.
-    /// The string is the explanation in the warning.
+    /// The option is ignored with a warning. The first field lists the harmless values, which cause
+    /// no warning. The second field is the explanation in the warning.
     Warn(&'static [&'static str], &'static str),
-    /// The option is a fatal error, unless its value is in the list of harmless values. The string
-    /// is the explanation in the error.
+    /// The option causes a fatal error. The first field lists the harmless values, which are
+    /// accepted. The second field is the explanation in the error.
     Reject(&'static [&'static str], &'static str),
 }
 

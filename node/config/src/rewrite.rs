@@ -14,8 +14,9 @@ use crate::text::{normalize_lines, read_text};
 use crate::value::{BufferLimit, Value, show};
 
 pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
-    // If the old file cannot be decoded, its lines are kept as comments. Normalize the line endings
-    // anyway, so that every line that the next load sees is commented out.
+    // If the old file cannot be decoded, its lines are kept as comments. Its line endings must
+    // still be normalized. Otherwise the next load could find a line break inside a comment, and
+    // parse the rest as configuration.
     let old = read_text(old).unwrap_or_else(|_| normalize_lines(old).into());
     let mut rewriter = Rewriter::read(&old);
     for spec in options::all() {
@@ -70,8 +71,8 @@ fn rewrite_option(config: &Config, spec: &Definition, rewriter: &mut Rewriter) {
     }
 }
 
-/// Formats an ACL user as a `user` line of redis.conf. The rules can be split at spaces, because
-/// names and patterns never contain any. A rule that contains quotes must itself be quoted.
+/// Formats an ACL user as a `user` line of redis.conf, quoting any rule that contains quotes.
+/// Splitting `user` at spaces is safe, because names and patterns never contain spaces.
 fn user_line(user: &[u8]) -> Vec<u8> {
     let mut line = b"user".to_vec();
     for token in user.split(|byte| *byte == b' ') {
@@ -137,8 +138,9 @@ fn rewrite_save(name: &[u8], points: &[(u64, u64)], rewriter: &mut Rewriter) {
 
 /// Writes the three `client-output-buffer-limit` lines, one for each class of client.
 ///
-/// Existing lines are overwritten in order, regardless of their class. Writing only the changed
-/// classes would therefore move classes to different lines on each rewrite.
+/// All three classes are written even if only one has changed. Existing lines are overwritten in
+/// order, regardless of their class, so omitting a class would shift the others to different lines
+/// on each rewrite.
 fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, rewriter: &mut Rewriter) {
     for (class, limit) in ["normal", "replica", "pubsub"].iter().zip(limits) {
         let (hard, soft) = (

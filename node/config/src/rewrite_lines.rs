@@ -75,8 +75,8 @@ impl Rewriter {
         self.lines.push(line.to_vec());
     }
 
-    /// Overwrites the next line of the old file that sets `name`, keeping its trailing comment. If
-    /// no such line is left, appends `line` if `force` is set, and otherwise writes nothing.
+    /// Replaces the next old line that sets `name` with `line`, keeping the old line's trailing
+    /// comment. If no such line is left, appends `line` only if `force` is set.
     pub(crate) fn write_line(&mut self, name: &[u8], mut line: Vec<u8>, force: bool) {
         match self.unused.get_mut(name).and_then(VecDeque::pop_front) {
             Some(OldLine { index, comment }) => {

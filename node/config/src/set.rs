@@ -87,9 +87,10 @@ fn resolve_options<'a>(
     Ok(assignments)
 }
 
-/// Applies the rules that are specific to CONFIG SET. `hz` and `repl-backlog-size` are clamped to
-/// their limits. `activedefrag yes` is rejected, as by a Redis build without defragmentation,
-/// although a configuration file with that setting only causes a warning.
+/// Applies the rules that are specific to CONFIG SET.
+///
+/// Clamps `hz` and `repl-backlog-size` to their limits. Rejects `activedefrag yes`, as a Redis
+/// build without defragmentation does. In a configuration file, that setting only causes a warning.
 fn adjust(id: Id, old: &Value, new: Value) -> Result<Value, String> {
     match (id, &new) {
         (Id::ACTIVEDEFRAG, Value::Bool(true)) if new != *old => Err(NO_DEFRAG.to_owned()),

@@ -14,8 +14,8 @@ const EVENT_CLASSES: &[u8] = b"g$lshzxetdnKEm";
 /// The bits of the notification classes that the letter `A` enables: `g$lshzxetd`. New-key (`n`)
 /// and key-miss (`m`) events are excluded.
 const ALL_EVENTS: u32 = (1 << 10) - 1;
-/// The bit of the new-key notification class `n`. As in Redis, CONFIG GET omits `n` if it shows
-/// `A`.
+/// The bit of the new-key notification class `n`. As in Redis, CONFIG GET omits the letter `n` when
+/// its reply contains `A`.
 const NEW_EVENTS: u32 = 1 << 10;
 
 /// Names of the client classes with output limits; `replica` is accepted for `slave`.

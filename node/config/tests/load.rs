@@ -189,7 +189,7 @@ fn row_36_include_cycles_are_rejected() {
 }
 
 #[test]
-fn row_36_files_that_each_include_next_twice_fail_after_1000_reads() {
+fn row_36_exponentially_growing_includes_fail_after_1000_reads() {
     let names: Vec<String> = (0..30).map(|index| format!("{index}.conf")).collect();
     let texts: Vec<String> = (1..=30)
         .map(|next| format!("include {next}.conf\ninclude {next}.conf"))
