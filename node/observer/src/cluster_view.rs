@@ -159,7 +159,7 @@ impl ClusterView {
         member.map_or_else(|| id.to_string(), |member| member.address.clone())
     }
 
-    /// Returns the error of the last request to a node, or `None` unless that request failed.
+    /// Returns the error message if the last request to a node failed.
     pub(crate) fn request_error(&self, id: NodeId) -> Option<&str> {
         match &self.members.get(&id)?.contact {
             Contact::Failed(why) => Some(why),

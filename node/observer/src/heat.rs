@@ -18,8 +18,8 @@ const STATS_MAX: u16 = 256;
 const COUNTS_MAX: u16 = 128;
 /// Number of slots per heat map cell.
 const GROUP: usize = 64;
-/// The pause after a batch of the slot scan, per slot in the batch. A scan of all 16384 slots
-/// therefore takes about 16 seconds.
+/// The scan time per slot. After querying a batch of `n` slots, the scan pauses for `n` times this
+/// duration, so scanning all 16384 slots takes about 16 seconds.
 const PACE: Duration = Duration::from_millis(1);
 /// Minimum pause between two batches of the slot scan. Without a minimum, a cluster with many short
 /// slot ranges would be queried in rapid succession.
@@ -72,7 +72,8 @@ impl Heat {
             let ranges = line.slots.ranges();
             ranges.map(|range| (range.end().get(), range.start().get(), line.id))
         });
-        // Key the ranges by their last slot, to find the first one that is not fully scanned.
+        // Index the slot ranges by their last slot. A lookup from `self.next` then finds the first
+        // range that is not fully scanned.
         let ranges: BTreeMap<u16, (u16, NodeId)> = ranges
             .map(|(end, start, node)| (end, (start, node)))
             .collect();

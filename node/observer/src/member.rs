@@ -74,7 +74,7 @@ impl Member {
         if let Some((before, passed)) = before.zip(passed) {
             let seconds = now.instant.since(passed).as_secs_f64();
             let rate = |after: Option<u64>, before: Option<u64>| {
-                // A counter that decreased was reset, so its rate is unknown.
+                // If a counter has decreased, it was reset, and its rate is unknown.
                 let more = after?.checked_sub(before?)?;
                 (seconds > 0.0).then(|| more as f64 / seconds)
             };
@@ -84,8 +84,9 @@ impl Member {
                 output: rate(info.output, before.output),
             };
         }
-        // Assume that the node read its clock halfway through the round trip. The estimate can be
-        // wrong by half the round-trip time, so treat a smaller clock offset as zero.
+        // Estimate the node's clock offset, assuming that the node read its clock halfway through
+        // the round trip. The error can be up to half the round-trip time, so treat an offset
+        // within that margin as zero.
         let half = i64::try_from(micros(took) / 2).unwrap_or(i64::MAX);
         let ahead = |clock: u64| {
             let ahead = i128::from(clock) - i128::from(now.unix_micros);

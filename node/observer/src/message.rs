@@ -11,8 +11,11 @@ pub type NodeId = String;
 
 /// A message in the observer's output stream.
 ///
-/// To reconstruct the state of the cluster, a consumer keeps the latest state of each node from
-/// `Nodes`, every `Event`, and the latest message of each other variant.
+/// To reconstruct the state of the cluster, a consumer keeps:
+///
+/// - the latest state of each node, from `Nodes` messages;
+/// - every `Event`;
+/// - the latest message of each other variant.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "what", rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -73,8 +76,8 @@ pub struct Node {
     pub primary: Option<NodeId>,
     /// The node's health, according to its peers and the observer.
     pub health: Health,
-    /// Whether the node responds to clients. A node that its peers flag PFAIL or FAIL may still
-    /// respond, so `health` alone does not determine this. `None` if no problem is known.
+    /// Whether the node responds to clients, or `None` if no problem is known. This is separate
+    /// from `health`, because a node that its peers flag PFAIL or FAIL may still respond.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answers: Option<bool>,
     /// The slots that the node owns, as inclusive ranges.
@@ -177,7 +180,7 @@ pub enum Health {
     Silent,
     /// The node is suspected down: a peer has flagged it PFAIL.
     Suspected,
-    /// The node is flagged FAIL, which a majority of the primaries agreed on.
+    /// The node is flagged FAIL: a majority of the primaries agreed that it is down.
     Failed,
 }
 

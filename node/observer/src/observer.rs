@@ -29,8 +29,8 @@ use crate::timeline::Timeline;
 /// How long the observer polls at a higher rate after a cluster event. The period is long enough to
 /// cover a failover.
 const FAST_POLL_DURATION: Duration = Duration::from_secs(30);
-/// Minimum time before the observer again replaces its reference node (the node whose
-/// `CLUSTER NODES` reply it reports) while that node is still reachable.
+/// Minimum time for which the observer keeps a new reference node, unless that node becomes
+/// unreachable. The reference node is the node whose `CLUSTER NODES` reply the observer reports.
 const REFERENCE_TERM_MIN: Duration = Duration::from_secs(5);
 const BATCH_DELAY: Duration = Duration::from_millis(200);
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -253,8 +253,7 @@ impl Observer {
     }
 
     /// Schedules the next discovery attempt after a request to a seed address has completed. The
-    /// next seed is due immediately, but the observer pauses before it restarts from the first
-    /// seed.
+    /// observer tries the seeds back to back, and pauses only after the last one.
     fn finish_seed_request(&mut self, now: Now) {
         match self.reference {
             Some(_) => self.seed_failures = 0,

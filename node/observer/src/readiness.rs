@@ -6,8 +6,8 @@
 //! The check requires standard fields only, so it also works with Redis and Valkey.
 //!
 //! Callers must send `CLUSTER INFO` before `INFO`. A restarted primary reports `cluster_state:ok`
-//! as soon as it is demoted to a replica. In the opposite order, `INFO` could still describe the
-//! node as a primary, and the node would appear ready before it has synchronized.
+//! as soon as it is demoted to a replica. If `INFO` were sent first, its reply could predate the
+//! demotion and describe a primary. The node would then appear ready before it has synchronized.
 
 use crate::Info;
 

@@ -37,7 +37,7 @@ pub(crate) struct Schedule {
     in_flight: bool,
     /// Earliest time of the next request, after the node failed to respond.
     not_before: Instant,
-    /// Non-periodic queries, which come from the slot scan. They are added to the next request.
+    /// One-time queries for slot statistics, which are added to the next request.
     pub(crate) extra: Vec<Query>,
     /// Whether this node is the reference node, whose view of the cluster the observer reports.
     pub(crate) is_reference: bool,
@@ -68,7 +68,7 @@ impl Schedule {
     /// the ID of the shard's primary, so that all nodes of a shard are polled at the same time.
     pub(crate) fn align_with_shard(&mut self, primary: NodeId) {
         let [a, b, ..] = *primary.as_bytes();
-        // The first two hex digits select one of 256 offsets within a second.
+        // The first two hex digits of the primary's ID select one of 256 offsets within a second.
         let digit = |byte: u8| char::from(byte).to_digit(36).unwrap_or(0) % 16;
         self.phase = Duration::from_millis(u64::from(digit(a) * 16 + digit(b)) * 1000 / 256);
     }

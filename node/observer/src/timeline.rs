@@ -13,9 +13,9 @@ use crate::status::{Status, coverage_change};
 
 /// Maximum number of PFAIL reporters tracked per node. In a large cluster, every node reports.
 const REPORTERS_MAX: usize = 8;
-/// Milliseconds after a PFAIL or FAIL report during which the node cannot count as recovered. The
-/// flag takes time to spread, so a peer that does not show the flag yet is no evidence of a
-/// recovery.
+/// Minimum time in milliseconds between a PFAIL or FAIL report and the node's recovery. The flag
+/// takes time to spread through the cluster, so a peer that lacks the flag during this time does
+/// not indicate a recovery.
 const RECOVERY_DELAY_MS: u64 = 1000;
 
 /// A queue of deduplicated cluster events, and the per-node state that is used to recognize
@@ -71,12 +71,12 @@ impl Timeline {
         }
     }
 
-    /// Records that node `by` flags `node` PFAIL. Emits one event for each reporting node, whereas
-    /// other status changes are emitted only once.
+    /// Records that node `by` flags `node` PFAIL. Emits a separate event for each reporting node.
+    /// (Other status changes emit one event, however many nodes report them.)
     pub(crate) fn suspected(&mut self, at: u64, node: NodeId, by: NodeId) {
         let record = self.nodes.entry(node).or_default();
-        // Ignore a PFAIL report that is newer than the FAIL. An older PFAIL report is still
-        // accepted: nodes are polled one after another, so it can arrive after the FAIL.
+        // Ignore a PFAIL report that is dated after the node was marked FAIL. Accept one that is
+        // dated earlier. Such a report can arrive late, because nodes are polled one after another.
         let late = record.status.failed && at >= record.since;
         if late || record.recovered.is_some_and(|recovered| at <= recovered) {
             return;
@@ -111,8 +111,10 @@ impl Timeline {
         }
     }
 
-    /// Records that node `by` flags `node` neither PFAIL nor FAIL. Reports a recovery if `node` was
-    /// marked FAIL or `by` was the last peer to suspect it, unless the flag is very recent.
+    /// Records that node `by` does not flag `node` PFAIL or FAIL.
+    ///
+    /// This counts as a recovery if `node` was marked FAIL, or if no other peer suspects it. No
+    /// recovery is reported within [`RECOVERY_DELAY_MS`] of the latest PFAIL or FAIL report.
     pub(crate) fn trusted(&mut self, at: u64, node: NodeId, by: NodeId) {
         let Some(record) = self.nodes.get_mut(&node) else {
             return;
@@ -176,9 +178,9 @@ impl Timeline {
             }
         }
         for id in before.keys() {
-            // Require that the node owned slots in `before`. A replica that has just reported its
-            // promotion through `CLUSTER EVENTS` may have no slots in either reply yet, and must
-            // not be reported as having lost them.
+            // Record a loss of slots only if the node owned slots in `before`. A replica that has
+            // just reported its promotion through `CLUSTER EVENTS` may still have no slots in
+            // either `CLUSTER NODES` reply. It must not be reported as having lost them.
             if owns(before, id) && !owns(after, id) {
                 self.update(at, *id, |status| status.owns_slots = false);
             }
@@ -231,8 +233,8 @@ impl Timeline {
         self.nodes.remove(&node);
     }
 
-    /// Notes that a failure or failover occurred at time `at`, so that the recovery will be
-    /// reported. Ignores one that occurred before observation began.
+    /// Records a failure or failover at time `at`, so that an event is emitted when the cluster is
+    /// healthy again. Does nothing if `at` is before observation began.
     const fn mark_disrupted(&mut self, at: u64) {
         self.disrupted |= at >= self.began;
     }

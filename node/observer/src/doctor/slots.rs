@@ -94,9 +94,10 @@ pub(super) fn open(cluster: &ClusterView, _: Instant, findings: &mut Findings) {
         let address = cluster.address(*id);
         let fix = format!("redis-cli --cluster fix {address}");
         let finish = format!("If no resharding is in progress, finish the migration: {fix}");
-        // An interrupted atomic migration (`CLUSTER MIGRATESLOTS`) can leave stale copies of keys
-        // on the importing node. `redis-cli --cluster fix` would make those copies live, and so
-        // restore keys that were deleted since. The advice therefore differs for importing slots.
+        // Importing slots need different advice than migrating slots. An interrupted atomic
+        // migration (`CLUSTER MIGRATESLOTS`) can leave stale copies of keys on the importing node.
+        // `redis-cli --cluster fix` would make those copies live, which could bring back deleted
+        // keys.
         let discard_or_finish = format!(
             "If CLUSTER MIGRATESLOTS was interrupted, the keys here are stale copies: send CLUSTER \
              FLUSHSLOT and CLUSTER SETSLOT ... STABLE for each slot to the primary of this shard. \
@@ -128,8 +129,8 @@ pub(super) fn disagreement(cluster: &ClusterView, now: Instant, findings: &mut F
     {
         return;
     }
-    // Ignore `CLUSTER NODES` replies that were fetched before the grace period ended. Such a reply
-    // may predate the moment at which the node learned of the last change of owner.
+    // Ignore `CLUSTER NODES` replies that were fetched before `CONVERGENCE_TIME` had passed since
+    // a slot last changed its owner. The node may not have known of the change yet.
     let since = cluster.changed.map(|changed| changed + CONVERGENCE_TIME);
     let views = cluster.members.iter().filter_map(|(id, member)| {
         let view = member.view.as_ref()?;
