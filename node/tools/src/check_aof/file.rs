@@ -93,7 +93,8 @@ pub(super) fn check_file(
     ));
     match (diff, mode) {
         (0, _) => Ok(Checked::Valid),
-        // This is not an AOF, and `--fix` would delete its entire content.
+        // Refuse to repair a file that is not an AOF, because `--fix` would delete its entire
+        // content.
         _ if parsed.not_aof && start == 0 => Err(Invalid::because(&format!(
             "{name} does not begin with a command, so it is not an AOF or its format is not \
              supported. The file was not changed."

@@ -53,7 +53,7 @@ pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
         string_len_max: u64::MAX,
         ..Limits::default()
     });
-    // A file can be valid even if Shoal does not support some of its values.
+    // Skip unsupported values instead of failing, because a file that contains them is still valid.
     reader.skip_unsupported();
     let mut report = Report::default();
     let style = ProgressStyle::with_template("[{bar:50}] {percent}%");

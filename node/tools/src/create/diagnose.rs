@@ -21,8 +21,8 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
     for (one, other) in missing {
         unreachable.entry(*other).or_default().push(*one);
     }
-    // Diagnose only the nodes that the largest number of peers cannot reach. The other missing
-    // connections are probably a consequence of the same problem.
+    // Diagnose only the nodes that are unreachable from the most peers. Any other missing
+    // connections probably have the same cause.
     let most = unreachable.values().map(Vec::len).max().unwrap_or(0);
     unreachable.retain(|_, by| by.len() == most);
     let mut causes = Vec::new();
@@ -37,8 +37,8 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
         let target = address(&target).unwrap_or_default();
         causes.push((cause, format!("  {who} cannot connect to {target}: ")));
     }
-    // A broken link appears twice, once per direction, and often only one direction reveals the
-    // cause. If any specific cause was found, omit the generic advice for the other entries.
+    // Print generic advice only if no specific cause was found for any connection. A broken link is
+    // listed once per direction, and often only one direction reveals the cause.
     let found = causes.iter().any(|(cause, _)| cause.is_ok());
     let lines = causes.into_iter().filter_map(|(cause, who)| match cause {
         Ok(cause) => Some(who + &cause),
@@ -99,7 +99,7 @@ async fn difference(
 ) -> Option<(&'static str, String, String)> {
     let other = by.first().copied()?;
     for name in BUS_OPTIONS {
-        // An option that a node does not support counts as empty.
+        // Treat an option that a node does not support as an empty string.
         let theirs = members.get_mut(target)?.option(name).await;
         let ours = members.get_mut(other)?.option(name).await;
         let (theirs, ours) = (theirs.unwrap_or_default(), ours.unwrap_or_default());

@@ -20,8 +20,8 @@ use crate::remote::may_retry;
 use crate::terminal::print;
 
 const STEP_MAX: Duration = Duration::from_secs(30);
-/// How long the nodes may make no progress in connecting to each other before a diagnosis is
-/// printed. Nodes that can reach each other connect in a tenth of this time.
+/// The time without a new connection between nodes after which a diagnosis is printed. Nodes that
+/// can reach each other connect in a tenth of this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The largest cluster in which every pair of nodes is connected with `CLUSTER MEET`. In a larger
 /// cluster, only the first node meets the others, which then discover each other through gossip.
@@ -91,7 +91,8 @@ pub(crate) async fn add_replica(primary: Member, new: Member) -> Result<(), Stri
     replicate(&mut members, vec![(1, id)]).await
 }
 
-/// Returns the primaries that own slots, and the IP addresses of the nodes in each one's shard.
+/// Returns two parallel lists with one entry per shard that owns slots: the ID of its primary, and
+/// the IP addresses of its nodes.
 fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
     let mut shards: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
     let view = members.first().map(|member| member.nodes.as_slice());

@@ -46,10 +46,11 @@ fn interleave_by_host(hosts: &[IpAddr]) -> Vec<usize> {
     order.into_iter().map(|(_, node)| node).collect()
 }
 
-/// Assigns a replica on each host in `new` to a shard, and returns the shard indices.
+/// Assigns each new replica to a shard, and returns the shard index for each replica.
 ///
-/// Each shard is given as the hosts of its nodes. The smallest shards are preferred, and then those
-/// with the fewest nodes on the replica's host.
+/// `new` holds the host of each new replica, and `shards` holds the hosts of each shard's nodes. A
+/// replica goes to the smallest shard. Ties go to the shard with the fewest nodes on the replica's
+/// host.
 pub(super) fn assign_replicas(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec<usize> {
     let mut assignments = Vec::with_capacity(new.len());
     for host in new {
@@ -62,8 +63,8 @@ pub(super) fn assign_replicas(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec
         }
         assignments.push(index);
     }
-    // The greedy loop above can leave the last replicas only a shard that already has a node on
-    // their host. Swap the shards of two replicas wherever that reduces such sharing of hosts.
+    // The greedy loop above may have put a replica into a shard that already has a node on the same
+    // host. Swap the shards of two replicas wherever that reduces the number of such conflicts.
     for one in 0..new.len() {
         for other in 0..one {
             swap_if_better(shards, new, &mut assignments, one, other);
@@ -97,9 +98,9 @@ fn swap_if_better(
             .get(shard)
             .map_or(0, |shard| count_on_host(shard, host))
     };
-    // Count the nodes that share a host and a shard with the two replicas, before the swap (`now`)
-    // and after it (`then`). `now` includes the two replicas themselves, so add 2 to `then` as
-    // well.
+    // For each of the two replicas, count the nodes of its shard that run on its host. `now` is the
+    // sum before the swap, and `then` the sum after it. The `+ 2` adds the replicas themselves,
+    // which `now` already includes.
     let now = count(a, host_a) + count(b, host_b);
     let then = count(a, host_b) + count(b, host_a) + 2;
     if then >= now {

@@ -153,9 +153,9 @@ impl FeedTask {
         let Some(entry) = self.entry(&message) else {
             return;
         };
-        // Store only events and cluster summaries in the history. Node states are stored separately
-        // at a fixed interval, and a new subscriber needs only the latest of the remaining
-        // messages.
+        // Store only events and cluster summaries in the history. `take_sample` stores node states
+        // at a fixed interval. Other kinds of message need no history, because a new subscriber
+        // needs only the latest of each.
         if let Message::Event(_) | Message::Cluster(_) = message {
             let now = unix_micros() / 1000;
             self.history.push(now, entry.clone());

@@ -90,8 +90,9 @@ impl Guard {
                 ))
             };
         }
-        // Reject cross-site requests (CSRF). A web page cannot forge the `Origin` header. A client
-        // that is not a browser can, but another website cannot make such a client send requests.
+        // Reject cross-site requests (CSRF) by checking the `Origin` header, which a web page
+        // cannot forge. Non-browser clients can forge it, but a malicious website has no control
+        // over those.
         let origin = header(ORIGIN.as_str()).and_then(|origin| origin.split_once("://"));
         if !origin.is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host)) {
             return Err((
@@ -115,7 +116,8 @@ impl Guard {
     }
 }
 
-/// Returns `true` if `Content-Type` is `wanted`. Cross-site forms cannot send JSON content.
+/// Returns `true` if the request's `Content-Type` is `wanted`. Requiring JSON helps prevent CSRF,
+/// because an HTML form on another site cannot send that content type.
 pub(super) fn has_type(headers: &HeaderMap, wanted: &str) -> bool {
     let value = headers
         .get(CONTENT_TYPE)

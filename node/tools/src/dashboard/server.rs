@@ -112,7 +112,7 @@ async fn admit(State(site): Shared, request: Request, next: Next) -> Response {
     for (name, value) in [
         (X_FRAME_OPTIONS, "DENY"),
         (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // The URL may contain the token.
+        // Do not send the page's URL as a referrer, because it may contain the access token.
         (REFERRER_POLICY, "no-referrer"),
         (CACHE_CONTROL, "no-store"),
     ] {

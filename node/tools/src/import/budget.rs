@@ -5,11 +5,12 @@
 
 use shoal_resp::{Frame, write_command};
 
-/// The smallest limit on the reply bytes of one pipeline. Replies of this size need no additional
-/// server memory, because they fit into the fixed output buffer of the connection.
+/// The minimum reply size limit for one pipeline, in bytes. Replies up to this size need no
+/// additional server memory, because they fit into the connection's fixed output buffer.
 const BYTES_MIN: u64 = 12 << 10;
 const BYTES_MAX: u64 = 2 << 20;
-/// The size assumed for a value that cannot be measured, on a server without a memory limit.
+/// The size in bytes that is assumed for a value that `MEMORY USAGE` cannot measure. Used only if
+/// the server has no `maxmemory` limit.
 const UNKNOWN_SIZE: u64 = 16 << 10;
 
 /// The limit on the total size of the replies to one pipeline, derived from the server's free

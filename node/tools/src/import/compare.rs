@@ -138,7 +138,8 @@ impl Import {
     }
 }
 
-/// Returns whether the target has this entry, judging by its replies to PTTL and DUMP.
+/// Returns whether the target has an equal copy of `entry`. `reply` holds the target's replies to
+/// `PTTL` and `DUMP` for the key.
 fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
     let Some(left) = entry.time_to_live() else {
         return true;

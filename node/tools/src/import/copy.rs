@@ -184,8 +184,9 @@ impl Import {
     /// Sends `width` commands per entry to the target, and returns the replies grouped by entry.
     ///
     /// `write` appends the commands, given the entry's index and its key name in the target. If the
-    /// import keeps database numbers and the target has several databases, each group of commands
-    /// starts with an additional `SELECT`, and each group of replies with its reply.
+    /// import keeps database numbers and the target has several databases, a `SELECT` is sent
+    /// before each entry's commands. Each group of replies then starts with the reply to that
+    /// `SELECT`.
     pub(super) async fn query(
         &mut self,
         entries: &[Entry],

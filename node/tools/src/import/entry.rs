@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_gets_database_prefix_only_with_databases_prefix_option() {
+    fn key_name_is_prefixed_only_in_prefix_mode() {
         let entry = |database| Entry {
             database,
             key: "a".into(),

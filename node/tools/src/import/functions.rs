@@ -42,9 +42,9 @@ pub(super) async fn copy(
     }
     let lists = target.broadcast(&LIST.map(str::as_bytes)).await?;
     let present: Vec<_> = lists.iter().map(parse_list).collect();
-    // Function names are unique across libraries. If a function has moved from one library to
-    // another, the new library can be loaded only after the old one has been replaced. Therefore
-    // retry the failed libraries until a round loads none.
+    // Retry the failed libraries until a round makes no progress. The load order can matter,
+    // because function names are unique across libraries. If a function has moved to another
+    // library, that library can be loaded only after the function's old library has been replaced.
     loop {
         let before = outcome.copied;
         let mut failed = Vec::new();
@@ -66,8 +66,9 @@ pub(super) async fn copy(
     }
 }
 
-/// Loads one library on every primary, and returns the first error reply. Ignores errors from
-/// primaries that already have identical code according to `present`.
+/// Loads one library on every primary, and returns the first error reply. `present` lists the
+/// existing libraries of each primary. An error is ignored if that primary already has identical
+/// code.
 async fn load(
     target: &mut Target,
     code: &Bytes,

@@ -90,7 +90,8 @@ async fn import(options: &Options) -> Result<(), String> {
     let mut target = Target::open(access, options.target.clone()).await?;
     let mut source = Source::open(&options.source, from).await?;
     let default_path = || {
-        // Canonicalize the path, so that the state file does not depend on the working directory.
+        // Canonicalize the source path, so that the state file gets the same name from any working
+        // directory.
         let file = std::fs::canonicalize(&options.source).ok();
         let source = file.map_or(options.source.clone(), |file| file.display().to_string());
         Journal::default_path(&source, &options.target.to_string())

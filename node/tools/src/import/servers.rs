@@ -112,8 +112,8 @@ impl Servers {
         self.nodes.iter().map(|(_, info)| evicted_keys(info)).sum()
     }
 
-    /// Returns the number and key count of each database that is still to be read, with one entry
-    /// per server that has the database.
+    /// Returns a `(database index, key count)` pair for each database that is still to be read. An
+    /// index appears once for each server that has the database.
     pub(super) fn databases(&self) -> Vec<(u32, u64)> {
         let source_dbs = self.source_dbs.iter();
         source_dbs
@@ -174,10 +174,9 @@ impl Servers {
             let keys = scan.take_keys();
             let mut request = Vec::new();
             for key in &keys {
-                // Send `DUMP` after `PTTL`. A value that exceeds the reply size limit is requested
-                // alone, and can push the server over `maxmemory` while it is in the output buffer.
-                // A server evicts keys before executing a command, so no command may follow that
-                // `DUMP`.
+                // Send `PTTL` first, so that the pipeline ends with a `DUMP`. An oversized value is
+                // requested in a pipeline of its own, and its reply can push the server over
+                // `maxmemory`. Any command after that `DUMP` would then make the server evict keys.
                 write_command(&mut request, &[b"PTTL", key]);
                 write_command(&mut request, &[b"DUMP", key]);
             }

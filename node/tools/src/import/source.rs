@@ -15,8 +15,9 @@ use crate::remote::{Access, Address};
 /// accept. Hashes with field TTLs need version 12 instead.
 pub(super) const VERSION: u16 = 10;
 
-/// The default maximum size of a command argument, in bytes. A server closes the connection on a
-/// larger one, which aborts the whole pipeline.
+/// The maximum size of a `RESTORE` payload, in bytes. This is the server's default limit for a
+/// command argument. A larger argument makes the server close the connection, which aborts the
+/// whole pipeline.
 pub(super) const PAYLOAD_MAX: usize = 512 << 20;
 pub(super) const TOO_LONG: &str = "the value is larger than 512 MiB";
 
@@ -110,7 +111,7 @@ impl Source {
         Ok(Self::Servers(Box::new(servers), access, seed))
     }
 
-    /// Returns the number and key count of each database, in ascending order.
+    /// Returns a `(database index, key count)` pair for each database, sorted by index.
     pub(super) fn databases(&self) -> Vec<(u32, u64)> {
         let parts = match self {
             Self::Servers(servers, ..) => servers.databases(),

@@ -233,7 +233,8 @@ impl Target {
         Ok(evicted)
     }
 
-    /// Returns the lowest `cluster-databases` of all primaries, or 1 for Redis, which lacks it.
+    /// Returns the lowest `cluster-databases` value among the primaries. A server that lacks this
+    /// option, such as Redis, counts as 1.
     pub(super) async fn databases(&mut self) -> Result<u32, String> {
         let option: [&[u8]; 3] = [b"CONFIG", b"GET", b"cluster-databases"];
         let replies = self.broadcast(&option).await?;

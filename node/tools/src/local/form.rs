@@ -15,7 +15,8 @@ const START_MAX: Duration = Duration::from_secs(30);
 pub(crate) async fn form(options: &Options, nodes: &mut Nodes) -> Result<(), String> {
     wait_for_processes(nodes).await?;
     let formed = form_or_wait(options, nodes).await;
-    // If a node has exited, its log explains the failure better.
+    // On failure, report the log of a node that has exited, if there is one. That log explains the
+    // cause better than the original error.
     formed.map_err(|why| nodes.0.iter_mut().find_map(Node::exit_error).unwrap_or(why))
 }
 

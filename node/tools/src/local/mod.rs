@@ -96,7 +96,8 @@ async fn serve(options: &Options, nodes: &mut Nodes, started: Instant) -> Result
     watch::watch(nodes).await
 }
 
-/// Starts the dashboard. Returns its URL, or an error message, since the cluster works without it.
+/// Starts the dashboard, and returns its URL. A failure is not fatal for the cluster, so in that
+/// case this returns a message to print in place of the URL.
 async fn open_dashboard(nodes: &Nodes) -> String {
     let addresses = nodes.0.iter().map(|node| Address::local(node.port));
     match dashboard::open_local(Access::default(), addresses.collect()).await {

@@ -38,7 +38,7 @@ pub(super) enum State {
     Exited,
 }
 
-/// All nodes, primaries first.
+/// All nodes of the local cluster. Initially the primaries come first.
 pub(crate) struct Nodes(pub(crate) Vec<Node>);
 
 impl Nodes {
@@ -78,7 +78,8 @@ impl Nodes {
         node.filter(|node| node.state == State::Running)
     }
 
-    /// Returns `CLUSTER NODES` of the first node that answers. That node is asked first next time.
+    /// Returns the `CLUSTER NODES` reply of the first node that responds. Rotates the list of
+    /// nodes, so that the next call tries that node first.
     pub(super) async fn view(&mut self) -> Vec<NodeLine> {
         for (index, node) in self.0.iter_mut().enumerate() {
             if node.state == State::Running

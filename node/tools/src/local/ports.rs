@@ -5,8 +5,8 @@ use std::path::Path;
 
 use socket2::{Domain, Socket, Type};
 
-/// The default port of the first node. If this port is in use, as it is by the AirPlay receiver on
-/// macOS, a higher base port is chosen.
+/// The default port of the first node. A higher base port is chosen if this one is in use, for
+/// example by the AirPlay receiver on macOS.
 pub(super) const DEFAULT_BASE: u16 = 7000;
 /// Distance between a node's client port and its bus port.
 const BUS_OFFSET: u16 = 10_000;
@@ -49,8 +49,8 @@ pub(super) fn choose_base(
     if let Some(base) = bases.clone().find(has_cluster) {
         return Ok(base);
     }
-    // Check first that `count` ports fit below the highest port number, so that an oversized
-    // cluster gets that error instead of one about ports being in use.
+    // Fail early if the cluster is too large for the port range. The search below would misreport
+    // this case as a lack of free ports.
     range(DEFAULT_BASE, count)?;
     let is_pair_free = |port: &u16| is_free(*port) && is_free(port + BUS_OFFSET);
     let found = bases.find(|base| range(*base, count).is_ok_and(|it| it.iter().all(is_pair_free)));

@@ -15,7 +15,7 @@ use crate::create::has_shard_data;
 
 /// The polling interval while all slots are served.
 const IDLE: Duration = Duration::from_secs(1);
-/// The time after which a failover is no longer expected.
+/// The maximum time to wait for a failover after a primary has stopped.
 const TAKEOVER_MAX: Duration = Duration::from_secs(60);
 
 /// The slots of a failed primary, tracked until they are served again.

@@ -33,7 +33,8 @@ pub(crate) struct Login {
     key: Option<String>,
 }
 
-/// The credentials loaded from a [`Login`], so that files are read only once for all nodes.
+/// The user name, password and TLS configuration loaded from a [`Login`]. All connections share
+/// them, so certificate files are read only once.
 #[derive(Clone, Default)]
 pub(crate) struct Access {
     pub(super) user: Option<String>,
@@ -42,7 +43,8 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    /// Returns a copy with `user` and `password` replaced if given, and without TLS unless `tls`.
+    /// Returns a copy of these credentials. `user` and `password` replace the existing values if
+    /// they are `Some`. TLS is disabled if `tls` is `false`.
     pub(crate) fn with_overrides(
         &self,
         user: Option<String>,

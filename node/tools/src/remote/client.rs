@@ -98,7 +98,7 @@ impl Client {
         Some(address.ip().to_canonical())
     }
 
-    /// Sends a command and reads its reply as text; an error reply is an error.
+    /// Sends a command and returns its reply as text. An error reply becomes [`Failure::Refused`].
     pub(crate) async fn query(&mut self, args: &[&str]) -> Result<String, Failure> {
         let frame = self.query_frame(args).await?;
         Ok(text_of(&frame))
@@ -109,7 +109,7 @@ impl Client {
         self.query(args).await.map(Info::new)
     }
 
-    /// Sends a command and returns its reply; an error reply is an error.
+    /// Sends a command and returns its reply. An error reply becomes [`Failure::Refused`].
     pub(crate) async fn query_frame(&mut self, args: &[&str]) -> Result<Frame, Failure> {
         let frames = timeout(REPLY_TIMEOUT, self.exchange(&encode(args), 1)).await??;
         let frame = frames.into_iter().next().unwrap_or(Frame::Null);

@@ -156,7 +156,8 @@ impl Watcher {
         let known = self.connections.get(&address);
         let request = match known {
             None => request,
-            // Sending should not fail, because the task runs until its sender is dropped.
+            // Sending should not fail, because a connection task runs until its sender is dropped.
+            // If it does fail, start a new task below.
             Some(connection) => match connection.send(request) {
                 Ok(()) => return,
                 Err(refused) => refused.0,

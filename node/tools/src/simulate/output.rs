@@ -1,4 +1,5 @@
-//! A file that is written from callbacks, which cannot return errors.
+//! An output file that defers write errors until it is finished. The callbacks that write to it
+//! cannot return errors.
 
 use std::fmt::Display;
 use std::fs::File;

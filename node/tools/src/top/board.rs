@@ -44,7 +44,7 @@ impl Board {
                     self.nodes.remove(&id);
                 }
             }
-            // Skip server log lines, for lack of space.
+            // Skip server log lines, because the screen has no room for them.
             Message::Event(event) if event.kind == Kind::Noted => {}
             Message::Event(event) => {
                 let last = self.events.back();

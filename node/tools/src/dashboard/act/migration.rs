@@ -145,7 +145,8 @@ async fn move_keys(
             )
         })?;
     }
-    // Best effort: the other primaries would also learn the new owner through the cluster bus.
+    // Send the new slot owner to the other primaries. Ignore errors, because those primaries also
+    // learn the owner through the cluster bus.
     for address in others {
         if let Ok(mut other) = find(access, &address).await {
             for slot in slots.iter() {
@@ -171,16 +172,16 @@ async fn move_slot(
     source
         .query(&["CLUSTER", "SETSLOT", slot, "MIGRATING", &to.id])
         .await?;
-    // When the source gives up the slot, it deletes the keys that it still has in that slot. Repeat
-    // until no database on the source has such a key.
+    // Move keys until the source has none left in this slot, in any database. The source would
+    // delete any remaining keys when it gives up the slot.
     loop {
         let databases = databases_with_keys(source, slot).await?;
         if databases.is_empty() {
             break;
         }
         for db in databases {
-            // Check first that the target has this database. If the target rejects the `SELECT`
-            // that Valkey's `MIGRATE` sends, the keys are written to the wrong database.
+            // Check that the target has this database before moving keys. Valkey's `MIGRATE` would
+            // otherwise write the keys to the wrong database after its `SELECT` fails.
             target.select(&db).await?;
             move_database(access, source, (host, port), slot, &db).await?;
         }

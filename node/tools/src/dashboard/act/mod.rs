@@ -25,7 +25,8 @@ const POLL: Duration = Duration::from_millis(50);
 #[derive(Debug, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) enum Action {
-    /// Fails over to `node`, or to its least lagging replica if it is a primary.
+    /// Starts a manual failover. If `node` is a replica, it is promoted. If `node` is a primary,
+    /// its replica with the least lag is promoted.
     HandOver { node: String },
     /// Migrates `slots` slots to another primary while the cluster keeps serving clients.
     MoveSlots {
@@ -98,8 +99,8 @@ impl ActionRunner {
         self.feed.publish(kind, nodes, text.clone()).await;
     }
 
-    /// Queries the current state of all nodes. The dashboard's cached state is used only for their
-    /// addresses, because it is not updated while no browser is connected.
+    /// Queries the current state of all nodes. Only the node addresses come from the dashboard's
+    /// cache, because the cache is not updated while no browser is connected.
     async fn nodes(&self) -> Result<Vec<Node>, String> {
         let known = self.feed.nodes().await;
         let addresses = known.iter().filter_map(|node| node.address.parse().ok());
