@@ -61,9 +61,9 @@ pub enum ToData {
         /// The reason for the failure, if the import had begun and was undone.
         failure: Option<String>,
     },
-    /// Report which slots contain keys, with [`ToControl::Loaded`]. Sent after this node is
-    /// promoted, because its old primary may have held keys of slots that it did not own yet, or no
-    /// longer owned.
+    /// Report which slots contain keys, by replying with [`ToControl::Loaded`]. Sent after this
+    /// node is promoted. Its data comes from the old primary, which may have held keys in slots
+    /// that it did not own.
     NameSlots,
     /// The migrating state of some slots may not be synced to nodes.conf yet. Request that sync
     /// with [`ToControl::SaveMoves`] before moving any of their keys.
@@ -135,7 +135,8 @@ pub enum ToControl {
     /// Take over from the primary, which is shutting down and has chosen this replica as its
     /// successor. This replica has applied the primary's whole replication stream.
     Inherit,
-    /// `CONFIG SET` of a `cluster-*` option (or an address to announce), already validated.
+    /// `CONFIG SET` has changed a `cluster-*` option or an address that this node announces. The
+    /// value is already validated.
     Option {
         /// The option's canonical name, in lowercase.
         name: &'static str,
@@ -151,8 +152,9 @@ pub enum ToControl {
         /// Whether to send the message only to the nodes of this shard (`SPUBLISH`).
         shard: bool,
     },
-    /// The dataset is loading at startup. Until [`ToControl::Loaded`], this node must not appear
-    /// alive to its peers, because one of them may have the data and be able to serve it.
+    /// The dataset is loading at startup. This node must not appear alive to its peers until it
+    /// sends [`ToControl::Loaded`], because a replica may have the data and could take over
+    /// meanwhile.
     Starting,
     /// Whether this primary has lost the keys of its slots, by restarting without its data. While
     /// `true`, it serves no clients, and a replica may take over.
@@ -169,9 +171,8 @@ pub enum ToControl {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// A `CLUSTER SETSLOT` was sent to the replicas but will not be executed. The control plane
-    /// responds by replicating the slot's actual state, to undo the command on any replica that
-    /// applied it.
+    /// A `CLUSTER SETSLOT` was sent to the replicas but will not be executed on this node. To undo
+    /// it on the replicas, the control plane sends them the slot's actual state.
     ToldInVain {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,

@@ -24,7 +24,7 @@ pub struct SlotMigration {
     pub created: UnixMillis,
     /// The time of the last state change.
     pub updated: UnixMillis,
-    /// The time of the last message from the other node.
+    /// When this node last received a message from the other node of the migration.
     pub heard: UnixMillis,
     /// The state, as Valkey names it. `success`, `failed` and `cancelled` are final.
     pub state: &'static str,

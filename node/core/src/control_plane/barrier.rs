@@ -2,9 +2,9 @@
 //! durable. For example, a vote must not be sent before it is on disk.
 //!
 //! A *save* is one rewrite of nodes.conf, identified by its [`Generation`]. Bus packets and
-//! messages to the data plane leave in order. Each is queued with the latest save that was
-//! requested with fsync, and is released when the driver confirms that save. Redis gets the same
-//! guarantee by blocking its event loop during the save.
+//! messages to the data plane leave in order. Each one waits until the driver has confirmed the
+//! last save with fsync that was requested before the packet or message was queued. Redis gets the
+//! same guarantee by blocking its event loop during the save.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -60,9 +60,9 @@ impl Barrier {
         if fsync {
             self.durable = self.last;
         }
-        // Even if `CLUSTER SAVECONFIG` requested this save first, it now also persists a change of
-        // the cluster state. A failure must therefore stop the node instead of going to those
-        // clients.
+        // Make a failure of this save fatal, because the save now persists a change of the cluster
+        // state. To do so, remove its `CLUSTER SAVECONFIG` clients from the list of those that
+        // would merely get an error reply.
         let last = self.last;
         self.clients.retain(|(asked, ..)| *asked != last);
         self.request = Some(self.request == Some(true) || fsync);
@@ -101,8 +101,9 @@ impl Barrier {
         self.clients.retain(|(asked, ..)| *asked > saved);
     }
 
-    /// Requests a save of nodes.conf for `CLUSTER SAVECONFIG`. A failure is reported to the client,
-    /// unless the same save also persists a change of the cluster state, which makes it fatal.
+    /// Requests a save of nodes.conf for `CLUSTER SAVECONFIG`. If the save fails, the client gets
+    /// an error. The failure is fatal only if the same save also persists a change of the cluster
+    /// state.
     pub(super) fn request_save_for_client(&mut self, ticket: Ticket, version: Version) {
         let waiting = self.request.is_some();
         let earlier = self.take_clients(self.last);
@@ -141,15 +142,17 @@ impl Barrier {
     }
 
     pub(super) fn send_to_data(&mut self, message: ToData) {
-        // A reply acknowledges a change, which must survive even if the process is killed right
-        // afterward. So start any pending save of nodes.conf without the usual delay.
+        // If a client's reply is being queued, start any pending save of nodes.conf without the
+        // usual delay. The change that the reply acknowledges must survive even if the process is
+        // killed right afterward.
         self.urgent |= self.request.is_some() && matches!(message, ToData::AdminReply { .. });
         self.to_data.push_back((self.durable, message));
     }
 
-    /// Queues `OK` for a command that changed nothing. Unlike other replies, this one does not make
-    /// a pending save of nodes.conf urgent. The unsaved changes came from gossip, so the node would
-    /// learn them again after a restart.
+    /// Queues `OK` for a command that changed nothing.
+    ///
+    /// Unlike other replies, this one does not make a pending save of nodes.conf start early. Any
+    /// unsaved changes came from gossip, so the node would learn them again after a restart.
     pub(super) fn confirm(&mut self, ticket: Ticket) {
         let reply = b"+OK\r\n".to_vec();
         let message = ToData::AdminReply { ticket, reply };
@@ -284,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn saveconfig_clients_get_save_errors_only_if_no_cluster_change_shares_the_save() {
+    fn saveconfig_failure_goes_to_client_unless_save_includes_cluster_change() {
         let mut barrier = Barrier::default();
         for ticket in [1, 2] {
             barrier.request_save_for_client(Ticket(ticket), Version::Resp2);

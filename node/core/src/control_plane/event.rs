@@ -34,8 +34,8 @@ pub enum ControlEvent {
     /// Resolve a hostname and call [`super::ControlPlane::handle_lookup_result`]. There is no time
     /// limit.
     LookUp(Lookup),
-    /// Replace nodes.conf: write a temporary file, rename it, and with `fsync` sync the file and
-    /// its directory. Then call [`super::ControlPlane::saved`] or
+    /// Replace nodes.conf by writing a temporary file and renaming it. If `fsync` is set, also sync
+    /// the file and its directory. Then call [`super::ControlPlane::saved`] or
     /// [`super::ControlPlane::save_failed`].
     Save {
         /// The ID of this save, which the driver passes to `saved` or `save_failed`.

@@ -77,8 +77,8 @@ impl Imports {
 }
 
 impl ControlPlane {
-    /// Handles `CLUSTER SLOTIMPORT BEGIN`. The data plane has already registered the import, so it
-    /// is notified if the import is rejected.
+    /// Handles `CLUSTER SLOTIMPORT BEGIN`. If the import is rejected, notifies the data plane,
+    /// which has already registered it.
     pub(super) fn begin_import(
         &mut self,
         name: String,
@@ -160,9 +160,10 @@ impl ControlPlane {
         let import = self.imports.running.get(name);
         let import = import.ok_or(ImportError::Unknown)?;
         let (slots, source) = (import.status.slots.clone(), import.status.source);
-        // If `COMMIT` gets no reply, the source node resumes writes after two node timeouts. Taking
-        // the slots after that would lose those writes. The source sent `COMMIT` after its last
-        // `ALIVE` was answered, so measuring from that `ALIVE` is safe.
+        // Refuse a late `COMMIT`. The source node waits two node timeouts for the reply and then
+        // resumes writes, which would be lost if this node took the slots afterward. Measure the
+        // delay from the last `ALIVE` keepalive. That can only overestimate it, because the source
+        // sent `COMMIT` after that keepalive was answered.
         let limit = COMMIT_DELAY_MAX.max(2 * self.config.cluster_node_timeout());
         if self.now.instant.since(import.last_alive) >= limit {
             self.undo_import(name, &ImportError::Late.to_string());

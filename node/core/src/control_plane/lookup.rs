@@ -23,8 +23,8 @@ pub(super) struct PendingMeet {
 }
 
 impl Lookup {
-    /// Creates a lookup that no client waits for. The coordinator requests it for a hostname at
-    /// which it expects to find a cluster node.
+    /// Creates a lookup that no client waits for. The coordinator requests such lookups for
+    /// hostnames at which it expects to find cluster nodes.
     pub(super) const fn background(place: UnresolvedAddress) -> Self {
         Self { place, meet: None }
     }

@@ -121,9 +121,9 @@ impl ControlPlane {
         }
         plane.warn_about_short_secrets();
         if plane.gossip().migrating().next().is_some() {
-            // nodes.conf lists migrating slots, but the previous process may have exited before it
-            // synced the file. Have the data plane request a sync before it moves any of their
-            // keys.
+            // Make the data plane request a sync of nodes.conf before any key of a migrating slot
+            // moves. The file lists migrating slots, but the previous process may have exited
+            // before syncing it.
             plane.barrier.send_to_data(ToData::MovesUnsaved);
         }
         plane.finish_call();
@@ -307,8 +307,9 @@ impl ControlPlane {
         save.or_else(|| self.events.pop_front())
     }
 
-    /// Returns the next request to save nodes.conf. [`Self::poll_event`] would return the same
-    /// request as a [`ControlEvent::Save`], at the cost of concatenating the text into one string.
+    /// Returns the next request to save nodes.conf, with the text still in separate pieces. This is
+    /// a cheaper alternative to the [`ControlEvent::Save`] from [`Self::poll_event`], which
+    /// concatenates the text into one string.
     #[must_use]
     pub fn poll_save(&mut self) -> Option<Save> {
         let nodes = self.gossip().nodes().len();
@@ -417,8 +418,8 @@ impl ControlPlane {
         }
     }
 
-    /// Completes the handling of an input. Processes the coordinator's output, and advances any
-    /// check that this replica's primary is still at its known address ([`PrimaryProbe`]).
+    /// Processes the coordinator's output after an input. Also advances the [`PrimaryProbe`], with
+    /// which a replica checks that its primary is still at the known address.
     fn finish_call(&mut self) {
         // Drain the coordinator first. If the primary's address has changed, the data plane must
         // learn that before it receives `PrimaryConfirmed`.

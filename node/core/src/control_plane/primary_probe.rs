@@ -1,10 +1,13 @@
-//! Checks over the cluster bus that this replica's replication link really leads to its primary,
-//! and not to another process that has taken over the primary's address.
+//! Checks that this replica's replication link really leads to its primary, and not to another
+//! process that has taken over the primary's address.
 //!
-//! The data plane normally sends `CLUSTER MYID` on the link, and requests this check if it cannot.
-//! The link is already open when the request arrives. If the primary answers a PING sent after
-//! that, it has held its address all along, so the link leads to it. An earlier PING proves
-//! nothing: its PONG may be the last packet of a process that has been replaced since.
+//! The data plane normally checks this by sending `CLUSTER MYID` on the link. If it cannot, it
+//! opens the link and then asks this module to send the primary a PING over the cluster bus. A PONG
+//! proves that the primary still held its address when the link was opened, so the link leads to
+//! the primary.
+//!
+//! Only a PING sent after the request counts. The PONG to an earlier PING may be the last packet of
+//! a process that has since been replaced.
 
 use shoal_coordinator::Coordinator;
 use shoal_slots::{NodeId, Now};

@@ -60,16 +60,17 @@ impl DataPlane {
                     self.serve_link();
                 }
             }
-            // This primary is shutting down and has already chosen a replica to take over. Ignore
-            // another replica's manual failover; that replica will follow the new primary or retry.
+            // Ignore a replica's manual failover if this primary is shutting down and has already
+            // chosen a replica to take over. The ignored replica will follow the new primary or
+            // retry.
             ToData::PauseWrites { .. } if self.shutdown.is_handing_over() => {}
             ToData::PauseWrites { until } => {
                 self.pause.by_failover(until);
                 self.primary.begin_stream();
                 self.stream.note_growth();
                 self.primary.set_paused(true);
-                // No command is in progress while this message is handled, so the replication
-                // offset cannot advance any further.
+                // Report the replication offset at once. It is already final, because writes are
+                // now paused and no command is in progress.
                 let offset = offset(&self.primary, self.upstream.as_deref());
                 self.outbox.send_to_control(ToControl::PausedAt { offset });
             }

@@ -52,8 +52,8 @@ timers! { |plane, now|
         plane.migrations.handle_timeout(&plane.keyspace, plane.outbox.now);
         plane.advance_migrations();
     },
-    // This timer may end a write pause, so it must run before the replication timers. Those resume
-    // applying the primary's stream once the pause has ended.
+    // Keep this timer before the replication timers. It may end a write pause, and the replication
+    // timers then resume applying the primary's stream.
     BacklogGauge::of(plane).due(now) => plane.check_snapshot_backlog(),
     (BacklogGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
         .then_some(now) => Scheduler::of(plane).end_aborted_snapshot(),
@@ -100,8 +100,9 @@ timers! { |plane, now|
         plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
-    // The next two timers only have to wake the data plane. Flushing the AOF and resuming writes
-    // that waited for replicas happen at the end of every call (`pending_work.rs`).
+    // The next two timers have no action of their own. They only cause a call into the data plane,
+    // and every call ends by flushing the AOF and resuming the writes that waited for replicas
+    // (`pending_work.rs`).
     plane.aof.deadline() => {},
     (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
     Some(plane.next_cron) => if plane.next_cron <= now {

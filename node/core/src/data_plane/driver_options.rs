@@ -36,8 +36,9 @@ impl DriverOption {
 /// The part of the driver that must be reconfigured when an option changes.
 ///
 /// This enum never gains variants. A new option is assigned the closest existing variant, and a
-/// driver can recognize the option by [`DriverOption::name`]. Reconfiguring a part whose own
-/// options have not changed must therefore be harmless.
+/// driver can recognize the option by [`DriverOption::name`]. A driver may therefore be asked to
+/// reconfigure a part although none of the options that it knows has changed. Doing so must be
+/// harmless.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Concern {
     /// The addresses to listen on (`bind`).

@@ -36,9 +36,9 @@ pub struct PeerInfo {
     pub unix: bool,
     /// Whether the connection uses TLS.
     pub tls: bool,
-    /// Whether the client connects from outside this node's networks, or through their gateway as
-    /// the clients of a container's published ports do. Such clients are given
-    /// `cluster-outside-host` in redirections.
+    /// Whether the client connects from outside this node's networks. A connection from the gateway
+    /// of one of those networks also counts as outside, because clients of a container's published
+    /// ports arrive that way. Redirections for such clients use `cluster-outside-host`.
     pub outside: bool,
 }
 
@@ -203,9 +203,9 @@ pub enum DataEvent {
     },
     /// `DEBUG SLEEP`: block this thread before writing any reply.
     Stall(Duration),
-    /// Start accepting clients. Either the dataset is loaded, or loading is slow and clients will
-    /// receive `LOADING`. Emitted once, after
-    /// [`DataPlane::from_disk`](super::DataPlane::from_disk).
+    /// Start accepting clients. Emitted once after
+    /// [`DataPlane::from_disk`](super::DataPlane::from_disk), when the dataset is loaded. If
+    /// loading is slow, it is emitted earlier, and clients receive `LOADING` meanwhile.
     Serve,
     /// Exit the process. The wait for replicas and any final save have completed.
     Shutdown(ShutdownRequest),

@@ -24,8 +24,8 @@ enum Step {
     ReadyKeys,
     /// Executes the buffered input of clients that are no longer blocked.
     ResumedClients,
-    /// Propagates the writes of a transaction that never finished, because its client was closed
-    /// while one of its scripts was suspended.
+    /// Propagates the writes of an unfinished transaction. A transaction is left unfinished if its
+    /// client is closed while one of its scripts is suspended.
     AbandonedTransaction,
     /// Notifies the driver that replicas have new replication stream data to be sent.
     Replicas,
@@ -69,11 +69,11 @@ impl Step {
             Self::AbandonedTransaction => plane.stream.is_open() && !plane.scripts.is_suspended(),
             Self::Replicas => plane.stream.has_grown(),
             Self::Broadcasts => plane.tracking.has_broadcasts(),
-            // Never left pending, because `maxmemory-clients` is also enforced after each client's
-            // input, even on an I/O thread.
+            // This step never has work left over, because even an I/O thread enforces
+            // `maxmemory-clients` after each client's input.
             Self::ClientEviction => false,
-            // Never left pending by an I/O thread, because only the data thread syncs the AOF and
-            // thereby makes withheld replies ready to send.
+            // An I/O thread never leaves work for this step. Withheld replies become ready only
+            // when the AOF is synced, which only the data thread does.
             Self::Barrier => false,
             Self::Aof => plane.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
@@ -131,12 +131,13 @@ impl Step {
 pub(crate) enum PendingWork {
     #[default]
     None,
-    /// Only freeing memory, which neither replies nor later commands have to wait for.
+    /// Memory must be freed. Neither replies nor later commands have to wait for that.
     CleanUp,
-    /// Propagating writes, for example to replicas and the AOF. No reply may be sent before that.
+    /// Writes must be propagated, for example to replicas and the AOF. Replies have to wait for
+    /// that.
     Propagate,
-    /// Executing commands, for example of unblocked clients. No reply may be sent and no later
-    /// command may run before that.
+    /// Commands must be executed, for example those of unblocked clients. Both replies and later
+    /// commands have to wait for that.
     Execute,
 }
 
@@ -177,8 +178,8 @@ impl DataPlane {
     fn finish_call(&mut self) {
         self.deferred = PendingWork::None;
         self.reconcile_clients();
-        // Do not count keys that are ready for blocked clients. They cannot be served while a
-        // script is suspended, so the loop would never end.
+        // This loop condition ignores clients that are blocked on a key that has become ready. They
+        // cannot be served while a script is suspended, so the loop would never end.
         let has_commands_to_resume =
             |plane: &Self| plane.outbox.has_followups() || plane.clients.has_resumed();
         loop {

@@ -64,8 +64,8 @@ pub(crate) struct Settings {
     pub(crate) hot_keys: hot_keys::HotKeyOptions,
     /// The percentiles that `INFO latencystats` reports (`latency-tracking-info-percentiles`).
     pub(crate) percentiles: Vec<f64>,
-    /// How long a primary that restarted without its data waits for a replica that still has a copy
-    /// to take over. Zero disables the wait.
+    /// How long a primary that restarted without its data waits for a replica to take over
+    /// (`cluster-lost-data-patience`). Zero disables the wait.
     pub(crate) lost_data_timeout: Duration,
 }
 
@@ -84,9 +84,9 @@ impl Settings {
         let cluster_enabled = config.cluster_enabled();
         let mut limits = Limits::default();
         limits.bulk_len_max = config.proto_max_bulk_len();
-        // Disable the parser's own limit, which includes arguments that are already parsed. Those
-        // count toward the client's memory instead, and `client-query-buffer-limit` applies only to
-        // unparsed input.
+        // Disable the parser's own size limit, because it would also count arguments that are
+        // already parsed. `client-query-buffer-limit` applies only to unparsed input, and parsed
+        // arguments count toward the client's memory instead.
         limits.query_buffer_max = usize::MAX;
         let clients_memory_max =
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());

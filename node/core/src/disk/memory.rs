@@ -1,7 +1,8 @@
 //! An in-memory disk for tests and simulations, with injectable errors and crashes.
 //!
-//! The model assumes the worst about durability. Written bytes survive a crash only after an fsync.
-//! A file's name survives only after the file's first fsync, or after a rename in its directory.
+//! The model assumes the worst about durability. Written bytes survive a crash only if they were
+//! synced. A new file disappears in a crash unless it has been synced at least once, or a later
+//! rename has synced its directory.
 
 use std::collections::BTreeMap;
 

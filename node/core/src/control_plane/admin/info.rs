@@ -107,7 +107,8 @@ pub(super) fn write_links(gossip: &Gossip, out: &mut ReplyWriter<'_>) -> Command
         out.bulk(b"create-time");
         out.integer(integer(link.created));
         out.bulk(b"events");
-        // A link is always polled for reads, and for writes only while output is pending.
+        // The `events` field lists the socket events that the link waits for: always `r`
+        // (readable), and also `w` (writable) while output is pending.
         out.bulk(if link.send_buffer > 0 { b"rw" } else { b"r" });
         out.bulk(b"send-buffer-allocated");
         out.integer(integer(link.send_buffer));

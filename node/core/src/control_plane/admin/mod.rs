@@ -59,7 +59,8 @@ impl ControlPlane {
             reply.clear();
             ReplyWriter::new(&mut reply, call.version).error(&text);
         }
-        // Queue the command's effects before its reply.
+        // Queue the messages that the command produced, such as a new cluster view, so that they
+        // precede its reply.
         self.finish_call();
         self.tick_imports();
         if reply.is_empty() {
@@ -161,8 +162,8 @@ impl ControlPlane {
                 }
                 return Ok(());
             }
-            // The `OK` below is withheld until nodes.conf is saved, and is replaced by an error if
-            // saving fails.
+            // The client receives its `OK` only after nodes.conf is saved. If saving fails, an
+            // error replaces the `OK`.
             ClusterRequest::SaveConfig => self
                 .barrier
                 .request_save_for_client(call.ticket, call.version),
@@ -220,8 +221,8 @@ impl ControlPlane {
         keys_here: u64,
         replicas_know: bool,
     ) -> Result<SetSlotOutcome, CommandError> {
-        // Check that this node is a primary before parsing the arguments. `redis-cli --cluster`
-        // ignores the error that a replica returns, but would fail on any other error.
+        // On a replica, return the error that SETSLOT is only for primaries, even if the arguments
+        // are invalid. `redis-cli --cluster` ignores this error, but would fail on any other.
         if self.gossip().myself().is_replica() {
             return Err(SetSlotError::OnReplica.into());
         }
@@ -324,7 +325,8 @@ impl ControlPlane {
                 met.map(drop).map_err(|error| error.to_string())
             }),
         };
-        // Queue the command's effects before its reply.
+        // Queue the messages that `CLUSTER MEET` produced, such as a new cluster view, so that they
+        // precede its reply.
         self.finish_call();
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, meet.version);
@@ -336,9 +338,9 @@ impl ControlPlane {
         self.send_to_data(ToData::AdminReply { ticket, reply });
     }
 
-    /// Handles a failed save of nodes.conf that only `CLUSTER SAVECONFIG` had requested, by
-    /// replying to those clients with an error. Returns `false` if the node needed the save for
-    /// another reason.
+    /// Replies with an error to the `CLUSTER SAVECONFIG` clients whose save of nodes.conf has
+    /// failed. Returns `false` and does nothing if the node also needed that save for another
+    /// reason.
     pub(super) fn reply_to_failed_save(&mut self, generation: Generation, reason: &str) -> bool {
         let clients = self.barrier.take_clients(generation);
         for (_, ticket, version) in &clients {

@@ -21,8 +21,7 @@ struct AddressOptions<'a> {
     host: Option<&'a str>,
     /// Whether the client uses TLS.
     tls: bool,
-    /// The `tls-cluster` option. If set, the port that nodes announce as their main client port is
-    /// a TLS port.
+    /// The `tls-cluster` option. If set, each node's main client port is its TLS port.
     tls_cluster: bool,
 }
 

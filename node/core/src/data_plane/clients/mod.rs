@@ -60,8 +60,9 @@ pub use sessions::ClientId;
 /// The maximum unread output of an unauthenticated client, in bytes. Without a limit, `NOAUTH`
 /// errors could exhaust memory (CVE-2025-21605).
 const UNAUTHENTICATED_OUTPUT_MAX: usize = 1024;
-/// The output size in bytes above which limits are enforced after each command of a transaction. A
-/// reply above this size is dropped at once if the client is closing or has turned replies off.
+/// During `EXEC`, output limits are checked after each command once the output exceeds this many
+/// bytes. A single reply of more than this size is dropped at once if the client is closing or has
+/// turned replies off.
 const TRANSACTION_OUTPUT_CHECK_LEN: usize = 64 * 1024;
 /// The minimum number of clients checked per cron tick. Each client is checked about once a second.
 const CHECKED_PER_TICK_MIN: usize = 50;
@@ -93,8 +94,8 @@ pub(crate) struct Clients {
     next_index: usize,
     /// The time of the last rate-limited warning about a misbehaving client.
     last_warning: Option<Instant>,
-    /// Whether the data plane has cleanup to do ([`reconcile`]), because a client's memory usage
-    /// has changed or `closing` or `ended` has new entries.
+    /// Whether [`reconcile`] has work to do. Set when a client's memory usage changes, when
+    /// `closing` or `ended` gets a new entry, and when withheld replies must be checked.
     changed: bool,
     /// Clients to close after their last reply.
     closing: VecDeque<ClientId>,
@@ -432,8 +433,8 @@ impl Clients {
         self.pushes.end_command();
         let session = self.get(client);
         if session.is_some_and(|session| session.blocked.is_some()) {
-            // A blocked command has written no reply yet, so the deferred push messages cannot
-            // split one and may be sent now.
+            // Send the deferred push messages now. The blocked command has not started its reply,
+            // so they cannot land in the middle of it.
             self.send_pending(client, outbox);
         }
     }
@@ -462,8 +463,8 @@ impl Clients {
         self.count_memory_of(client);
     }
 
-    /// Returns the next bytes to write to a client. Returns `None` for a replica without pending
-    /// replies, whose output is the replication stream.
+    /// Returns the next bytes to write to a client. Returns `None` if the client is a replica with
+    /// no pending replies. The caller must then write the replication stream instead.
     pub(crate) fn output(&self, client: ClientId) -> Option<&[u8]> {
         let Some(session) = self.get(client) else {
             return Some(&[]);
@@ -472,8 +473,9 @@ impl Clients {
             return None;
         }
         if session.flags.contains(Flags::DISCARD_OUTPUT) {
-            // This client's unsent output was discarded, but its transaction may have added replies
-            // since. Do not send them, because the client would match them to the wrong commands.
+            // Send nothing more to a client whose unsent output was discarded. Its running
+            // transaction may have added replies since then, and the client would match them to the
+            // wrong commands.
             return Some(&[]);
         }
         if let Some(chunk) = session.shared.front() {

@@ -93,8 +93,9 @@ impl Monitors {
 }
 
 impl DataPlane {
-    /// Sends a command to the monitors. Call this both before and after execution: a command that
-    /// calls other commands is shown before it runs, and any other command afterward.
+    /// Sends a command to the `MONITOR` clients. Call this both before and after executing the
+    /// command, with `executed` set accordingly. Only one of the calls shows it: the first for a
+    /// command that calls other commands, and the second for any other.
     #[inline]
     pub(crate) fn feed_monitors(
         &mut self,

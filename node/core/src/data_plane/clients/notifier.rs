@@ -22,11 +22,11 @@ context! {
 }
 
 impl Notifier<'_> {
-    /// Reports the keys that were modified since the last call to `WATCH`, client-side caching and
-    /// running migrations.
+    /// Notifies `WATCH`, client-side caching and running migrations of the keys that were modified
+    /// since this method last ran.
     ///
     /// `changed` is whether the current command changed data, and `author` is the client that sent
-    /// it.
+    /// the command.
     pub(crate) fn touched_keys(self, changed: bool, author: Option<ClientId>) {
         let flushed = self.keyspace.take_flushed();
         if flushed {

@@ -12,8 +12,9 @@ use shoal_resp::RequestParser;
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
 /// Extra capacity in bytes after a large argument, for the short arguments that follow it.
 const TAIL: usize = 64 * 1024;
-/// The highest argument index at which a large argument still gets its own allocation. The limit
-/// bounds the cost, because all preceding arguments have to be parsed again each time.
+/// A large argument gets its own allocation only if its index is at most this number. Moving an
+/// argument out of the buffer requires parsing all preceding arguments again, and this limit bounds
+/// that cost.
 const DETACHED_INDEX_MAX: usize = 10_000;
 /// The size of a memory page in bytes.
 const PAGE: usize = 4096;
@@ -137,9 +138,9 @@ impl Pending {
         self.buffer.truncate(self.start + last.end + 2);
         self.buffer.extend_from_slice(b"$0\r\n");
         let mut parser = RequestParser::new(*self.parser.limits());
-        // Parse the request again up to the empty placeholder argument, which is still incomplete.
-        // An error, possible if the limits have changed, can be ignored because the next parse
-        // repeats it.
+        // Rebuild the parser state for the shortened buffer, which now ends in the header of the
+        // empty placeholder argument. Parsing can fail if the limits have changed. Ignore that
+        // error, because the next parse reports it again.
         let _ = parser.parse(self.rest());
         self.parser = parser;
     }

@@ -66,8 +66,9 @@ impl DataPlane {
                 self.primary.detach(self.outbox.now, key_of(client));
             }
         }
-        // Replies cannot be released while a transaction or script is running. Its writes enter the
-        // AOF only when it ends, so the AOF position that they must wait for is not known yet.
+        // Keep withholding replies while a transaction or script is running. Its writes enter the
+        // AOF only when it ends, so it is not yet known how much of the AOF must be synced before
+        // the replies may be sent.
         if self.stream.is_open() && !self.scripts.is_suspended() {
             self.clients.changed =
                 self.clients.barrier.is_active() || !self.clients.closing.is_empty();

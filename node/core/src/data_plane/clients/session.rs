@@ -68,9 +68,9 @@ bitflags! {
         /// `CLIENT TRACKING` is on in the default mode, which records every key that the client
         /// reads.
         const TRACKS_READS = 1 << 18;
-        /// The client has sent `SELECT` or read the `cluster-databases` option, which shows that it
-        /// is aware of multiple databases. Other clients may not list a migrating slot's keys if
-        /// some are in another database.
+        /// The client is aware of multiple databases: it has sent `SELECT` or read the
+        /// `cluster-databases` option. Without this flag, `CLUSTER GETKEYSINSLOT` is refused for a
+        /// migrating slot that has keys in another database.
         const MULTI_DB_AWARE = 1 << 19;
         /// `CLIENT CAPA redirect`: the client follows a `REDIRECT` from a replica to its primary.
         const CAPA_REDIRECT = 1 << 20;
@@ -99,7 +99,7 @@ impl Flags {
         .union(Self::ACL_RESTRICTED)
         .union(Self::CAPA_REDIRECT);
 
-    /// Flags that mean that another component (Pub/Sub, tracking or `MONITOR`) lists this client.
+    /// The flags that show that the client is registered with Pub/Sub, tracking or `MONITOR`.
     pub(crate) const REGISTERED: Self = Self::SUBSCRIBED
         .union(Self::TRACKING)
         .union(Self::TRACKS_READS)

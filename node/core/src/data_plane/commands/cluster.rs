@@ -89,9 +89,10 @@ pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     };
     let db = cx.clients.db_of(call.client);
     let flags = cx.clients.flags_of(call.client);
-    // Refuse a client that is unaware of multiple databases in cluster mode, such as
-    // `redis-cli --cluster reshard`. It would migrate the keys of one database and then assign the
-    // slot to the target, which would delete the keys that remain in the other databases.
+    // Refuse to list a migrating slot's keys if the slot also has keys in other databases, unless
+    // the client is aware of multiple databases. A tool such as `redis-cli --cluster reshard` would
+    // migrate only one database and then assign the slot to the target. That would delete the keys
+    // in the other databases.
     if cx.settings.has_cluster_databases()
         && cx.view.migrating(slot).is_some()
         && !flags.contains(Flags::MULTI_DB_AWARE)

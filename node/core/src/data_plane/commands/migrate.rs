@@ -35,10 +35,10 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(call.client).simple("NOKEY");
         return Flow::Next;
     }
-    // A large value may be sent with several commands only if no client can see it half-built on
-    // the target (the slot is still migrating) or modify it here (keys are locked unless `COPY` is
-    // given). It is also sent whole with `AUTH2`, because that user may be allowed nothing but
-    // `RESTORE`.
+    // A large value may be split over several commands only if all of these hold:
+    // - The slot is migrating, so no client can see the half-built value on the target.
+    // - `COPY` is not given, so the key is locked and no client can modify it here.
+    // - `AUTH2` is not given, because the user it names may be allowed nothing but `RESTORE`.
     let is_open = plane.view.migrating(Slot::of_key(&keys[0])).is_some();
     let has_user = (request.credentials.as_ref()).is_some_and(|it| it.user.is_some());
     let restore = RestoreOptions {

@@ -316,8 +316,8 @@ pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if let Err(text) = begin_failover(plane.into(), call) {
         return plane.clients.error(call.client, text);
     }
-    // Apply the write pause first. Only then check whether a replica has already caught up, so that
-    // no write can follow that check.
+    // Apply the write pause before checking whether a replica has already caught up. Otherwise a
+    // write could follow the check.
     plane.follow_up();
     plane.handover.advance(
         synced_replicas(&plane.primary, &plane.clients),

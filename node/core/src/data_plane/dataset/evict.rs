@@ -15,8 +15,8 @@ pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory
 
 /// The delay before the next eviction step if one step was not enough.
 const STEP_INTERVAL: Duration = Duration::from_micros(500);
-/// How long eviction waits after freeing enough keys, so that clients can read the eviction
-/// notifications and release that memory too.
+/// The delay before another eviction step if memory usage is still over the limit after enough keys
+/// were freed. Clients can read their eviction notifications meanwhile, which frees more memory.
 const NOTIFICATION_GRACE: Duration = Duration::from_millis(100);
 /// The number of keys that one unit of `maxmemory-eviction-tenacity` allows per step. Redis allows
 /// 50 µs per unit, and evicting this many keys takes about that long.

@@ -173,8 +173,8 @@ impl LargePayloads {
         let Some(job) = job else {
             return false;
         };
-        // Hand the partial result to the keyspace and withdraw it again, so that the keyspace frees
-        // a large value lazily.
+        // Free the partial result lazily, because it may be large. Only the keyspace can do that,
+        // so hand the result over and have the keyspace discard it.
         job.work.offer(keyspace);
         Self::discard_unused_results(keyspace);
         true

@@ -51,8 +51,9 @@ impl MemoryUsage {
             + self.timing
     }
 
-    /// Returns the bytes that do not count toward `maxmemory`. Eviction increases them (each `DEL`
-    /// is propagated, and snapshots retain old values), so counting them would cause more eviction.
+    /// Returns the bytes that do not count toward `maxmemory`. Counting them would make eviction
+    /// cause more eviction, because each evicted key is propagated as a `DEL` and may be retained
+    /// by a snapshot.
     pub(crate) const fn not_counted_for_evict(&self) -> u64 {
         self.surplus + self.aof + self.snapshot + self.eviction_output + self.lazy_free
     }

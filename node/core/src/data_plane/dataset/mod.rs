@@ -91,8 +91,10 @@ impl DataPlane {
     }
 
     /// Evicts keys before a command runs, if memory usage is over `maxmemory`. Returns `true` if
-    /// the command must fail with `OOM`: no key can be evicted, and the command has the `DENYOOM`
-    /// flag or would be queued in `MULTI`. For `EXEC`, `flags` are those of the whole transaction.
+    /// the command must fail with `OOM`.
+    ///
+    /// A command fails only if no key can be evicted, and it either has the `DENYOOM` flag or would
+    /// be queued in `MULTI`. For `EXEC`, `flags` are those of the whole transaction.
     pub(crate) fn is_out_of_memory(
         &mut self,
         client: ClientId,

@@ -49,7 +49,8 @@ impl ReplicaTtlKeys {
         }
     }
 
-    /// Checks a batch of keys, deleting the expired ones and untracking those without a TTL.
+    /// Checks the next batch of recorded keys. Deletes those that have expired, and stops tracking
+    /// those that no longer exist or have no TTL.
     pub(crate) fn expire(
         &mut self,
         now: UnixMillis,

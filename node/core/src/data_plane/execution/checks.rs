@@ -27,8 +27,8 @@ use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::refuse_replica;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
-/// The flags of commands that a replica may not send on its replication connection. That connection
-/// is exempt from pauses, so it must not access keys.
+/// A replica may not send commands with these flags on its replication connection. That connection
+/// is exempt from client pauses, so it must not access keys.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
 impl DataPlane {
@@ -245,8 +245,8 @@ impl DataPlane {
     /// client was closed.
     pub(crate) fn finish_command(&mut self, client: ClientId, start: usize) -> bool {
         self.stats.commands += 1;
-        // After `DEBUG SLEEP`, advance the current time as if the sleep had happened. The driver
-        // really sleeps only after the data plane returns.
+        // After `DEBUG SLEEP`, advance the current time by the duration of the sleep. The driver
+        // performs the actual sleep later, after the data plane has returned.
         self.outbox.pass_time(self.timing.take_sleep());
         self.clients.count_error_at(client, start);
         let Some(session) = self.clients.get_mut(client) else {

@@ -25,11 +25,12 @@ context! {
 }
 
 impl Holds<'_> {
-    /// Returns whether a command on a migrating slot must wait until the slot's migrating state is
-    /// synced to nodes.conf, and requests that sync.
+    /// Returns whether a command must wait because its slot is migrating and that state is not yet
+    /// synced to nodes.conf. If so, requests the sync.
     ///
     /// The command could delete a key here, or redirect the client to create one on the target. If
-    /// a power failure then lost the migrating state, this node would report that key as missing.
+    /// a power failure then erased the migrating state, this node would report the key as missing
+    /// instead of redirecting clients to the target.
     #[inline(always)]
     pub(super) fn awaits_slot_state(
         &mut self,

@@ -100,9 +100,9 @@ impl DataPlane {
         inputs.note(now.instant, kept.max(bytes.len()));
         self.clients.submit_output(client);
         self.clients.count_memory_of(client);
-        // Enforce `maxmemory-clients` now, before the next client's input is processed. Skip this
-        // if an I/O thread has deferred commands to the data thread, because those must run first,
-        // as they would without I/O threads.
+        // Enforce `maxmemory-clients` before the next client's input is processed. Skip this if an
+        // I/O thread has deferred commands to the data thread. Those commands must run before any
+        // client is evicted, as they would without I/O threads.
         if self.inline != Inline::Stopped {
             self.clients.evict(&mut self.outbox);
         }
@@ -177,8 +177,7 @@ impl DataPlane {
         };
         self.keyspace.share_input(None);
         if done < rest.len() && input.is_unique() {
-            // The keyspace stored no argument by reference to this buffer, so it can be reused for
-            // the remaining input.
+            // Reuse the buffer for the remaining input, because no stored value refers to it.
             pending.buffer = Vec::from(input);
             return done;
         }
@@ -206,8 +205,8 @@ impl DataPlane {
     }
 
     /// Parses a batch of pipelined requests from the start of `input`, prefetches their keys and
-    /// executes them. If the batch ended at a request that cannot be parsed ahead, then handles
-    /// that request too.
+    /// executes them. A request that cannot be parsed as part of a batch ends the batch, and is
+    /// then handled on its own.
     fn run_batch(
         &mut self,
         client: ClientId,

@@ -152,8 +152,9 @@ impl DataPlane {
         resolved: Option<Resolved>,
     ) -> Flow {
         self.reconcile_clients();
-        // A large request always gets the full checks, because a large `RESTORE` is processed in
-        // steps there. An I/O thread runs only commands that have keys.
+        // The fast path is ruled out for a large request, because only the slow path can process a
+        // large `RESTORE` in steps. On an I/O thread, it is also ruled out for commands without
+        // keys.
         let may_use_fast_path = |resolved: &Resolved| {
             let may_run = match self.inline {
                 Inline::Off => true,
@@ -194,9 +195,9 @@ impl DataPlane {
         let reads = spec.flags.contains(CommandFlags::READONLY);
         if caller.intersects(Flags::SPECIAL) {
             let db = session.db;
-            // With `CLIENT TRACKING`, only reads in the default mode can skip the full checks. A
-            // write may need an invalidation after its reply, and `CLIENT CACHING` must be cleared
-            // after one command.
+            // A client with `CLIENT TRACKING` may use the fast path only for reads in the default
+            // tracking mode. A write may need an invalidation after its reply, and the `OPTIN` and
+            // `OPTOUT` modes must clear `CLIENT CACHING` after each command.
             let tracks = caller.contains(Flags::TRACKING)
                 && !(reads && caller.contains(Flags::TRACKS_READS));
             if caller.intersects(Flags::SLOW_PATH)

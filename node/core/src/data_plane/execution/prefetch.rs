@@ -22,8 +22,8 @@ pub(crate) struct Batch {
     keys: Vec<PrefetchHint>,
 }
 
-/// When the keys of several clients are prefetched together, inputs longer than this many bytes are
-/// skipped. They contain either a large value, or a pipeline that gets its own prefetch.
+/// The longest client input, in bytes, that takes part in prefetching keys across clients. A longer
+/// input contains either a large value, or a pipeline that is prefetched on its own.
 const SINGLE_LEN_MAX: usize = 256;
 
 impl Batch {

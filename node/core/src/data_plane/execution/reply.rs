@@ -46,8 +46,8 @@ impl Clients {
     /// Writes the result of a handler to the output of `client`.
     #[inline]
     pub(crate) fn respond(&mut self, client: ClientId, outcome: impl Into<Outcome>) -> Flow {
-        // If the handler has written its own reply and returns a `Flow`, the compiler reduces this
-        // match to its first arm.
+        // This match costs nothing for a handler that writes its own reply and returns a `Flow`.
+        // After inlining, only the first arm remains.
         match outcome.into() {
             Ok(Reply::Handled(flow)) => flow,
             outcome => self.write_outcome(client, outcome),

@@ -69,8 +69,9 @@ impl<'a> Router<'a> {
         })
     }
 
-    /// Returns the slot of `keys`, or an error reply such as `MOVED`. `decide` computes the route,
-    /// and is skipped if all keys are in one slot that this node owns and is not migrating.
+    /// Returns the slot of `keys`, or an error reply such as `MOVED`. Calls `decide` to compute the
+    /// route, except in the common case: all keys are in one slot, which this node owns and is not
+    /// migrating.
     fn route_keys<'k, 'v>(
         self,
         session: &Session,
@@ -180,9 +181,10 @@ impl<'a> Router<'a> {
             |node: &ViewNode| node.role == Role::Primary && (node.failing || node.suspected);
         match (&route, view.owner(slot)) {
             (Route::Local, Some(node)) if !is_source => Route::Moved { slot, node },
-            // Accept the source node's keys despite `CLUSTERDOWN`. A node that has just joined
-            // reports that for a few seconds, just when a rebalance sends it slots. If a primary is
-            // unreachable, though, this node may be in a minority partition and must refuse.
+            // Accept keys from the source node even if the cluster state is down. A node that has
+            // just joined is in that state for a few seconds, which is when a rebalance sends it
+            // slots. Still refuse if any primary is unreachable, because this node may then be in a
+            // minority partition.
             (Route::Down(_), Some(_)) if is_source && !view.nodes().iter().any(is_unreachable) => {
                 Route::Local
             }
@@ -206,9 +208,9 @@ impl<'a> Router<'a> {
                     .map(move |key| self.keyspace.contains(db, key, now))
             })
         };
-        // `route_with` asks whether a key is present by name only, but a name can be present in one
-        // database and missing in another. So answer "present" only if all keys are. If that yields
-        // `ASK` although some keys are here, reply `TRYAGAIN` instead.
+        // Report the keys to `route_with` as either all present or all missing. Its callback
+        // receives only a key name, and the same name can exist in one database but not in another.
+        // If only some keys are present, the resulting `ASK` is wrong, so reply `TRYAGAIN` instead.
         let all_present = LazyCell::new(|| presence().all(|present| present));
         let spans = transaction.commands().any(|it| spans_databases(it.spec));
         match self.route_with(&request, spans, transaction.keys(), |_| *all_present) {

@@ -86,9 +86,9 @@ impl DataPlane {
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
-        // Keep expired keys instead of deleting them, as a replica does, in two more cases. During
-        // a pause, no deletion may be propagated. While the AOF loads, it contains the deletions
-        // itself.
+        // Stop the keyspace from deleting expired keys on a replica, during a pause, and while the
+        // AOF is loading. No deletion may be propagated during a pause, and the AOF already
+        // contains the deletions.
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading());
         self.keyspace.set_migrating(self.migrations.wants_touched());

@@ -164,9 +164,9 @@ impl LostData {
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
                 Some(ReplicaOffer { id: None, .. }) => {
-                    // The replica with the data does not support
-                    // `CLUSTER FAILOVER FORCE REPLICAID`. Stop responding on the cluster bus to
-                    // trigger an automatic failover instead.
+                    // Trigger an automatic failover by no longer responding on the cluster bus. The
+                    // replica that has the data cannot be promoted directly, because it does not
+                    // support `CLUSTER FAILOVER FORCE REPLICAID`.
                     recovery.stage = Stage::Silent;
                     outbox.send_to_control(ToControl::Starting);
                     let text = "Not responding on the cluster bus, to trigger a failover. If no \
@@ -191,8 +191,8 @@ impl LostData {
         let Some(recovery) = self.recovery.take() else {
             return;
         };
-        // This node may have adopted a replica's replication ID to grant it a partial resync. That
-        // ID does not describe this node's empty dataset, so take a new one.
+        // Take a new replication ID. This node may have adopted a replica's ID in order to grant
+        // that replica a partial resync, but its own dataset is empty and does not match that ID.
         primary.adopt_without_replid();
         if recovery.stage == Stage::Silent {
             let slots = Box::default();
@@ -203,9 +203,9 @@ impl LostData {
 }
 
 impl Recovery {
-    /// Returns the best replica to promote. Replicas that support
-    /// `CLUSTER FAILOVER FORCE REPLICAID` are preferred, and among those the one with the highest
-    /// offset.
+    /// Returns the replica to promote: the one with the highest offset among those that support
+    /// `CLUSTER FAILOVER FORCE REPLICAID`, or among the others if none does. Replicas without data
+    /// are ignored.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
             let offset = offer.history?.offset;

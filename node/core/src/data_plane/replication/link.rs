@@ -86,8 +86,9 @@ impl DataPlane {
             && let Some(upstream) = &mut self.upstream
             && let Some(command) = received.next_command(&mut upstream.link, self.outbox.now)
         {
-            // Detect whether this command continues a transaction: the replication offset stays the
-            // same until the transaction ends. Writes must not be paused in the middle of one.
+            // Do not pause for a snapshot in the middle of a transaction. A command continues a
+            // transaction if the replication offset has not changed, because the offset advances
+            // only when the transaction ends.
             let offset = Some(upstream.offset());
             if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
                 BacklogLimiter::of(self).enforce_hard_limit();

@@ -31,8 +31,8 @@ impl DataPlane {
         }
         if self.effects.flushed_all {
             Scheduler::of(self).save_flushed();
-            // Canceling a background save may have started a waiting snapshot for replicas. Update
-            // the flags that enable the per-command snapshot checks.
+            // Recompute whether commands must check for a running snapshot. The flush canceled any
+            // background save, which may have let a waiting snapshot for replicas start.
             self.update_slow_path();
         }
         if self.effects.enabled && (changed || !self.effects.expired.is_empty()) {

@@ -56,9 +56,9 @@ impl PrimaryEventHandler for DataPlane {
         if let Some(text) = text {
             self.outbox.log(LogLevel::Warning, text);
         }
-        // A client that asked only for the RDB (`REPLCONF rdb-only`) must receive all of it, so
-        // flush its output first. Close any other replica at once, because its pending output may
-        // end in the middle of a command.
+        // Send the remaining output before closing a client that asked only for the RDB
+        // (`REPLCONF rdb-only`), because it needs the whole file. Close any other replica at once,
+        // because its pending output may end in the middle of a command.
         if reason == CloseReason::SnapshotOnly {
             self.clients.close_after_reply(client);
         } else {
@@ -109,8 +109,9 @@ fn peer_ip(clients: &Clients, client: ClientId) -> &str {
     clients.get(client).map_or("", |it| it.info.peer.ip())
 }
 
-/// Disconnects a replica that sent a command that produced a reply, because the reply would corrupt
-/// its replication stream. `start` is the offset of the reply in the client's output buffer.
+/// Disconnects a replica after one of its commands has produced a reply. Sending that reply would
+/// corrupt the replication stream. `start` is the offset of the reply in the client's output
+/// buffer.
 pub(crate) fn refuse_replica(
     clients: &mut Clients,
     client: ClientId,

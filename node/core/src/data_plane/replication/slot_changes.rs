@@ -125,9 +125,9 @@ impl SlotChanges {
         primary.request_acks();
     }
 
-    /// Takes the next waiting `CLUSTER SETSLOT` that all replicas have acknowledged. If this node
-    /// has become a replica, takes any. Commands that have timed out are answered with `NOREPLICAS`
-    /// and dropped.
+    /// Takes the next waiting `CLUSTER SETSLOT` that all replicas have acknowledged. No
+    /// acknowledgments are needed if this node has become a replica. Commands that have timed out
+    /// are answered with `NOREPLICAS` and dropped.
     pub(crate) fn next_acknowledged(
         &mut self,
         primary: &Primary,

@@ -72,8 +72,8 @@ pub(crate) struct Stream {
     /// Whether commands are being buffered, between `begin_unit` and `end_unit`, to be propagated
     /// atomically.
     is_open: bool,
-    /// The RESP encoding of the buffered commands. A command that is propagated immediately is also
-    /// encoded at the end of this buffer, and then removed.
+    /// The RESP encoding of the buffered commands. The end of this buffer also serves as scratch
+    /// space for encoding a command that is propagated immediately.
     bytes: Vec<u8>,
     /// For each buffered command: its database, the offset in `bytes` at which it ends, and whether
     /// it goes to the replicas and the AOF.
@@ -266,8 +266,8 @@ fn needs_frame(effects: &Effects, spec: &CommandSpec) -> bool {
         Propagation::Instead(commands) => commands.len(),
     };
     let own = if effects.dirty > 0 { own } else { 0 };
-    // A command that scans the keyspace can expire many keys. Those deletions are independent of
-    // each other, so they need no transaction.
+    // Do not wrap the deletions of a command that scans the keyspace. Such a command can expire
+    // many keys, and the deletions are independent of each other.
     effects.expired.len() + own > 1 && !attributes(spec).contains(Attributes::SCANS_KEYS)
 }
 

@@ -78,8 +78,8 @@ impl ApplyError {
         Self { text, cause }
     }
 
-    /// Returns whether this error means that the dataset differs from that of the server that
-    /// propagated the command.
+    /// Returns whether this error shows that the local dataset has diverged from the dataset on
+    /// which the command originally ran.
     pub(crate) const fn implies_divergence(&self) -> bool {
         matches!(self.cause, Cause::Unknown | Cause::Data)
     }

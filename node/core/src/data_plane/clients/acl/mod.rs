@@ -260,8 +260,9 @@ fn users_removed(
     };
     let to_close: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
     for id in &to_close {
-        // If the client is in the middle of `EXEC`, its remaining commands still run after it is
-        // closed. Remove all its permissions so that they are denied.
+        // Remove all permissions from the client before closing it. A client in the middle of
+        // `EXEC` keeps running its queued commands even after it is closed, and they must be
+        // denied.
         if let Some(session) = clients.get_mut(*id) {
             let without_rights = User::new(session.user.name(), Policy::default());
             session.become_user(&Arc::new(without_rights));

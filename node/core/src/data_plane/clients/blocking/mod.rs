@@ -62,13 +62,14 @@ impl Waiter {
     }
 }
 
-/// The context of a first or repeated attempt to execute a request.
+/// The context in which a request is executed, either for the first time or as a retry after it
+/// blocked.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt {
     /// Whether `ASKING` preceded the request.
     pub(crate) asking: bool,
-    /// `None` on the first attempt. When a blocked command is retried, `Some` of its original
-    /// deadline, which is itself `None` if the command has no timeout.
+    /// The original deadline if this is a retry of a blocked command, or `None` on the first
+    /// attempt. `Some(None)` is a retry of a command that has no timeout.
     pub(crate) again: Option<Option<Instant>>,
 }
 
@@ -89,8 +90,9 @@ struct WaitQueue {
     even_if_deleted: usize,
 }
 
-/// The wait queue of the ready key whose clients are currently being woken. `numbers` is the range
-/// of sequence numbers still to wake, which excludes clients that block on the key in the meantime.
+/// The ready key whose blocked clients are currently being woken. `numbers` holds the sequence
+/// numbers of the clients still to wake. Clients that block on the key in the meantime fall outside
+/// that range.
 #[derive(Debug)]
 struct Served {
     name: KeyName,
@@ -225,8 +227,8 @@ impl BlockedClients {
                 }
             }
             if !exists && queue.even_if_deleted == 0 {
-                // The key no longer exists, so waking the remaining clients in its queue is
-                // pointless.
+                // Skip the remaining clients in this queue. The key no longer exists, and none of
+                // them has to be woken by a deletion.
                 self.served = None;
             }
         }

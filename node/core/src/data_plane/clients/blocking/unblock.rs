@@ -34,7 +34,8 @@ context! {
 }
 
 impl Unblocker<'_> {
-    /// Ends a blocking command with `error`, or else with the reply for a timeout.
+    /// Ends a client's blocking command. Replies with `error` if it is given, and otherwise as if
+    /// the command had timed out.
     pub(crate) fn end_wait(&mut self, client: ClientId, error: Option<&str>) {
         let waiter = self
             .blocked_clients
@@ -67,8 +68,9 @@ impl Unblocker<'_> {
         }
     }
 
-    /// Ends all blocking commands because this node is becoming a replica. Clients that sent
-    /// `CLIENT CAPA redirect` receive the error `redirect`, and other blocked clients are closed.
+    /// Ends all blocking commands because this node is becoming a replica. A client that sent
+    /// `CLIENT CAPA redirect` receives the error text in `redirect`. Other blocked clients receive
+    /// an `UNBLOCKED` error and are closed.
     pub(crate) fn unblock_all(&mut self, redirect: &str) {
         let waits = |blocked: &Blocked| blocked.is_blocking_command();
         for client in self.clients.ids() {
@@ -85,7 +87,8 @@ impl Unblocker<'_> {
                     self.end_wait(client, Some(ROLE_CHANGED));
                     self.clients.close_after_reply(client);
                 }
-                // A replica can serve reads for a `READONLY` client, so it stays blocked.
+                // Leave a `READONLY` client blocked in a read-only command, because this node can
+                // still serve that command as a replica.
                 Some(waiter)
                     if session.flags.contains(Flags::READONLY)
                         && waiter.request.spec.flags.contains(CommandFlags::READONLY) => {}

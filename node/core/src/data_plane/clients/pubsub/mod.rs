@@ -180,7 +180,8 @@ impl PubSub {
         delivered
     }
 
-    /// Unsubscribes and notifies the clients of shard channels whose slot has left this shard.
+    /// Removes the subscriptions to shard channels whose slot has moved to another shard, and
+    /// notifies the subscribers.
     pub(crate) fn unsubscribe_lost_slots(
         &mut self,
         view: &ClusterView,
@@ -285,8 +286,9 @@ impl Subscriptions {
 mod tests {
     use super::*;
 
-    /// The memory usage is read for every delivered message, so it must take constant time. A
-    /// `const fn` cannot iterate over the maps, so calling it from one proves that.
+    /// `Subscriptions::memory` is called for every delivered message, so it must take constant
+    /// time. This test compiles only if the method is a `const fn`, which cannot iterate over the
+    /// maps.
     #[test]
     fn subscription_memory_is_computed_in_constant_time() {
         const fn usage(all: &Subscriptions) -> usize {

@@ -18,10 +18,10 @@ pub(crate) struct ErrorCounts {
 }
 
 impl ErrorCounts {
-    /// Counts an error by its code, the first word of the text.
+    /// Counts an error reply under its code, which is the first word of `text`.
     ///
-    /// As in Redis, the code is `ERR` unless a space follows a short first word, and characters
-    /// that have a meaning in `INFO` are replaced by `_`.
+    /// As in Redis, the error counts as `ERR` if that word is longer than [`CODE_MAX`] or is not
+    /// followed by a space. `:` and `#` are replaced by `_`, because they have a meaning in `INFO`.
     pub(crate) fn count(&mut self, text: &[u8]) {
         self.all += 1;
         let mut head = text.iter().take(CODE_MAX + 1);
@@ -50,8 +50,8 @@ impl ErrorCounts {
         }
     }
 
-    /// Sets whether to skip the next reply, because it is a script's error that was already counted
-    /// when the command inside the script failed.
+    /// Sets whether the next reply is left out of the error counts. A script that fails with the
+    /// error of one of its commands uses this, because that error was already counted.
     pub(crate) const fn set_counted(&mut self, counted: bool) {
         self.counted = counted;
     }

@@ -17,8 +17,9 @@ pub(crate) struct EvictionOutput {
     /// Memory of output buffers that grew for eviction notifications and are now in the buffer
     /// pool.
     kept: u64,
-    /// The fraction of the output now being produced that consists of eviction notifications, as
-    /// numerator and denominator. `None` outside of eviction.
+    /// The fraction of new client output that counts as eviction notifications, as
+    /// `(numerator, denominator)`. It is less than 1 if a message also covers keys that were not
+    /// evicted, and `None` for output unrelated to eviction.
     share: Option<(u64, u64)>,
 }
 
@@ -28,8 +29,8 @@ impl EvictionOutput {
         self.unread_sum + self.kept
     }
 
-    /// Sets the fraction of subsequent client output that consists of eviction notifications, as
-    /// numerator and denominator. Returns the previous value.
+    /// Sets the fraction of new client output that counts as eviction notifications, as
+    /// `(numerator, denominator)`. Returns the previous value.
     pub(crate) const fn set_share(&mut self, share: Option<(u64, u64)>) -> Option<(u64, u64)> {
         core::mem::replace(&mut self.share, share)
     }
@@ -39,9 +40,9 @@ impl EvictionOutput {
         self.share.is_some()
     }
 
-    /// Records that a client's memory grew by `grown` bytes, and that its output now uses `output`
-    /// bytes. Returns how many bytes of eviction notifications have left the client's output since
-    /// the last call.
+    /// Updates a client's count of unread eviction notification bytes, and returns by how much that
+    /// count has dropped. `grown` is the growth of the client's memory usage, and `output` is the
+    /// current size of its output, both in bytes.
     #[inline]
     pub(crate) fn update(&mut self, client: ClientId, grown: u64, output: u64) -> u64 {
         if self.share.is_none() && self.unread.is_empty() {
@@ -60,9 +61,9 @@ impl EvictionOutput {
         before.saturating_sub(unread)
     }
 
-    /// Keeps excluding `more` bytes from `maxmemory` after a client has read its eviction
-    /// notifications, because its grown buffer may now be in the pool. The total is capped at
-    /// `buffers`, the size of the pool in bytes.
+    /// Adds `more` to the bytes of pooled buffers that are excluded from `maxmemory`. Called when a
+    /// client has read its eviction notifications, because the buffer that grew for them may now be
+    /// in the pool. The total is capped at `buffers`, the size of the pool in bytes.
     pub(crate) fn keep(&mut self, more: u64, buffers: u64) {
         self.kept = (self.kept + more).min(buffers);
     }
@@ -75,7 +76,7 @@ mod tests {
     const CLIENT: ClientId = ClientId::from_u64(7);
 
     #[test]
-    fn eviction_notifications_are_accounted_for_until_read_and_buffer_is_freed() {
+    fn eviction_notifications_are_excluded_from_maxmemory_until_their_buffer_is_freed() {
         let mut eviction_output = EvictionOutput::default();
         assert_eq!(eviction_output.update(CLIENT, 1000, 1000), 0);
         assert_eq!(

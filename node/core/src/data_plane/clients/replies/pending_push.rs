@@ -30,8 +30,8 @@ impl PendingPushes {
         self.executing = None;
     }
 
-    /// Returns `None` if a push message to this client can be written now. Otherwise returns the
-    /// RESP version in which to encode the deferred message.
+    /// Checks whether a push message to this client must be deferred. If so, returns the RESP
+    /// version in which to encode the message.
     pub(crate) fn must_wait(&self, session: &Session) -> Option<Version> {
         match self.executing {
             Some((client, version)) if client == session.id => Some(version),

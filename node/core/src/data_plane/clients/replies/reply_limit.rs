@@ -47,11 +47,11 @@ impl ReplyLimits {
         session.sent.saturating_add(self.of_reply(session.flags))
     }
 
-    /// Returns the maximum size in bytes of a reply to `redis.call`.
+    /// Returns the maximum size in bytes of a reply to `redis.call`: the client's own reply limit
+    /// plus twice the size of the dataset.
     ///
-    /// A script may read more than its client could receive, and return only a summary. The limit
-    /// therefore adds twice the size of the dataset, which is enough for any reply that does not
-    /// repeat data.
+    /// The limit is higher than the client's because a script may read a lot of data and return
+    /// only a summary. It is enough for any reply that does not repeat data.
     pub(crate) fn of_script_call(&self, flags: Flags, keyspace: &Keyspace) -> usize {
         match self.of_reply(flags) {
             usize::MAX => usize::MAX,

@@ -21,8 +21,9 @@ impl Prefixes {
 
     /// Returns a stored prefix that overlaps `prefix`, if any.
     pub(super) fn overlapping(&self, prefix: &[u8]) -> Option<&[u8]> {
-        // The set is sorted and its prefixes do not overlap each other. So only the two neighbors
-        // of `prefix` can overlap it, or the empty prefix, which sorts first.
+        // Only three stored prefixes can overlap `prefix`: its two neighbors in sort order, and the
+        // empty prefix, which sorts first. That holds because the non-empty prefixes do not overlap
+        // each other.
         let mut before = self.names.range::<[u8], _>((Unbounded, Included(prefix)));
         let mut after = self.names.range::<[u8], _>((Included(prefix), Unbounded));
         let candidates = [self.names.first(), before.next_back(), after.next()];

@@ -75,9 +75,9 @@ impl DataPlane {
                 session.transaction = Some(transaction);
                 let in_script = session.blocked == Some(Blocked::Script);
                 session.flags.insert(Flags::EXECUTING);
-                // Propagate the writes so far, because other clients run while the transaction is
-                // suspended. That is not the case for a suspended script, whose writes stay in the
-                // same `MULTI`/`EXEC` block.
+                // Propagate the transaction's writes so far, because other clients run while it is
+                // suspended. Skip this if it waits for a script. Other clients cannot run then, so
+                // all writes stay in one `MULTI`/`EXEC` block.
                 if !in_script {
                     self.end_unit_of(client, offset);
                 }
@@ -94,8 +94,8 @@ impl DataPlane {
     }
 
     /// Propagates the buffered writes of a transaction or script to the replicas and the AOF as one
-    /// atomic block. If that moves the replication offset past `offset`, records the new offset for
-    /// the client's `WAIT`.
+    /// atomic block. `offset` is the replication offset before those writes. If the offset has
+    /// advanced, records the new one for the client's `WAIT`.
     pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
         Propagator::of(self).end_unit();
         if self.primary.offset() > offset {
@@ -116,9 +116,9 @@ impl DataPlane {
             self.clients.error(client, denied.reply_in_transaction());
             return self.clients.count_error_at(client, start);
         }
-        // This command runs in a different database than expected, because an earlier `SELECT` was
-        // denied by ACL rules that changed after it was queued. `EXEC` checked for migrated keys in
-        // the wrong database, so route the command again.
+        // Route the command again if it runs in a different database than `EXEC` expected, because
+        // `EXEC` then looked for its keys in the wrong database. This happens if the ACL rules
+        // changed after a `SELECT` was queued, and now deny that `SELECT`.
         if db != queued.db
             && let Some(text) = Router::of(self).reroute(client, request, asking)
         {

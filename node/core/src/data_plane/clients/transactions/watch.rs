@@ -150,8 +150,8 @@ pub(crate) fn unwatch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
         transaction.touched = false;
         cx.watched_keys
             .forget(call.client, transaction, cx.keyspace);
-        // If `UNWATCH` was queued inside `MULTI`, the running `EXEC` has already unwatched all keys
-        // and cleans up the transaction state itself.
+        // Keep the transaction state if this `UNWATCH` is being run by `EXEC`, which has already
+        // unwatched all keys and clears that state itself.
         if !session.flags.contains(Flags::MULTI) {
             session.transaction = None;
         }

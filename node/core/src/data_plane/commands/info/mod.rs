@@ -28,7 +28,7 @@ macro_rules! lines {
 }
 pub(crate) use lines;
 
-/// The group arguments of `INFO` (`default`, `all`, `everything`) that include a section. Every
+/// Determines whether `INFO default`, `INFO all` and `INFO everything` include a section. Every
 /// section can also be requested by its name.
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Group {

@@ -39,8 +39,8 @@ pub(crate) struct Suspended {
     pub(super) state: State,
     pub(super) saved_flags: Flags,
     pub(super) saved_db: usize,
-    /// Whether the script's writes are propagated as their own atomic block. `false` if they are
-    /// part of a transaction's block, or are replayed and not propagated.
+    /// Whether the script's writes are propagated in a `MULTI`/`EXEC` block of their own. `false`
+    /// if the script runs inside a transaction, or came from the primary or the AOF.
     pub(super) opens_unit: bool,
     /// The replication offset before the script started.
     pub(super) offset: ReplOffset,

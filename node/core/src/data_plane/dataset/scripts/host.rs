@@ -133,8 +133,9 @@ impl<'a> Host<'a> {
             return Err("Can not execute the command on a stale replica".into());
         }
         self.check_write(spec)?;
-        // One of the command's keys is being migrated. A script waits for its declared keys before
-        // it starts, so this key is undeclared. The script cannot wait now, so the command fails.
+        // Fail the command if it would modify a key that is being migrated, because a running
+        // script cannot wait. This affects only undeclared keys: a script waits for its declared
+        // keys before it starts.
         if self.plane.migrations.holds_back(spec, args) {
             return Err("-TRYAGAIN A key that the script did not declare is being migrated".into());
         }
@@ -187,8 +188,8 @@ impl<'a> Host<'a> {
         Ok(())
     }
 
-    /// Checks that this node serves the command's keys and, unless the script allows cross-slot
-    /// access, that they are in the script's slot. Returns the slot.
+    /// Checks that this node serves the command's keys, and returns their slot. Unless the script
+    /// allows cross-slot access, the keys must also be in the script's slot.
     fn route(&mut self, spec: &CommandSpec, args: Args<'_>) -> Result<Option<Slot>, &'static str> {
         if !self.plane.settings.cluster_enabled || spec.key_specs.is_empty() {
             return Ok(None);
@@ -329,9 +330,9 @@ impl<'a> Host<'a> {
         self.suspend_if_blocked(blocked, call.version);
     }
 
-    /// Checks whether a command that the script called has blocked the client on the control plane
-    /// or the driver. If so, makes the script wait for the result instead, and restores the
-    /// client's previous blocked state (`before`).
+    /// Makes the script wait if the command that it just called needs a result from the control
+    /// plane or the driver. Such a command has blocked the calling client, so this also restores
+    /// the client's previous blocked state (`before`).
     fn suspend_if_blocked(&mut self, before: Option<Blocked>, version: Version) {
         let client = self.state.client;
         let session = self.plane.clients.get(client);

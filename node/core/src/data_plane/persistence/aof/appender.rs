@@ -76,8 +76,8 @@ pub(super) struct Appender {
     synced_at: Instant,
     ages: UnsyncedAges,
     stream: SyncedOffsetTracker,
-    /// The state that the previous `take_sync_progress` call saw: whether the AOF was on, and how
-    /// many bytes were synced.
+    /// Whether the AOF was on, and how many bytes were synced, at the previous call to
+    /// `take_sync_progress`.
     reported_sync: (bool, u64),
     /// Whether client writes are paused because the disk is too slow.
     writes_paused: bool,
@@ -342,8 +342,9 @@ impl Appender {
     fn is_sync_late(&mut self, context: AofContext, now: Now) -> bool {
         let monitored = self.fsync == AppendFsync::Everysec
             && !self.syncs_are_suspended(context.snapshot)
-            // Pausing writes would not help in these two cases. After a disk error, writes are
-            // refused anyway, and a replica cannot pause its primary's writes.
+            // A late fsync pauses writes, which would not help after a disk error or on a replica.
+            // After an error, writes are refused anyway, and a replica cannot pause its primary's
+            // writes.
             && self.error().is_none()
             && !context.replica;
         if !monitored || self.output.file().is_none() {
@@ -383,7 +384,8 @@ impl Appender {
     }
 
     /// Handles the result of a write to `file`. Returns `false` if the write failed and will be
-    /// retried. An AOF rewrite that is waiting for this file to be complete must then fail.
+    /// retried. The caller must then fail any AOF rewrite that is waiting for this file to be
+    /// complete.
     pub(super) fn written(
         &mut self,
         file: FileKey,
@@ -594,8 +596,8 @@ impl Appender {
     pub(super) fn discard(&mut self) -> Option<FileKey> {
         let (file, _) = self.output.end()?;
         self.output.note_detached_synced(self.output.submitted());
-        // A pending `write_error` would prevent the next rewrite, although that rewrite uses a new
-        // file. Keep the error as `discard_error` instead.
+        // Move the error from `write_error` to `discard_error`. While `write_error` is set, no
+        // rewrite can start, even though a rewrite would use a new file.
         if let Some(error) = self.write_error.take() {
             self.discard_error = Some(error);
         }

@@ -1,12 +1,12 @@
 //! Group commit for `appendfsync always`, so that one fsync serves many clients.
 //!
-//! When an fsync completes, its clients get their replies and soon send new writes, while other
-//! clients have queued up in the meantime. Starting the next fsync immediately would leave the two
-//! groups alternating forever, each waiting for the other's fsync. The next fsync therefore waits
-//! for the first group, for at most a fraction of the average fsync time, with exponential backoff
-//! if the wait times out.
+//! Busy clients tend to split into two groups: those whose writes the running fsync covers, and
+//! those that wait for the next one. If each fsync started as soon as the previous one ended, the
+//! groups would alternate forever. The next fsync is therefore delayed, so that the first group can
+//! receive its replies, write again and join the second group. The delay is at most a fraction of
+//! the average fsync time, and delays are skipped with exponential backoff if they time out.
 //!
-//! A fast fsync is never delayed, because it completes before those clients could send again.
+//! Fast fsyncs are never delayed, because they complete before a client could write again.
 
 use core::time::Duration;
 
@@ -16,8 +16,8 @@ use shoal_slots::Instant;
 const DELAY_DIVISOR: u32 = 4;
 /// The approximate number of fsyncs in the moving average, which smooths out latency spikes.
 const AVERAGE_WINDOW: u32 = 8;
-/// An fsync that takes less than this is fast enough to run without group commit, and on the data
-/// plane's own thread. A single slow command can block clients for just as long.
+/// An fsync that takes less than this counts as fast. Fast fsyncs skip group commit and run on the
+/// data plane's own thread, where they block clients no longer than a slow command would.
 const FAST_FSYNC: Duration = Duration::from_millis(1);
 /// The longest time that an fsync is delayed to wait for more clients.
 const WAIT_MAX: Duration = Duration::from_millis(1);
@@ -36,7 +36,8 @@ pub(super) struct GroupCommit {
     expected: usize,
     /// The number of consecutive fsync delays that expired before the expected clients had written.
     timeouts: u32,
-    /// The number of upcoming fsyncs that start without a delay, as backoff after a useless delay.
+    /// The number of upcoming fsyncs that start without a delay, because an earlier delay timed
+    /// out.
     skips: u32,
 }
 
@@ -56,9 +57,11 @@ impl GroupCommit {
         self.average.is_some_and(|average| average < FAST_FSYNC)
     }
 
-    /// Called when an fsync completes. Delays the next fsync briefly, so that the clients that now
-    /// get their replies can write again and share it. `clients` is the number of clients waiting
-    /// for either fsync, and the delay ends early once that many are waiting again.
+    /// Delays the next fsync briefly after one has completed, so that the clients that now get
+    /// their replies can write again in time for it.
+    ///
+    /// `clients` is the number of clients that wait for the completed fsync or for the next one.
+    /// The delay ends early once that many are waiting again.
     pub(super) fn sync_ended(&mut self, now: Instant, clients: usize) {
         if self.is_fast() {
             return;
@@ -109,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn group_commit_delays_fsync_until_the_previous_clients_write_again() {
+    fn group_commit_delays_fsync_until_answered_clients_write_again() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         complete_sync(&mut group, &mut now, 50);
         assert!(group.is_waiting(now, 30));
@@ -138,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn group_commit_delay_times_out_and_becomes_rare_if_no_more_clients_write() {
+    fn group_commit_backs_off_when_delays_time_out() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         let mut waits = 0;
         for _ in 0..1000 {

@@ -465,9 +465,10 @@ impl Aof {
             return AofShutdown::Safe;
         }
         if self.appender.has_discarded() {
-            // Commands were discarded after a write error, so the AOF lacks them. A replica may
-            // exit, because it gets them from its primary again. A primary would restart without
-            // them, and its replicas would then lose them too in a full resync.
+            // Refuse to shut down a primary whose AOF lacks the commands that were discarded after
+            // a write error. It would restart without them, and a full resync would then erase them
+            // from its replicas too. A replica may exit, because it gets the commands from its
+            // primary again.
             if !force && !context.replica {
                 let text = "The AOF is out of date and has not been rewritten yet, can't exit. \
                             Free disk space and try again, or use SHUTDOWN FORCE to lose the data.";
@@ -530,7 +531,8 @@ impl Aof {
             .cut(&mut self.appender, &mut self.files, outbox);
     }
 
-    /// Handles the end of the rewrite's snapshot. On success, its file is synced and closed.
+    /// Handles the end of the rewrite's snapshot. If it `succeeded`, its file has already been
+    /// synced and closed.
     pub(crate) fn snapshot_ended(&mut self, succeeded: bool, outbox: &mut Outbox) {
         let (appender, files) = (&mut self.appender, &mut self.files);
         self.rewrite
@@ -694,8 +696,8 @@ impl Aof {
         let failure = format!("Can't open the append-only file {name}");
         let open = Step::new(DiskOperation::OpenAppend { file, path }, failure.clone());
         steps.push(open.then_log(format!("{what} AOF incr file {name} on server start")));
-        // The previous process may have exited before syncing the data that was just loaded, which
-        // must be durable before clients can read it.
+        // Sync the file, so that the data just loaded from it is durable before clients can read
+        // it. The previous process may have exited without syncing.
         steps.push(Step::new(DiskOperation::Sync { file }, failure));
         if manifest != *files.manifest() {
             steps.extend(files.manifest_steps(&manifest, outbox));

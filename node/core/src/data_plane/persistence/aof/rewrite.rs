@@ -26,8 +26,8 @@ const BACKOFF_MINUTES_MAX: u64 = 60;
 /// The minimum delay between rewrite attempts after a replica has discarded its AOF buffer because
 /// of write errors.
 const RECOVERY_DELAY_MIN: Duration = Duration::from_secs(5);
-/// After a replica has discarded its AOF buffer, the delay before the next rewrite attempt is at
-/// least the duration of the previous attempt times this factor.
+/// Spaces out the rewrite attempts of a replica that has discarded its AOF buffer. The delay before
+/// the next attempt is at least this many times the duration of the previous one.
 const RECOVERY_DELAY_FACTOR: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -213,8 +213,8 @@ impl Rewrite {
         }
     }
 
-    /// Called when the rewrite's snapshot has just started. Commands from now on are not in the
-    /// snapshot, so they go to the new incremental file.
+    /// Directs later commands to the new incremental file, because the rewrite's snapshot has just
+    /// started and will not contain them.
     pub(super) fn cut(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
         let pid = files.pid();
         let text = format!("Background append only file rewriting started by pid {pid}");
@@ -282,7 +282,8 @@ impl Rewrite {
         }
     }
 
-    /// Handles the end of the snapshot. On success, its file is synced and closed.
+    /// Handles the end of the rewrite's snapshot. If it `succeeded`, its file has already been
+    /// synced and closed.
     pub(super) fn snapshot_ended(
         &mut self,
         succeeded: bool,
@@ -444,7 +445,8 @@ struct Backoff {
 }
 
 impl Backoff {
-    /// Returns whether a rewrite must wait, or `Err(minutes)` when a new delay starts.
+    /// Returns whether a rewrite must wait after `failures` consecutive failures. If this call
+    /// starts a new backoff period, returns its length in minutes as `Err`.
     fn check(&mut self, failures: u32, now: Instant) -> Result<bool, u64> {
         if failures < FAILURES_BEFORE_BACKOFF {
             *self = Self::default();

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn fsync_makes_durable_only_the_replication_offsets_written_before_it_began() {
+    fn fsync_covers_only_offsets_written_before_it_started() {
         let mut marks = SyncedOffsetTracker::default();
         marks.note(10, ReplOffset(100), None);
         marks.note(20, ReplOffset(200), None);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn fsynced_replication_offset_advances_over_commands_that_are_not_in_the_aof() {
+    fn durable_offset_advances_past_commands_not_written_to_aof() {
         let mut marks = SyncedOffsetTracker::default();
         marks.note(10, ReplOffset(100), None);
         marks.advance(10);

@@ -138,9 +138,9 @@ impl Loading {
         self.file.as_mut()?.next_chunk(saving)
     }
 
-    /// Takes the parser back after a load step. `more` is the result of the step, where `Ok(true)`
-    /// means that the parser still has buffered input. Returns the file if its load has finished or
-    /// failed.
+    /// Takes back the parser that [`Self::next_chunk`] lent out. Returns the file if its load has
+    /// finished or failed. `more` is the result of parsing the chunk: `Ok(true)` if the parser
+    /// still has buffered input.
     pub(crate) fn chunk_loaded(
         &mut self,
         content: Content,

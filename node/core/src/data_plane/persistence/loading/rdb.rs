@@ -208,9 +208,9 @@ pub(crate) struct RdbLoader {
     duplicates: Duplicates,
     pub(crate) metadata: Metadata,
     pub(crate) counts: LoadCounts,
-    /// The keys that were skipped because they had expired, with their databases. A replica that
-    /// does a partial resync from the file's offset still has them, so their deletion must be
-    /// propagated.
+    /// The keys that were skipped because they had expired, with their databases. Their deletion
+    /// must be propagated, because a replica that continues from the file's replication offset
+    /// still has them.
     pub(crate) expired: Vec<(usize, Bytes)>,
     ended: bool,
 }

@@ -230,10 +230,10 @@ impl FullResync<'_> {
         };
         link.link
             .snapshot_loaded(self.outbox.now, loader.metadata.stream_db);
-        // The primary's replication ID cannot be adopted in two cases: the legacy `SYNC` does not
-        // report it, and a dataset with skipped keys differs from the primary's. Use a random ID
-        // then, so that neither a sub-replica nor this node after a restart can do a partial resync
-        // from it.
+        // Adopt the primary's replication ID. Use a random ID instead if the primary's is unknown
+        // (legacy `SYNC`), or if keys were skipped so that the dataset differs from the primary's.
+        // The random ID prevents a partial resync with the primary's stream, both for sub-replicas
+        // and for this node after a restart.
         let history = match link.link.history() {
             Some(history) if !link.has_skipped_keys => history,
             known => History {
@@ -243,8 +243,9 @@ impl FullResync<'_> {
         };
         self.primary.adopt(history);
         if self.settings.cluster_enabled {
-            // A Valkey primary lists its migrating and importing slots in the RDB file, so pass
-            // them on to the control plane. Other primaries send them in the replication stream.
+            // Report the completed resync to the control plane, followed by the primary's migrating
+            // and importing slots. Only Valkey lists those slots in the RDB file. Other primaries
+            // send them in the replication stream.
             self.outbox.send_to_control(ToControl::Copied);
             for args in open_slots(&core::mem::take(&mut loader.metadata.open_slots)) {
                 self.outbox.send_to_control(ToControl::SlotChange { args });

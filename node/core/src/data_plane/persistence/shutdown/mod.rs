@@ -139,9 +139,11 @@ impl Shutdown {
         }
     }
 
-    /// Returns the next shutdown step, which is `Wait` until the replicas have caught up, one has
-    /// been promoted, or the deadline has passed. `may_fail_over` is whether a replica can be
-    /// instructed to fail over now. It is ignored after the deadline.
+    /// Returns the next shutdown step. The step is `Wait` until the replicas have caught up, a
+    /// replica has been promoted, or the deadline has passed.
+    ///
+    /// `may_fail_over` is whether a replica may be instructed to fail over now. After the deadline,
+    /// this argument is ignored.
     pub(crate) fn poll(
         &mut self,
         primary: &Primary,
@@ -191,9 +193,9 @@ impl Shutdown {
         }
     }
 
-    /// Logs the replicas that have not caught up, and starts saving, beginning with the AOF.
-    /// `addresses` holds the address of each entry of `primary.replicas()`, and is empty if this
-    /// node is a replica.
+    /// Starts the final save, beginning with the AOF, and logs the replicas that have not caught
+    /// up. `addresses` holds the address of each entry of `primary.replicas()`, and is empty if
+    /// this node is a replica.
     pub(crate) fn begin_saving(
         &mut self,
         primary: &Primary,
@@ -279,8 +281,9 @@ impl Shutdown {
         let Some(active) = &mut self.active else {
             return Some(ShutdownStep::Wait);
         };
-        // The chosen replica may still be promoted, which would lose any write accepted here. Keep
-        // writes paused until it is promoted or its election times out.
+        // If a failover was already requested, keep writes paused until the chosen replica is
+        // promoted or its election times out. The promotion would lose any write accepted here in
+        // the meantime.
         if let Stage::FailingOver(until) = &mut active.stage {
             if !core::mem::replace(&mut active.aborted, true) {
                 // Extend the deadline. The replica started its election timeout later than this
@@ -307,9 +310,9 @@ fn failover_candidates(primary: &Primary) -> impl Iterator<Item = (NodeId, Repli
     })
 }
 
-/// Returns whether a replica is about to become a failover candidate: it has been sent its whole
-/// snapshot, but has not acknowledged it yet. The shutdown waits for such a replica, because the
-/// replica itself may already report that its link is up.
+/// Returns whether a replica has been sent its whole snapshot but has not acknowledged it yet. The
+/// shutdown waits for such a replica to become a failover candidate, because the replica may
+/// already report its link as up.
 fn expects_candidate(primary: &Primary) -> bool {
     primary.replicas().any(|info| {
         info.stage == ReplicaStage::WaitingForAck && !info.snapshot_only && info.node_id.is_some()

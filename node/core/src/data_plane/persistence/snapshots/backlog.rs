@@ -26,30 +26,32 @@ use crate::data_plane::{
     ClientId, Clients, DataPlane, Flags, LogLevel, Outbox, Settings, SlowPath,
 };
 
-/// Writes are paused once the old values that they have saved for a snapshot exceed a limit. This
-/// is the minimum of that limit, in bytes.
+/// The lower bound, in bytes, of the limit on old values buffered for a snapshot. Writes are paused
+/// while that limit is exceeded.
 const LIMIT_MIN: usize = 16 * 1024 * 1024;
-/// The old values that are buffered for a snapshot may use up to the dataset size divided by this
-/// number (but at least [`LIMIT_MIN`]) before writes are paused.
+/// The limit on old values buffered for a snapshot is the dataset size divided by this number, but
+/// at least [`LIMIT_MIN`].
 const DATASET_DIVISOR: usize = 16;
-/// While writes are paused for a snapshot, the disk or replica that receives it counts as stalled
-/// if it accepts fewer bytes than this within [`STALL_TIMEOUT`]. Writes resume only once the
-/// buffered data is this far below its limit, so that a very slow receiver is detected as well.
+/// The number of bytes that a disk or replica must accept within [`STALL_TIMEOUT`] while writes are
+/// paused for its snapshot. Otherwise it counts as stalled.
+///
+/// Writes resume only once the buffered data is this many bytes below the limit. That keeps the
+/// pause long enough to detect a very slow receiver too.
 const PROGRESS_MIN: usize = 1024 * 1024;
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Tracks the old values that writes have serialized for the running snapshot, and that the disk or
-/// replica has not accepted yet. All sizes are in bytes.
+/// Tracks the old values that wait to be written to the running snapshot. A write command saves a
+/// key's old value if the snapshot has not reached that key yet. All sizes are in bytes.
 #[derive(Debug)]
 pub(super) struct Backlog {
     limit: usize,
-    /// The bytes of old values that write commands have queued for the disk or the replicas, since
-    /// the snapshot's own scan of the keyspace last queued any.
+    /// The bytes of old values that write commands have queued for the disk or the replicas. Reset
+    /// whenever the snapshot's own scan of the keyspace queues data.
     from_writes: usize,
     /// The size of the buffered old values at the previous check.
     previous: usize,
-    /// The largest growth of the buffered old values between two checks. This amount does not count
-    /// toward aborting the snapshot, because a single value can be larger than any limit.
+    /// The largest growth of the buffered old values between two checks. It is subtracted before
+    /// deciding whether to abort the snapshot, so that one huge value cannot cause an abort.
     largest_step: usize,
 }
 
@@ -63,15 +65,16 @@ impl Backlog {
         }
     }
 
-    /// Records that the snapshot's scan of the keyspace has queued more bytes. The scan runs only
-    /// while the output queue is short, so the old values queued before it no longer count.
+    /// Resets the count of old values queued by write commands, because the snapshot's scan of the
+    /// keyspace has just queued data. The scan runs only while the output queue is short, so few of
+    /// those values can still be waiting.
     pub(super) const fn scan_advanced(&mut self) {
         self.from_writes = 0;
     }
 
-    /// Records that `len` bytes of old values are buffered, and returns whether that is enough to
-    /// abort the snapshot. The threshold is twice the limit that pauses writes, and doubles with
-    /// each of the `overflows` preceding aborts.
+    /// Records that `len` bytes of old values are buffered, and returns whether the snapshot must
+    /// be aborted. The threshold is twice the limit at which writes are paused. `overflows` is the
+    /// number of consecutive earlier aborts, each of which doubles the threshold again.
     fn overflows(&mut self, len: usize, overflows: u32) -> bool {
         let step = len.saturating_sub(core::mem::replace(&mut self.previous, len));
         self.largest_step = self.largest_step.max(step);
@@ -103,8 +106,9 @@ impl Throttle {
     }
 }
 
-/// Detects a stalled disk or replica while writes are paused for a snapshot. Holds the number of
-/// bytes that it had accepted when it last made progress, and the deadline for further progress.
+/// The last progress of the disk or replica for which writes are paused, used to detect a stall.
+/// `consumed` is the number of bytes it had accepted by then, and `deadline` is when it must have
+/// accepted more.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     consumed: u64,
@@ -168,8 +172,8 @@ impl<'a> BacklogGauge<'a> {
         })
     }
 
-    /// Returns whether the snapshot was aborted and all its disk writes have completed. Only then
-    /// may the next snapshot start, because it would otherwise queue more bytes for a stalled disk.
+    /// Returns whether the snapshot was aborted and all its disk writes have completed. The next
+    /// snapshot waits for this, so that it does not queue more bytes for a stalled disk.
     #[inline]
     pub(crate) fn is_aborted_and_idle(&self) -> bool {
         self.snapshots.job.as_ref().is_some_and(|job| {
@@ -188,9 +192,9 @@ impl<'a> BacklogGauge<'a> {
         let queued = job.queued(self.primary).min(job.backlog.from_writes);
         let flushed = self.keyspace.snapshot_flushed_memory();
         let serialized = self.keyspace.snapshot_memory() - flushed;
-        // After `FLUSHALL`, the snapshot keeps the flushed hash tables alive. That needs no
-        // additional memory at first, so count only the part that pushes the total over
-        // `maxmemory`.
+        // Count hash tables that were flushed during the snapshot only as far as they push memory
+        // usage over `maxmemory`. The snapshot keeps them alive after `FLUSHALL`, but that takes no
+        // more memory than before the flush.
         let displaced = match usize::try_from(self.settings.maxmemory) {
             Ok(max @ 1..) if flushed > 0 => {
                 let used = self.keyspace.memory_used() + flushed;
@@ -346,9 +350,9 @@ impl BacklogLimiter<'_> {
 }
 
 impl Scheduler<'_> {
-    /// Cleans up an aborted snapshot, and reports or retries it. This can start the next snapshot,
-    /// so it waits while a script is suspended or a load is running. The snapshot would otherwise
-    /// capture a partial state.
+    /// Cleans up an aborted snapshot, and then reports its failure or retries it. Does nothing
+    /// while a script is suspended or a dataset is loading, because this may start the next
+    /// snapshot, which would capture a partial state.
     pub(crate) fn end_aborted_snapshot(&mut self) {
         if !BacklogGauge::of(self).is_aborted_and_idle()
             || self.scripts.is_suspended()

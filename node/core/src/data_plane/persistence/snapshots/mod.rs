@@ -234,8 +234,8 @@ impl Job {
 struct DelayedWrites {
     /// When the first of the waiting commands was delayed.
     since: Option<Instant>,
-    /// The number of large values that the snapshot had saved when a command was last delayed. Once
-    /// that number changes, the delayed commands are retried.
+    /// The snapshot's count of saved large values at the time when a command was last delayed. The
+    /// delayed commands are retried as soon as that count changes.
     written: u64,
     /// Whether a command has waited longer than [`WRITE_DELAY_MAX`] for a large value to be saved.
     /// After that, this snapshot delays no more commands.
@@ -328,8 +328,8 @@ impl Snapshots {
         self.job.as_ref().map_or(0, |job| job.memory_peak)
     }
 
-    /// Returns the number of changes to report as unsaved, given the total `changes`. While the
-    /// save that follows `FLUSHALL` is running, the changes that it covers already count as saved.
+    /// Returns how many of the `changes` to the dataset to report as unsaved. Changes covered by a
+    /// running save that `FLUSHALL` triggered are reported as already saved.
     pub(crate) fn unsaved(&self, changes: u64) -> u64 {
         let flushed = self.job.as_ref();
         let flushed = flushed.filter(|job| job.purpose == Purpose::Flush);
@@ -471,8 +471,8 @@ impl Snapshots {
         let now = outbox.now;
         self.due(primary, saving)
             .filter(|due| *due <= now.instant)?;
-        // Measure the memory overhead first, while the keyspace still holds the old values that
-        // writes have saved. That is when it peaks.
+        // Measure the memory overhead before advancing the snapshot. The overhead peaks now, while
+        // the keyspace still holds the old values that write commands have saved.
         let memory = self.memory(keyspace);
         let job = self.job.as_mut()?;
         job.memory_peak = job.memory_peak.max(memory);
@@ -616,8 +616,8 @@ impl Snapshots {
         self.delayed.written = keyspace.snapshot_large_values_written();
     }
 
-    /// Retries the commands that are waiting for the snapshot to save a large value, if it has
-    /// saved one since or they have waited for [`WRITE_DELAY_MAX`].
+    /// Retries the commands that are waiting for the snapshot to save a large value. This happens
+    /// once the snapshot has saved another large value, or after [`WRITE_DELAY_MAX`].
     pub(crate) fn poll_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
         let Some(since) = self.delayed.since else {
             return;

@@ -126,8 +126,8 @@ impl Scheduler<'_> {
         *self.dirty = self.dirty.saturating_sub(saved);
         match purpose {
             Purpose::Background | Purpose::Flush => {}
-            // `DEBUG RELOAD` and shutdown return early. Their follow-up handlers start the next
-            // snapshot when that is appropriate.
+            // For `DEBUG RELOAD` and shutdown, return without starting the next snapshot. The
+            // `Followup` that continues them starts it when appropriate.
             Purpose::Reload(ticket, options) if done => {
                 return self.outbox.then(Followup::ReloadSnapshot(ticket, options));
             }
@@ -161,8 +161,8 @@ impl Scheduler<'_> {
         self.begin_next_job();
     }
 
-    /// Deletes the RDB file of a full resync if `rdb-del-sync-files` is set and persistence (save
-    /// points and the AOF) is disabled. Logs `text` if it does.
+    /// Deletes the RDB file of a full resync and logs `text`. Does nothing unless
+    /// `rdb-del-sync-files` is set, there are no save points, and the AOF is disabled.
     pub(crate) fn remove_sync_file(&mut self, path: String, lane: Lane, text: &str) {
         let saving = &self.settings.saving;
         if saving.delete_sync_files && saving.points.is_empty() && !self.config.appendonly() {
@@ -190,9 +190,9 @@ impl Scheduler<'_> {
 
     /// Starts the snapshots that are due, including those postponed while a script was suspended.
     ///
-    /// A snapshot must not start while a long-running script is suspended partway. It would contain
-    /// the script's first writes, which the AOF and the replicas receive again when the script
-    /// ends.
+    /// No snapshot may start while a long-running script is suspended partway, or the script's
+    /// first writes would be applied twice. The snapshot would contain them, and the AOF and the
+    /// replicas would receive them again when the script ends.
     pub(crate) fn begin_due_snapshots(&mut self) {
         if self.scripts.is_suspended() || self.stream.is_open() {
             return;
@@ -280,8 +280,8 @@ impl Scheduler<'_> {
         if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(self.outbox);
-            // If this rewrite enables the AOF, commands must be recorded for propagation from the
-            // very next write on.
+            // If this rewrite has just enabled the AOF, start recording writes for propagation now,
+            // so that the AOF does not miss the next write.
             self.effects.enabled |= self.aof.is_appending();
         }
     }

@@ -32,9 +32,10 @@ pub(super) enum Pending {
     Control,
 }
 
-/// A reply from the migration target. Only simple strings, errors and integers are expected, and
-/// anything else is a protocol error. Redis treats such a reply as success, and so deletes a key
-/// that the target may never have stored.
+/// A reply from the migration target: a simple string, an error or an integer.
+///
+/// Any other reply is a protocol error. Redis instead treats other replies as success, and so may
+/// delete a key that the target never stored.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Reply {
     /// A simple string.

@@ -58,9 +58,8 @@ impl DataPlane {
     pub(crate) fn end_migrations_for_reload(&mut self) {
         self.migrations
             .fail_slots("Data was reloaded", &mut self.outbox);
-        // Delete the keys of the aborted imports now. The control plane requests that too, but
-        // asynchronously, which would be too late to keep them out of the file that is saved and
-        // reloaded.
+        // Delete the keys of the aborted imports now, so that they are not saved and reloaded. The
+        // control plane will also request their deletion, but that request would arrive too late.
         let aborted = self.migrations.imports.aborted_slots();
         let is_copy = |slot: &Slot| self.view.importing(*slot).is_some();
         let copies: SlotSet = aborted.iter().filter(is_copy).collect();

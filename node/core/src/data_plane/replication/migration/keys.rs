@@ -112,8 +112,8 @@ impl KeyMigration {
     }
 
     /// Handles an event on the connection to the target. Returns `true` if the caller should
-    /// reconnect. That happens at most once, when the connection closes before any key is answered,
-    /// which is typical of a stale cached connection.
+    /// reconnect, because the connection closed before the target replied to any key. That is
+    /// typical of a stale cached connection, and is retried only once.
     pub(super) fn handle_link(&mut self, now: Instant, input: LinkInput<'_>) -> bool {
         match input {
             LinkInput::Connected => self.connected(now, None),

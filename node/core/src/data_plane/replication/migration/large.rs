@@ -2,13 +2,13 @@
 //! long.
 //!
 //! The first piece creates the key with `RESTORE-ASKING`, and the others extend it with ordinary
-//! commands that any Redis server supports. Clients are not redirected to the incomplete key. It
-//! has a temporary TTL, so that it expires if the source fails. The last command replaces that with
-//! the real TTL and completes the migration.
+//! commands that any Redis server supports. Clients are not redirected to the incomplete key. The
+//! key has a temporary TTL, so that it expires if the source fails. The last command replaces the
+//! temporary TTL with the real one and completes the migration.
 //!
 //! If the incomplete key expires too early, later pieces recreate it with only part of the value
-//! and without a TTL. To detect that, the TTL is set only if the key already has one (`XX`), and
-//! the transfer fails if the last command finds none.
+//! and without a TTL. The missing TTL reveals the problem: commands set the TTL only if the key
+//! already has one (`XX`), and the transfer fails if the last command finds no TTL.
 
 use shoal_keyspace::{ChunkCursor, Keyspace, NextChunk};
 use shoal_slots::UnixMillis;

@@ -68,8 +68,8 @@ pub(super) struct Sender {
     /// it is finished.
     large: Option<LargeValueTransfer>,
     was_answered: bool,
-    /// The payload format (Redis or Valkey) to use for hashes with field TTLs. It is `None`, which
-    /// means this node's default, until the target rejects a format.
+    /// The payload format (Redis or Valkey) to use for hashes with field TTLs. Set once the target
+    /// has rejected a format. Until then, this node's default format is used.
     family: Option<Family>,
     /// The payload format (Redis or Valkey) that the target rejected most recently.
     refused: Option<Family>,
@@ -197,8 +197,9 @@ impl Sender {
         None
     }
 
-    /// Classifies a `RESTORE` error. If the target cannot read the payload's format, switches from
-    /// the Redis format to the Valkey one or vice versa, unless both have been rejected.
+    /// Classifies a `RESTORE` error. If the target cannot read the payload's format (Redis or
+    /// Valkey), switches to the other format. If the target has rejected both, the key counts as
+    /// refused.
     fn key_refused(&mut self, family: Option<Family>, mut text: Vec<u8>) -> Outcome {
         let message = String::from_utf8_lossy(&text);
         let unreadable = UNREADABLE.iter().any(|args| message.contains(args));

@@ -155,8 +155,9 @@ impl SlotExport {
                 self.sender.written(count);
             }
             LinkInput::Bytes(bytes) => self.read(now, bytes),
-            // Once `COMMIT` has been sent, `cancel` does nothing. The target may own the slots
-            // despite the disconnection, so the cluster view decides the outcome.
+            // A disconnection fails the migration only before `COMMIT` is sent. After that,
+            // `cancel` does nothing: the target may already own the slots, so the cluster view
+            // decides the outcome.
             LinkInput::Closed => {
                 self.cancel(now, "failed", "The connection to the target was closed")
             }
@@ -188,14 +189,14 @@ impl SlotExport {
             match response {
                 Response::HandshakeDone => self.enter(Stage::Sending, "snapshotting", now),
                 Response::Key(_, Outcome::Migrated) => {}
-                // The large value was modified during its transfer, so send it again later. No
-                // `SELECT` is sent during such a transfer, so `selected` is still the key's
-                // database.
+                // The large value was modified during its transfer, so send it again later. The key
+                // is in database `selected`, because no `SELECT` is sent during such a transfer.
                 Response::Key(key, Outcome::Skipped) => {
                     self.remaining.mark_dirty(self.selected, key)
                 }
-                // Unlike `MIGRATE`, do not retry in another payload format. The target is a Shoal
-                // node too, so it rejects this node's format only if it is an older version.
+                // Treat a rejected payload format like any other refusal, although `MIGRATE` would
+                // retry in another format. The target is a Shoal node too, so it rejects the format
+                // only if it runs an older version.
                 Response::Key(
                     _,
                     Outcome::Refused(text)
@@ -247,8 +248,8 @@ impl SlotExport {
             let node = owner(slot).and_then(|index| view.node(index));
             node.is_some_and(|node| node.id == self.info.target)
         };
-        // The migration succeeded only if `COMMIT` was sent. A target that got the slots by other
-        // means, such as `CLUSTER SETSLOT`, lacks some of the keys.
+        // Report success only if the target owns all slots and `COMMIT` was sent. A target that got
+        // the slots by other means, such as `CLUSTER SETSLOT`, lacks some of the keys.
         if self.may_have_committed() && self.info.slots.iter().all(target) {
             self.end(now, "success", "");
         } else if self

@@ -91,7 +91,8 @@ fn ordered(
     Ok(slots)
 }
 
-/// Parses the `LIMIT` and the sort direction, which is `true` for ascending.
+/// Parses the options after `ORDERBY metric`. Returns the `LIMIT`, and whether to sort in ascending
+/// order.
 fn filters(call: &Call<'_>) -> Result<(usize, bool), &'static str> {
     let (mut limit, mut ascending) = (None, None);
     let mut index = 4;

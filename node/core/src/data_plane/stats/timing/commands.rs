@@ -23,8 +23,9 @@ pub(crate) struct CommandStat {
 }
 
 impl CommandStat {
-    /// Records `calls` calls of `nanos` each, in a latency histogram too if `distributions` is set.
-    /// Returns the bytes allocated if that histogram had to be created.
+    /// Records `calls` calls that took `nanos` each. If `distributions` is set, also adds them to
+    /// the command's latency histogram. Returns the size of the histogram in bytes if this call
+    /// created it, and otherwise 0.
     fn add_duration(&mut self, nanos: u64, calls: u64, distributions: bool) -> u64 {
         self.nanos = self.nanos.saturating_add(nanos.saturating_mul(calls));
         if !distributions {
@@ -45,9 +46,9 @@ impl CommandStat {
 /// Once a command has been called this many times, most of its calls from scripts are no longer
 /// timed. They are assumed to take the command's mean duration.
 const ESTIMATE_AFTER: u64 = 100;
-/// While the durations of a script's commands are estimated, one in this many calls is still timed.
-/// The number is prime, so that a loop in the script is unlikely to have the same call timed every
-/// time.
+/// Although the durations of a script's commands are usually estimated, one call in this many is
+/// timed. The number is prime, so that a loop in the script is unlikely to have the same call timed
+/// every time.
 const TIMED_ONE_IN: u8 = 7;
 
 /// The capacity of the per-command statistics table: a power of two, several times the number of
@@ -216,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn duration_is_estimated_for_six_of_seven_calls_after_first_100() {
+    fn frequent_command_is_timed_once_in_seven_calls_and_otherwise_estimated() {
         let get = shoal_keyspace::command::lookup(b"get").unwrap();
         let mut stats = CommandStats::default();
         for _ in 0..ESTIMATE_AFTER {

@@ -47,8 +47,8 @@ pub type Stopwatch = Box<dyn FnMut() -> u64 + Send>;
 const FINE_THRESHOLD: u64 = 1_000_000;
 /// Requests of at least this many bytes are timed individually.
 const LARGE_REQUEST: usize = 16 * 1024;
-/// How long every command is timed individually after a group of fast commands, measured together,
-/// has exceeded the slow log threshold.
+/// Fast commands are normally timed in groups. After a group has exceeded the slow log threshold,
+/// every command is timed individually for this long.
 const DETAILED_TIMING_PERIOD: Duration = Duration::from_secs(1);
 
 /// The stopwatch, thresholds and collected timing statistics.
@@ -238,8 +238,8 @@ impl Timing {
         failed: bool,
     ) -> Option<Slow> {
         let now = self.read();
-        // If this command ran fast commands itself, as `EXEC` does, assign them their durations
-        // now.
+        // A command such as `EXEC` may have run other commands that were timed as a group. End that
+        // group now, so that they get their share of the time.
         self.end_fast_group(at.instant, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
         self.count(at, spec, nanos, failed)

@@ -118,9 +118,9 @@ impl HeldOutput {
                 self.released = end;
             }
             Some(last) if end <= last.end || last.position.covers(position) => last.end = end,
-            // Merge the new output into the last range, unless the running fsync will release that
-            // range: merging would make it wait for the next fsync. Merge anyway if there is no
-            // room for another range.
+            // Merge the new output into the last range of withheld output. Avoid that if the
+            // running fsync is about to release the last range, which would then have to wait for
+            // the next fsync. If there is no room for another range, merge regardless.
             Some(last) if is_full || !progress.in_flight.covers(last.position) => {
                 *last = Mark { end, position };
             }
@@ -143,8 +143,8 @@ impl HeldOutput {
         self.released = 0;
     }
 
-    /// Returns `true` if the client is closing, but the driver has not been told to close it
-    /// because its output is still withheld.
+    /// Returns `true` if the client is closing, and the request to close its connection is deferred
+    /// until its withheld output is released.
     pub(crate) const fn defers_close(&self) -> bool {
         self.defers_close
     }
