@@ -91,7 +91,7 @@ pub enum ElectionError {
     #[error("the primary owns no slots")]
     PrimaryWithoutSlots,
     /// This node has no data, so promoting it would empty the shard.
-    #[error("this replica has never synced with its primary")]
+    #[error("this replica never finished a synchronisation")]
     NeverSynced,
     /// The data was loaded from disk, and its age is unknown.
     #[error("the age of the data is unknown: this replica has not synced since startup")]
@@ -105,7 +105,7 @@ pub enum ElectionError {
         max: Duration,
     },
     /// The election timed out without a quorum.
-    #[error("the election timed out with {votes} of {needed} required votes")]
+    #[error("received only {votes} of {needed} votes in time")]
     Expired {
         /// The number of votes received.
         votes: usize,

@@ -36,7 +36,7 @@ fn replica_never_synced_since_start_is_not_promoted() {
     world.restart_empty(D);
     let promoted = world.run_until(Duration::from_secs(15), |world| world.is_primary(D));
     assert_eq!(promoted, Err(SimError::TimedOut));
-    assert!(world.logged(D, "this replica has never synced with its primary"));
+    assert!(world.logged(D, "this replica never finished a synchronisation"));
 }
 
 /// After `CLUSTER REPLICATE`, a replica is flagged as holding another shard's data until it syncs
