@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn example_in_manual_passes() {
-        let page = include_str!("../../../docs/rehearse.md");
+        let page = include_str!("../../../docs/simulation.md");
         let blocks = page.split("```");
         let example = blocks.filter_map(|block| block.strip_prefix("text\nnodes "));
         let example = format!(
