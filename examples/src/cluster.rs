@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn row_25_canceled_command_drops_its_connection() {
+    fn canceled_command_drops_its_connection() {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn row_26_integer_and_double_syntax_is_validated() {
+    fn integer_and_double_syntax_is_validated() {
         let integers: [(&[u8], Option<i64>); 8] = [
             (b"0", Some(0)),
             (b"+5", Some(5)),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn row_26_big_number_boolean_and_verbatim_syntax_is_validated() {
+    fn big_number_boolean_and_verbatim_syntax_is_validated() {
         for text in [
             &b"3492890328409238509324850943850943825024385"[..],
             b"-1",

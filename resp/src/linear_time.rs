@@ -54,7 +54,7 @@ fn reply_work(input: &[u8], read: usize) -> (u64, u64) {
 }
 
 #[test]
-fn row_24_parsers_scan_linear_number_of_bytes_for_any_read_size() {
+fn parsers_scan_linear_number_of_bytes_for_any_read_size() {
     let line = [&[b'a'; 60_000][..], b"\r\n"].concat();
     for read in [1, 2, 3, 7, 100, 4096, usize::MAX / 2] {
         for input in inputs().iter().chain([&line]) {

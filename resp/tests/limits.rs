@@ -38,7 +38,7 @@ fn allocated_by(work: impl FnOnce()) -> usize {
 
 /// All cases share one test, so that no other test thread allocates concurrently.
 #[test]
-fn row_23_declared_lengths_do_not_cause_allocation() {
+fn declared_lengths_do_not_cause_allocation() {
     // A thousand connections each send the largest allowed request headers but no payload. The
     // parsers must allocate nothing.
     for limits in [Limits::unauthenticated(), Limits::default()] {

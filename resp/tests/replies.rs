@@ -267,7 +267,7 @@ fn frame_accessors_skip_attributes_and_accept_resp2_and_resp3_maps() {
 }
 
 #[test]
-fn row_17_line_breaks_cannot_inject_replies() {
+fn line_breaks_cannot_inject_replies() {
     for text in ["a\r\nb", "\r", "\n", "a\n"] {
         assert!(SimpleStr::new(text).is_err(), "{text:?}");
         assert_eq!(
@@ -299,7 +299,7 @@ fn row_17_line_breaks_cannot_inject_replies() {
 }
 
 #[test]
-fn row_22_deep_nesting_does_not_overflow_stack() {
+fn deep_nesting_does_not_overflow_stack() {
     let depth = 200_000;
     for open in ["*1\r\n", "%1\r\n:1\r\n", "|1\r\n:1\r\n:1\r\n", "*?\r\n"] {
         let mut limits = Limits::default();
@@ -338,7 +338,7 @@ fn row_22_deep_nesting_does_not_overflow_stack() {
 }
 
 #[test]
-fn row_26_resp3_streamed_strings_and_aggregates_decode_and_obey_size_limits() {
+fn resp3_streamed_strings_and_aggregates_decode_and_obey_size_limits() {
     assert_eq!(
         one(b"$?\r\n;4\r\nHell\r\n;6\r\no worl\r\n;1\r\nd\r\n;0\r\n"),
         bulk("Hello world")
@@ -376,7 +376,7 @@ fn row_26_resp3_streamed_strings_and_aggregates_decode_and_obey_size_limits() {
 }
 
 #[test]
-fn row_26_resp3_attribute_before_push_attaches_to_push_not_to_next_reply() {
+fn resp3_attribute_before_push_attaches_to_push_not_to_next_reply() {
     let (frames, error) = decode_all_ways(b"|1\r\n+a\r\n:1\r\n>1\r\n+pong\r\n+OK\r\n");
     assert_eq!((frames.len(), error), (2, None));
     assert!(matches!(frames[0].value(), Frame::Push(items) if items.len() == 1));
@@ -384,7 +384,7 @@ fn row_26_resp3_attribute_before_push_attaches_to_push_not_to_next_reply() {
 }
 
 #[test]
-fn row_26_malformed_scalars_are_rejected() {
+fn malformed_scalars_are_rejected() {
     for (bytes, error) in [
         ("#x\r\n", DecodeError::BadBoolean),
         ("_x\r\n", DecodeError::BadNull),
@@ -412,7 +412,7 @@ fn row_26_malformed_scalars_are_rejected() {
 }
 
 #[test]
-fn row_18_and_23_lengths_over_limits_are_rejected() {
+fn and_23_lengths_over_limits_are_rejected() {
     for (bytes, got) in [
         ("*2147483648\r\n", 1u64 << 31),
         ("%4294967295\r\n", 4_294_967_295),

@@ -135,7 +135,7 @@ fn requests_captured_from_real_replicas_parse_and_round_trip() {
 }
 
 #[test]
-fn row_13_unauthenticated_request_is_limited_to_10_arguments_of_16384_bytes() {
+fn unauthenticated_request_is_limited_to_10_arguments_of_16384_bytes() {
     let limits = Limits::unauthenticated();
     assert_error(limits, b"*11\r\n", "unauthenticated multibulk length");
     assert_error(limits, b"*10\r\n$16385\r\n", "unauthenticated bulk length");
@@ -158,7 +158,7 @@ fn row_13_unauthenticated_request_is_limited_to_10_arguments_of_16384_bytes() {
 }
 
 #[test]
-fn row_13_query_buffer_over_limit_fails_without_reply() {
+fn query_buffer_over_limit_fails_without_reply() {
     let mut limits = Limits::default();
     limits.query_buffer_max = 64;
     let parsed = parse_all_ways(
@@ -175,7 +175,7 @@ fn row_13_query_buffer_over_limit_fails_without_reply() {
 }
 
 #[test]
-fn row_14_empty_requests_are_skipped_without_affecting_later_ones() {
+fn empty_requests_are_skipped_without_affecting_later_ones() {
     let input = b"*0\r\n\r\n*-1\r\nPING\r\n  \r\n*1\r\n$4\r\nPING\r\n\n*-5\r\n*1\r\n$4\r\nQUIT\r\n";
     let parsed = parse_all_ways(Limits::default(), input);
     assert_eq!(parsed.requests, to_args(&[&["PING"], &["PING"], &["QUIT"]]));
@@ -218,7 +218,7 @@ fn malformed_headers_return_redis_error_messages() {
 }
 
 #[test]
-fn row_18_out_of_range_bulk_lengths_are_rejected_without_overflow() {
+fn out_of_range_bulk_lengths_are_rejected_without_overflow() {
     let lengths = [
         "2147483647",
         "9223372036854775807",
@@ -296,7 +296,7 @@ fn request_without_crlf_terminators_is_rejected_unless_check_line_ends_is_off() 
 }
 
 #[test]
-fn row_20_inline_quotes_and_escapes_parse_as_in_redis() {
+fn inline_quotes_and_escapes_parse_as_in_redis() {
     let cases: [(&[u8], &[&str]); 14] = [
         (b"set a b", &["set", "a", "b"]),
         (b" \x0bset\ta ", &["set", "a"]),
@@ -339,7 +339,7 @@ fn row_20_inline_quotes_and_escapes_parse_as_in_redis() {
 }
 
 #[test]
-fn row_20_http_requests_are_detected() {
+fn http_requests_are_detected() {
     let parsed = parse(
         Limits::default(),
         b"POST / HTTP/1.1\r\nHost: x\r\nhost:y\r\nGET /\r\n",
@@ -387,7 +387,7 @@ fn any_request() -> impl Strategy<Value = Vec<Vec<u8>>> {
 proptest! {
     /// The parser must keep its position while reads extend the buffer and requests are drained.
     #[test]
-    fn row_19_pipelined_requests_parse_correctly_however_reads_split_them(
+    fn pipelined_requests_parse_correctly_however_reads_split_them(
         requests in prop::collection::vec(any_request(), 0..8),
         mut ends in prop::collection::vec(any::<prop::sample::Index>(), 0..20),
     ) {

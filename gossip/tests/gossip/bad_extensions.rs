@@ -8,7 +8,7 @@ use shoal_slots::ShardId;
 use crate::crafted::*;
 
 #[test]
-fn row_03_invalid_extension_length_is_rejected() {
+fn invalid_extension_length_is_rejected() {
     let lengths = [
         0x4000_0008,
         0x0001_0008,
@@ -59,7 +59,7 @@ fn row_03_invalid_extension_length_is_rejected() {
 
 /// A node whose name is in Latin-1 or contains a tab must still be able to join.
 #[test]
-fn row_04_extension_with_invalid_data_parses_as_unknown_and_packet_is_accepted() {
+fn extension_with_invalid_data_parses_as_unknown_and_packet_is_accepted() {
     let (shard, human) = (extension(3, &[b'5'; 40]), b"Z\xfcrich\0\0");
     let long = [&[b'a'; 65519][..], b"\0"].concat();
     let bad: [(u16, &[u8]); 14] = [
@@ -95,7 +95,7 @@ fn row_04_extension_with_invalid_data_parses_as_unknown_and_packet_is_accepted()
 }
 
 #[test]
-fn row_04_hostname_and_nodename_extensions_end_at_first_nul() {
+fn hostname_and_nodename_extensions_end_at_first_nul() {
     let bytes = ping_with_raw_extension(&extension(0, b"ab\0cd\0\0\0"));
     let packet = Packet::parse(&bytes, Dialect::Redis70).unwrap();
     let expected = [Extension::Hostname(Name::host("ab").unwrap())];
@@ -109,7 +109,7 @@ fn row_04_hostname_and_nodename_extensions_end_at_first_nul() {
 }
 
 #[test]
-fn row_04_hostname_with_separator_or_non_ascii_is_rejected() {
+fn hostname_with_separator_or_non_ascii_is_rejected() {
     for evil in ["a b", "a,b", "a@b", "a=b", "\u{e4}"] {
         assert_eq!(Name::host(evil), None);
         assert_eq!(IpText::new(evil), None);
@@ -117,7 +117,7 @@ fn row_04_hostname_with_separator_or_non_ascii_is_rejected() {
 }
 
 #[test]
-fn row_05_unknown_extension_without_data_round_trips() {
+fn unknown_extension_without_data_round_trips() {
     let unknown = ping_with_raw_extension(&extension(77, &[]));
     let packet = Packet::parse(&unknown, Dialect::Valkey8).unwrap();
     let expected = [Extension::Unknown {
@@ -129,7 +129,7 @@ fn row_05_unknown_extension_without_data_round_trips() {
 }
 
 #[test]
-fn row_05_extensions_without_ext_data_flag_are_rejected() {
+fn extensions_without_ext_data_flag_are_rejected() {
     let mut bytes = ping_with_raw_extension(&extension(77, &[]));
     bytes[2253] = 0;
     assert_eq!(
@@ -149,7 +149,7 @@ fn row_05_extensions_without_ext_data_flag_are_rejected() {
 }
 
 #[test]
-fn row_06_forgotten_node_extensions_with_own_or_duplicate_id_round_trip() {
+fn forgotten_node_extensions_with_own_or_duplicate_id_round_trip() {
     let forgotten = |node| Extension::ForgottenNode {
         node,
         ttl_secs: u64::MAX,
@@ -166,7 +166,7 @@ fn row_06_forgotten_node_extensions_with_own_or_duplicate_id_round_trip() {
 }
 
 #[test]
-fn row_06_malformed_id_in_gossip_entry_or_extension_does_not_reject_packet() {
+fn malformed_id_in_gossip_entry_or_extension_does_not_reject_packet() {
     let bytes = ping_with_raw_extension(&extension(2, &[b'!'; 48]));
     let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();
     assert!(matches!(
@@ -187,7 +187,7 @@ fn row_06_malformed_id_in_gossip_entry_or_extension_does_not_reject_packet() {
 }
 
 #[test]
-fn row_09_extension_type_4_parses_as_internal_secret_only_in_redis_8_protocol() {
+fn extension_type_4_parses_as_internal_secret_only_in_redis_8_protocol() {
     let bytes = ping_with_raw_extension(&extension(4, &[0xee; 40]));
     let of = |dialect| {
         Packet::parse(&bytes, dialect)

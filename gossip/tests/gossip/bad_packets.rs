@@ -11,7 +11,7 @@ use shoal_slots::{Epoch, ShardId, SlotSet};
 use crate::crafted::*;
 
 #[test]
-fn row_01_wrong_gossip_or_extension_count_is_rejected() {
+fn wrong_gossip_or_extension_count_is_rejected() {
     let good = ping(
         vec![entry('b'), entry('c')],
         vec![Extension::ShardId(ShardId::parse(&[b'5'; 40]).unwrap())],
@@ -40,7 +40,7 @@ fn row_01_wrong_gossip_or_extension_count_is_rejected() {
 }
 
 #[test]
-fn row_02_overflowing_publish_lengths_are_rejected() {
+fn overflowing_publish_lengths_are_rejected() {
     let publication = Publication {
         channel: Bytes::from_static(b"news"),
         message: Bytes::from_static(b"hello"),
@@ -69,7 +69,7 @@ fn row_02_overflowing_publish_lengths_are_rejected() {
 }
 
 #[test]
-fn row_02_overflowing_module_length_is_rejected() {
+fn overflowing_module_length_is_rejected() {
     let mut bytes = packet(Body::Module(Default::default()));
     for length in [1, u32::MAX, u32::MAX - 2268] {
         set32(&mut bytes, HEADER_LEN + 8, length);
@@ -81,7 +81,7 @@ fn row_02_overflowing_module_length_is_rejected() {
 }
 
 #[test]
-fn row_07_valkey_light_header_is_accepted_only_for_pubsub_messages_from_valkey() {
+fn valkey_light_header_is_accepted_only_for_pubsub_messages_from_valkey() {
     for kind in (0..12).chain([0x7fff]) {
         for total in (LIGHT_HEADER_LEN..HEADER_LEN).step_by(8) {
             let mut bytes = vec![0; total];
@@ -112,7 +112,7 @@ fn row_07_valkey_light_header_is_accepted_only_for_pubsub_messages_from_valkey()
 }
 
 #[test]
-fn row_08_wrong_body_length_is_rejected_for_each_type() {
+fn wrong_body_length_is_rejected_for_each_type() {
     let full: [(u16, usize); 6] = [(3, 40), (4, 8), (7, 2096), (9, 13), (10, 8), (5, 0)];
     for (kind, body) in full {
         for extra in [0, 1, 39, 40, 41, 2095, 2096, 2097] {
@@ -141,7 +141,7 @@ fn row_08_wrong_body_length_is_rejected_for_each_type() {
 }
 
 #[test]
-fn row_08_unknown_packet_type_parses_with_any_body_length() {
+fn unknown_packet_type_parses_with_any_body_length() {
     for extra in [0, 1, 40, 5000] {
         for kind in [11, 99, 0x7fff, 0x8004, 0xffff] {
             let mut bytes = packet(Body::AuthAck);
@@ -158,7 +158,7 @@ fn row_08_unknown_packet_type_parses_with_any_body_length() {
 }
 
 #[test]
-fn row_12_bad_signature_version_or_length_is_rejected() {
+fn bad_signature_version_or_length_is_rejected() {
     let good = packet(Body::MfStart);
     let mut bad = good.clone();
     bad[3] = b'B';
@@ -187,7 +187,7 @@ fn row_12_bad_signature_version_or_length_is_rejected() {
 }
 
 #[test]
-fn row_12_framer_rejects_out_of_range_length_and_does_not_preallocate() {
+fn framer_rejects_out_of_range_length_and_does_not_preallocate() {
     let framer = Framer::with_max(Dialect::Redis72, 4352);
     let mut input = BytesMut::with_capacity(64);
     input.extend_from_slice(b"RCmb\xff\xff\xff\xff");
@@ -216,7 +216,7 @@ fn row_12_framer_rejects_out_of_range_length_and_does_not_preallocate() {
 }
 
 #[test]
-fn row_12_framer_splits_two_packets_in_one_read() {
+fn framer_splits_two_packets_in_one_read() {
     let (first, second) = (packet(Body::MfStart), ping(vec![entry('b')], Vec::new()));
     let mut input = BytesMut::from(&[&first[..], &second[..], b"RC"].concat()[..]);
     let framer = Framer::new(Dialect::Valkey8);
@@ -227,7 +227,7 @@ fn row_12_framer_splits_two_packets_in_one_read() {
 }
 
 #[test]
-fn row_12_malformed_id_is_rejected_and_malformed_ip_is_ignored() {
+fn malformed_id_is_rejected_and_malformed_ip_is_ignored() {
     for (at, byte) in [(40, b'A'), (79, 0), (2128, b'-')] {
         let mut bad = packet(Body::MfStart);
         bad[at] = byte;
@@ -246,7 +246,7 @@ fn row_12_malformed_id_is_rejected_and_malformed_ip_is_ignored() {
 }
 
 #[test]
-fn row_12_extreme_header_values_round_trip() {
+fn extreme_header_values_round_trip() {
     let mut header = header();
     header.current_epoch = Epoch(u64::MAX);
     header.config_epoch = Epoch(u64::MAX);

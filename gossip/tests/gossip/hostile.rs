@@ -115,7 +115,7 @@ fn forget(node: NodeId) -> Extension {
 }
 
 #[test]
-fn row_06_forgotten_node_extension_for_sender_receiver_or_unknown_node_is_ignored() {
+fn forgotten_node_extension_for_sender_receiver_or_unknown_node_is_ignored() {
     let mut cluster = three_primaries(1);
     let (me, sender) = (cluster.id(0), cluster.id(1));
     let extensions = [me, sender, unknown_id(), unknown_id()]
@@ -140,7 +140,7 @@ fn row_06_forgotten_node_extension_for_sender_receiver_or_unknown_node_is_ignore
 }
 
 #[test]
-fn row_06_repeated_forgotten_node_extension_removes_node_once() {
+fn repeated_forgotten_node_extension_removes_node_once() {
     let mut cluster = three_primaries(1);
     let extensions = vec![forget(cluster.id(2)); 3];
     let heartbeat = Heartbeat {
@@ -161,7 +161,7 @@ fn row_06_repeated_forgotten_node_extension_removes_node_once() {
 }
 
 #[test]
-fn row_09_unknown_sender_gets_pong_but_changes_no_state() {
+fn unknown_sender_gets_pong_but_changes_no_state() {
     let mut cluster = three_primaries(1);
     let before = (cluster.gossip(0).nodes_conf(), cluster.gossip(0).view());
     for body in [
@@ -198,7 +198,7 @@ fn row_09_unknown_sender_gets_pong_but_changes_no_state() {
 }
 
 #[test]
-fn row_10_replaying_old_heartbeat_does_not_undo_failover() {
+fn replaying_old_heartbeat_does_not_undo_failover() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (old, new) = (cluster.id(1), cluster.id(4));
     let replayed = header(&cluster, 1);
@@ -218,7 +218,7 @@ fn row_10_replaying_old_heartbeat_does_not_undo_failover() {
 }
 
 #[test]
-fn row_11_unexpected_packets_on_outbound_or_unknown_link_leave_cluster_healthy() {
+fn unexpected_packets_on_outbound_or_unknown_link_leave_cluster_healthy() {
     let mut cluster = three_primaries(1);
     let id = cluster.id(1);
     let outbound = cluster.gossip(0).node(&id).unwrap().outbound.unwrap();
@@ -242,7 +242,7 @@ fn row_11_unexpected_packets_on_outbound_or_unknown_link_leave_cluster_healthy()
 }
 
 #[test]
-fn row_12_packet_with_own_id_is_ignored_and_reported_once_per_link() {
+fn packet_with_own_id_is_ignored_and_reported_once_per_link() {
     let mut cluster = three_primaries(1);
     let before = cluster.gossip(0).nodes_conf();
     let mut forged = header(&cluster, 1);
@@ -265,7 +265,7 @@ fn row_12_packet_with_own_id_is_ignored_and_reported_once_per_link() {
 }
 
 #[test]
-fn row_12_packet_with_epoch_near_u64_max_is_ignored() {
+fn packet_with_epoch_near_u64_max_is_ignored() {
     for epochs in [(Epoch(u64::MAX), Epoch(1)), (Epoch(9), Epoch(u64::MAX - 1))] {
         let mut cluster = three_primaries(1);
         let mut forged = header(&cluster, 1);
@@ -291,7 +291,7 @@ fn row_12_packet_with_epoch_near_u64_max_is_ignored() {
 }
 
 #[test]
-fn row_12_forged_replica_slot_claims_and_replication_cycles_leave_cluster_ok() {
+fn forged_replica_slot_claims_and_replication_cycles_leave_cluster_ok() {
     let mut cluster = three_primaries(1);
     let (me, a, b) = (cluster.id(0), cluster.id(1), cluster.id(2));
     let mut forged = header(&cluster, 1);
@@ -320,7 +320,7 @@ fn row_12_forged_replica_slot_claims_and_replication_cycles_leave_cluster_ok() {
 }
 
 #[test]
-fn row_12_address_with_bus_port_zero_is_ignored() {
+fn address_with_bus_port_zero_is_ignored() {
     let mut cluster = three_primaries(1);
     let id = cluster.id(1);
     let mut forged = header(&cluster, 1);
@@ -335,7 +335,7 @@ fn row_12_address_with_bus_port_zero_is_ignored() {
 }
 
 #[test]
-fn row_12_gossip_entry_with_contradictory_flags_adds_node_as_failed_replica() {
+fn gossip_entry_with_contradictory_flags_adds_node_as_failed_replica() {
     let mut cluster = three_primaries(1);
     let entry = GossipEntry {
         node: unknown_id(),

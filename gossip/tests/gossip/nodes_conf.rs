@@ -128,7 +128,7 @@ fn node_line_parses_all_fields() {
 }
 
 #[test]
-fn row_35_file_truncated_at_any_byte_is_rejected() {
+fn file_truncated_at_any_byte_is_rejected() {
     for (path, _, text) in captures(".conf")
         .into_iter()
         .filter(|(path, ..)| path.to_string_lossy().contains("/0"))
@@ -145,13 +145,13 @@ fn row_35_file_truncated_at_any_byte_is_rejected() {
 }
 
 #[test]
-fn row_35_empty_file_is_rejected() {
+fn empty_file_is_rejected() {
     assert_eq!(error_of(""), (1, None, Kind::Empty));
     assert_eq!(error_of("\n\n \r\n").2, Kind::Empty);
 }
 
 #[test]
-fn row_35_missing_or_duplicate_myself_line_is_rejected() {
+fn missing_or_duplicate_myself_line_is_rejected() {
     let node = |id: &str, flags: &str| format!("{id} :0@0 {flags} - 0 0 0 connected\n");
     let none = node(A, "master") + VARS;
     assert_eq!(error_of(&none), (2, None, Kind::NoMyself));
@@ -168,7 +168,7 @@ fn row_35_missing_or_duplicate_myself_line_is_rejected() {
 }
 
 #[test]
-fn row_35_invalid_or_duplicate_slots_are_rejected() {
+fn invalid_or_duplicate_slots_are_rejected() {
     let with = |slots: &str| format!("{A} :0@0 myself,master - 0 0 0 connected {slots}\n{VARS}");
     let bad = [
         "16384",
@@ -200,7 +200,7 @@ fn row_35_invalid_or_duplicate_slots_are_rejected() {
 }
 
 #[test]
-fn row_35_invalid_vars_line_is_rejected() {
+fn invalid_vars_line_is_rejected() {
     let node = format!("{A} :0@0 myself,master - 0 0 0 connected\n");
     for vars in [
         "currentEpoch x",
@@ -246,7 +246,7 @@ fn foreign_data_variable_in_vars_line_round_trips() {
 }
 
 #[test]
-fn row_35_invalid_node_fields_are_rejected() {
+fn invalid_node_fields_are_rejected() {
     let line = |text: &str| error_of(&format!("{text}\n{VARS}"));
     assert_eq!(
         line("abc :0@0 myself,master - 0 0 0 connected"),
@@ -287,7 +287,7 @@ fn row_35_invalid_node_fields_are_rejected() {
 }
 
 #[test]
-fn row_35_invalid_aux_fields_are_rejected_and_unknown_ones_ignored() {
+fn invalid_aux_fields_are_rejected_and_unknown_ones_ignored() {
     let with = |fields: &str| format!("{A} :0@0,{fields} myself,master - 0 0 0 connected\n{VARS}");
     for fields in [
         ",shard-id=123",
@@ -316,7 +316,7 @@ fn row_35_invalid_aux_fields_are_rejected_and_unknown_ones_ignored() {
 }
 
 #[test]
-fn row_35_crlf_line_endings_are_accepted() {
+fn crlf_line_endings_are_accepted() {
     for (_, dialect, text) in captures(".conf") {
         let conf = NodesConf::parse(&text.replace('\n', "\r\n")).unwrap();
         assert_eq!(conf.to_text(dialect), text);
@@ -324,7 +324,7 @@ fn row_35_crlf_line_endings_are_accepted() {
 }
 
 #[test]
-fn row_35_replica_with_other_shard_id_than_its_primary_parses_and_is_reported() {
+fn replica_with_other_shard_id_than_its_primary_parses_and_is_reported() {
     let text = format!(
         "{A} :0@0,,shard-id={A} myself,slave {B} 0 0 0 connected\n{B} :0@0,,shard-id={B} master - 0 0 0 connected\n{VARS}"
     );

@@ -71,7 +71,7 @@ fn last_packets(packets: &Packets) -> Vec<(LinkId, Bytes)> {
 }
 
 #[test]
-fn row_10_swapping_any_two_packets_of_a_failover_yields_same_roles_and_slots() {
+fn swapping_any_two_packets_of_a_failover_yields_same_roles_and_slots() {
     let (observer, now, packets) = recorded();
     let last = last_packets(&packets);
     let straight: Vec<_> = packets.iter().collect();
@@ -88,7 +88,7 @@ fn row_10_swapping_any_two_packets_of_a_failover_yields_same_roles_and_slots() {
 }
 
 #[test]
-fn row_10_repeating_any_packet_of_a_failover_yields_same_roles_and_slots() {
+fn repeating_any_packet_of_a_failover_yields_same_roles_and_slots() {
     let (observer, now, packets) = recorded();
     let last = last_packets(&packets);
     let straight: Vec<_> = packets.iter().collect();

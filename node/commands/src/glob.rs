@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn row_31_glob_with_many_stars_terminates_without_matching() {
+    fn glob_with_many_stars_terminates_without_matching() {
         let pattern: Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
         assert!(!matches(&pattern, &[b'a'; 10_000]));
         assert!(!matches(&pattern, &vec![b'a'; 10_000_000]));

@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn row_36_trailing_comment_is_removed_but_hash_sign_in_value_is_kept() {
+    fn trailing_comment_is_removed_but_hash_sign_in_value_is_kept() {
         for (line, expected) in [
             ("port 7000 # don't", "port 7000"),
             ("port 7000 #don't", "port 7000"),

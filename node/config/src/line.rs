@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn row_36_escape_sequences_in_quoted_tokens_are_decoded() {
+    fn escape_sequences_in_quoted_tokens_are_decoded() {
         assert_eq!(
             split_args(br#""\xff\x00\n\q\"\\" '\'\n'"#),
             Some(vec![b"\xff\x00\nq\"\\".to_vec(), b"'\\n".to_vec()])
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn row_36_line_with_unbalanced_quotes_is_rejected() {
+    fn line_with_unbalanced_quotes_is_rejected() {
         for line in ["\"abc", "'abc", "\"abc\"d", "'abc'd", "\"abc\\\"", "\"\\"] {
             assert_eq!(tokens(line), None, "{line}");
         }

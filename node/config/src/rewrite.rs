@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn row_36_trailing_comment_survives_rewrite() {
+    fn trailing_comment_survives_rewrite() {
         let new = rewritten("timeout 5 # don't hurry", &[("timeout", "6")]);
         assert!(new.starts_with("timeout 6 # don't hurry\n"), "{new}");
     }

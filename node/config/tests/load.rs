@@ -177,7 +177,7 @@ fn includes_are_expanded_in_place() {
 }
 
 #[test]
-fn row_36_include_cycles_are_rejected() {
+fn include_cycles_are_rejected() {
     for files in [
         &[("a.conf", "include a.conf")][..],
         &[("a.conf", "include b.conf"), ("b.conf", "include a.conf")],
@@ -189,7 +189,7 @@ fn row_36_include_cycles_are_rejected() {
 }
 
 #[test]
-fn row_36_exponentially_growing_includes_fail_after_1000_reads() {
+fn exponentially_growing_includes_fail_after_1000_reads() {
     let names: Vec<String> = (0..30).map(|index| format!("{index}.conf")).collect();
     let texts: Vec<String> = (1..=30)
         .map(|next| format!("include {next}.conf\ninclude {next}.conf"))
@@ -205,14 +205,14 @@ fn row_36_exponentially_growing_includes_fail_after_1000_reads() {
 }
 
 #[test]
-fn row_36_unknown_or_incomplete_directive_is_rejected() {
+fn unknown_or_incomplete_directive_is_rejected() {
     for line in ["nonsense", "nonsense 1 2", "\"port 1\" 2", "\x01 2", "port"] {
         assert!(load(line).is_err(), "{line:?}");
     }
 }
 
 #[test]
-fn row_36_line_length_is_limited_to_one_mebibyte() {
+fn line_length_is_limited_to_one_mebibyte() {
     let fits = format!("requirepass {}", "a".repeat(LINE_LEN_MAX - 12));
     assert_eq!(
         load(&fits).unwrap().0.requirepass().map(|pass| pass.len()),
@@ -269,7 +269,7 @@ fn warnings_do_not_contain_secrets() {
 }
 
 #[test]
-fn row_36_trailing_comments_are_accepted_with_a_warning() {
+fn trailing_comments_are_accepted_with_a_warning() {
     let (config, warnings) = load("port 7000 # the first node's\nrequirepass #secret").unwrap();
     assert_eq!(config.port(), 7000);
     assert_eq!(config.requirepass().as_deref(), Some(&b"#secret"[..]));

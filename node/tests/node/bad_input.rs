@@ -1,41 +1,44 @@
-//! Checks that every row of `fuzz/bad-input.md` has a test or a fuzz corpus entry with its number.
+//! Checks that the tests listed in `fuzz/bad-input.md` exist, and that they cover its table.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 
 #[test]
-fn every_bad_input_row_has_a_test_or_corpus_entry() {
-    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
-    let list = std::fs::read_to_string(root.join("fuzz/bad-input.md")).unwrap();
-    let rows: BTreeSet<u32> = list
-        .lines()
-        .filter_map(|line| line.strip_prefix("| ")?.get(..2)?.parse().ok())
-        .collect();
-    assert!(rows.len() >= 36, "The list has rows: {rows:?}");
-    let mut tested = BTreeSet::new();
-    for dir in ["resp", "slots", "gossip", "replication", "node", "examples"] {
-        collect_tested_rows(&root.join(dir), &mut tested);
-    }
-    collect_tested_rows(&root.join("fuzz/corpus"), &mut tested);
-    let missing: Vec<_> = rows.difference(&tested).collect();
-    assert!(missing.is_empty(), "Rows without a test: {missing:?}");
-}
+fn every_documented_bad_input_has_a_test_or_corpus_entry() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let page = fs::read_to_string(root.join("fuzz/bad-input.md")).unwrap();
+    let (inputs, tests) = page.split_once("\n## Tests\n").unwrap();
+    let mut untested: BTreeSet<u32> = numbered_rows(inputs).map(|(number, _)| number).collect();
+    assert!(untested.len() >= 36, "too few rows: {untested:?}");
 
-fn collect_tested_rows(folder: &Path, tested: &mut BTreeSet<u32>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if path.is_dir() {
-            collect_tested_rows(&path, tested);
-        } else if let Some(rest) = name.strip_prefix("row-") {
-            tested.extend(number(rest));
-        } else if name.ends_with(".rs") {
-            let text = std::fs::read_to_string(&path).unwrap();
-            tested.extend(text.split("fn row_").skip(1).filter_map(number));
+    for (number, row) in numbered_rows(tests) {
+        let mut code_spans = row.split('`').skip(1).step_by(2);
+        let path = code_spans.next().unwrap();
+        let source = fs::read_to_string(root.join(path)).unwrap();
+        for name in code_spans {
+            let exists = source.contains(&format!("fn {name}("));
+            assert!(exists, "{path} has no test named {name}");
+            untested.remove(&number);
         }
     }
+    for corpus in fs::read_dir(root.join("fuzz/corpus")).unwrap() {
+        for entry in fs::read_dir(corpus.unwrap().path()).unwrap() {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            if let Some(number) = name.strip_prefix("row-").and_then(leading_number) {
+                untested.remove(&number);
+            }
+        }
+    }
+    assert!(untested.is_empty(), "rows without a test: {untested:?}");
 }
 
-fn number(text: &str) -> Option<u32> {
+/// Returns the Markdown table rows whose first cell is a number, each with that number.
+fn numbered_rows(text: &str) -> impl Iterator<Item = (u32, &str)> {
+    let rows = text.lines().filter_map(|line| line.strip_prefix("| "));
+    rows.filter_map(|row| Some((leading_number(row)?, row)))
+}
+
+fn leading_number(text: &str) -> Option<u32> {
     text.get(..2)?.parse().ok()
 }

@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn row_32_lzf_wrong_declared_length_is_rejected() {
+    fn lzf_wrong_declared_length_is_rejected() {
         assert_eq!(decompress(b"\x00a", 1), Ok(b"a".to_vec()));
         for len in [0, 2, 1 << 20, usize::MAX] {
             assert_eq!(
@@ -261,14 +261,14 @@ mod tests {
     }
 
     #[test]
-    fn row_32_lzf_reference_before_start_is_rejected() {
+    fn lzf_reference_before_start_is_rejected() {
         assert_eq!(decompress(b"\x20\x00", 3), Err(LzfError::BadReference));
         assert_eq!(decompress(b"\x00a\x20\x01", 4), Err(LzfError::BadReference));
         assert_eq!(decompress(b"\x00a\x20\x00", 4), Ok(b"aaaa".to_vec()));
     }
 
     #[test]
-    fn row_32_lzf_truncated_input_is_rejected() {
+    fn lzf_truncated_input_is_rejected() {
         for input in [&b"\x01a"[..], b"\x00a\x20", b"\x00a\xe0", b"\x00a\xe0\x01"] {
             assert_eq!(decompress(input, 4), Err(LzfError::Truncated), "{input:?}");
         }

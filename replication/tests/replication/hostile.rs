@@ -60,7 +60,7 @@ fn line_error(line: &str) -> LineError {
 }
 
 #[test]
-fn row_30_invalid_replication_id_is_rejected() {
+fn invalid_replication_id_is_rejected() {
     for id in [
         "",
         "x",
@@ -90,7 +90,7 @@ fn row_30_invalid_replication_id_is_rejected() {
 }
 
 #[test]
-fn row_30_out_of_range_offset_is_rejected() {
+fn out_of_range_offset_is_rejected() {
     for (offset, error) in [
         ("9223372036854775808", LineError::OffsetOutOfRange),
         ("18446744073709551616", LineError::OffsetOutOfRange),
@@ -123,7 +123,7 @@ fn row_30_out_of_range_offset_is_rejected() {
 }
 
 #[test]
-fn row_30_overlong_psync_reply_line_disconnects_replica() {
+fn overlong_psync_reply_line_disconnects_replica() {
     let mut replica = awaiting_psync();
     for _ in 0..1000 {
         feed(&mut replica, &[b'+'; 100]);
@@ -141,7 +141,7 @@ fn row_30_overlong_psync_reply_line_disconnects_replica() {
 }
 
 #[test]
-fn row_30_malformed_snapshot_length_header_disconnects_replica() {
+fn malformed_snapshot_length_header_disconnects_replica() {
     let mut replica = awaiting_psync();
     feed(&mut replica, format!("+FULLRESYNC {ID} 7\r\n").as_bytes());
     assert_eq!(
@@ -186,7 +186,7 @@ fn row_30_malformed_snapshot_length_header_disconnects_replica() {
 }
 
 #[test]
-fn row_30_huge_announced_snapshot_or_bulk_length_is_not_preallocated() {
+fn huge_announced_snapshot_or_bulk_length_is_not_preallocated() {
     let mut replica = awaiting_psync();
     feed(
         &mut replica,
@@ -202,7 +202,7 @@ fn row_30_huge_announced_snapshot_or_bulk_length_is_not_preallocated() {
 }
 
 #[test]
-fn row_30_eof_marker_bytes_inside_snapshot_do_not_end_transfer() {
+fn eof_marker_bytes_inside_snapshot_do_not_end_transfer() {
     let mark = [b'M'; 40];
     let mut body = b"REDIS0011 ".to_vec();
     // The snapshot data itself contains half an EOF marker, a whole marker, and a marker with one
@@ -238,7 +238,7 @@ fn row_30_eof_marker_bytes_inside_snapshot_do_not_end_transfer() {
 }
 
 #[test]
-fn row_30_malformed_command_stream_makes_replica_discard_replid_and_offset() {
+fn malformed_command_stream_makes_replica_discard_replid_and_offset() {
     for bytes in [
         &b"*1\r\n+PING\r\n"[..],
         b"*1\r\n$-1\r\n",
@@ -267,7 +267,7 @@ fn row_30_malformed_command_stream_makes_replica_discard_replid_and_offset() {
 }
 
 #[test]
-fn row_30_continue_reply_to_full_resync_request_disconnects_replica() {
+fn continue_reply_to_full_resync_request_disconnects_replica() {
     let mut replica = Replica::new(ReplicaConfig::new(7000), None, at(0));
     replica.handle_connected(at(0));
     feed(&mut replica, b"+PONG\r\n+OK\r\n+OK\r\n");
@@ -287,7 +287,7 @@ fn row_30_continue_reply_to_full_resync_request_disconnects_replica() {
 }
 
 #[test]
-fn row_30_psync_replies_and_payload_headers_round_trip() {
+fn psync_replies_and_payload_headers_round_trip() {
     let replies = [
         PsyncReply::KeepWaiting,
         PsyncReply::FullResync(history()),
@@ -320,7 +320,7 @@ fn row_30_psync_replies_and_payload_headers_round_trip() {
 }
 
 #[test]
-fn row_30_replica_stops_reading_when_buffer_fills_during_snapshot_load() {
+fn replica_stops_reading_when_buffer_fills_during_snapshot_load() {
     let mut replica = awaiting_psync();
     feed(
         &mut replica,

@@ -252,7 +252,7 @@ fn replica_without_link_to_primary_rejects_psync_with_nomasterlink() {
 }
 
 #[test]
-fn row_33_value_larger_than_backlog_and_output_buffer_limit_causes_no_resync_loop() {
+fn value_larger_than_backlog_and_output_buffer_limit_causes_no_resync_loop() {
     let mut config = quick_config();
     config.backlog_size = 16 * 1024;
     config.lag_limit = LagLimit {

@@ -83,7 +83,7 @@ fn invalid_header_or_length_is_rejected() {
 /// Regression test for CVE-2025-32023: the runs of a sparse HyperLogLog must not extend beyond the
 /// last register, or end before it.
 #[test]
-fn row_31_sparse_hll_with_wrong_register_count_is_rejected_as_corrupt() {
+fn sparse_hll_with_wrong_register_count_is_rejected_as_corrupt() {
     let header = &HllMut::empty_text()[..HEADER];
     let bodies: [&[u8]; 7] = [
         b"",

@@ -67,7 +67,7 @@ fn sample() -> Vec<u8> {
 }
 
 #[test]
-fn row_27_rdb_truncated_at_any_byte_returns_unexpected_end_error() {
+fn rdb_truncated_at_any_byte_returns_unexpected_end_error() {
     let stream = sample();
     assert_eq!(items(&stream).unwrap().len(), 8);
     for len in 0..stream.len() {
@@ -84,7 +84,7 @@ fn row_27_rdb_truncated_at_any_byte_returns_unexpected_end_error() {
 }
 
 #[test]
-fn row_27_rdb_with_any_bit_flipped_never_passes_checksum_verification() {
+fn rdb_with_any_bit_flipped_never_passes_checksum_verification() {
     let stream = sample();
     for bit in 0..stream.len() * 8 {
         let mut damaged = stream.clone();
@@ -98,7 +98,7 @@ fn row_27_rdb_with_any_bit_flipped_never_passes_checksum_verification() {
 }
 
 #[test]
-fn row_27_hash_payload_with_any_byte_changed_is_valid_or_rejected() {
+fn hash_payload_with_any_byte_changed_is_valid_or_rejected() {
     let list = listpack(&[&b"field"[..], b"1", b"2", b"-4097", b"x", &[b'z'; 70]]);
     let payload = dump::hash_listpack(&list, 11, false);
     let body = dump::strip_footer(&payload).unwrap().to_vec();
@@ -118,7 +118,7 @@ fn row_27_hash_payload_with_any_byte_changed_is_valid_or_rejected() {
 }
 
 #[test]
-fn row_27_listpack_with_bad_size_count_or_back_length_is_rejected() {
+fn listpack_with_bad_size_count_or_back_length_is_rejected() {
     let good = listpack(&["ab", "7"]);
     assert_eq!(ListpackRef::parse(&good).unwrap().len(), 2);
     let with = |index: usize, byte: u8| {
@@ -149,7 +149,7 @@ fn row_27_listpack_with_bad_size_count_or_back_length_is_rejected() {
 }
 
 #[test]
-fn row_27_ziplist_with_bad_tail_or_previous_length_is_rejected() {
+fn ziplist_with_bad_tail_or_previous_length_is_rejected() {
     // Two entries, "f" and the integer 5.
     let good = [16, 0, 0, 0, 13, 0, 0, 0, 2, 0, 0, 1, b'f', 3, 0xf6, 0xff];
     let read = |bytes: &[u8]| read_compact(13, bytes);
@@ -176,7 +176,7 @@ fn row_27_ziplist_with_bad_tail_or_previous_length_is_rejected() {
 }
 
 #[test]
-fn row_27_zipmap_with_bad_length_is_rejected() {
+fn zipmap_with_bad_length_is_rejected() {
     let good = b"\x01\x01f\x02\x01vw.\xff";
     let read = |bytes: &[u8]| read_compact(9, bytes);
     assert_eq!(read(good), Ok(Value::Hash(vec![("f".into(), "vw".into())])));
@@ -199,7 +199,7 @@ fn row_27_zipmap_with_bad_length_is_rejected() {
 }
 
 #[test]
-fn row_28_duplicate_fields_are_rejected_in_every_encoding() {
+fn duplicate_fields_are_rejected_in_every_encoding() {
     let listpack = |texts: &[&[u8]]| read(&dump::hash_listpack(&listpack(texts), 10, true));
     let duplicate = Err(RdbErrorKind::DuplicateField);
     assert!(listpack(&[b"a", b"1", b"b", b"1"]).is_ok());
@@ -223,7 +223,7 @@ fn row_28_duplicate_fields_are_rejected_in_every_encoding() {
 }
 
 #[test]
-fn row_32_invalid_or_excessive_lengths_are_rejected() {
+fn invalid_or_excessive_lengths_are_rejected() {
     let string = |head: &[u8]| with_body(&[&[0, 1, b'k'], head].concat());
     let limit = 512 << 20;
     // For a length within the limit, the reader waits for the data without allocating.
@@ -270,7 +270,7 @@ fn row_32_invalid_or_excessive_lengths_are_rejected() {
 }
 
 #[test]
-fn row_32_corrupt_lzf_strings_are_rejected() {
+fn corrupt_lzf_strings_are_rejected() {
     let lzf = |tail: &[u8]| kind(&with_body(&[&b"\0\x01k\xc3"[..], tail].concat()));
     for (tail, error) in [
         (&b"\x02\x7f\xff\0a"[..], LzfError::WrongLength),
@@ -291,7 +291,7 @@ fn row_32_corrupt_lzf_strings_are_rejected() {
 }
 
 #[test]
-fn row_32_wrong_checksum_is_rejected_unless_zero_or_disabled() {
+fn wrong_checksum_is_rejected_unless_zero_or_disabled() {
     let mut stream = sample();
     let last = stream.len() - 1;
     let right = stream[last - 7..].to_vec();
@@ -322,7 +322,7 @@ fn row_32_wrong_checksum_is_rejected_unless_zero_or_disabled() {
 }
 
 #[test]
-fn row_32_bad_signature_or_version_is_rejected() {
+fn bad_signature_or_version_is_rejected() {
     for (head, error) in [
         (&b"REDIS0000"[..], RdbErrorKind::BadVersion(0)),
         (b"REDIS0018", RdbErrorKind::BadVersion(18)),
@@ -353,7 +353,7 @@ fn row_32_bad_signature_or_version_is_rejected() {
 }
 
 #[test]
-fn row_32_unknown_opcodes_and_module_data_are_rejected_and_unknown_aux_fields_accepted() {
+fn unknown_opcodes_and_module_data_are_rejected_and_unknown_aux_fields_accepted() {
     for code in (26..=0xf3).chain([0xf4]) {
         assert_eq!(kind(&with_body(&[code])), RdbErrorKind::UnknownOpcode(code));
     }

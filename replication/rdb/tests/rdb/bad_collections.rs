@@ -38,7 +38,7 @@ fn samples() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn row_27_collection_with_any_byte_changed_round_trips_or_is_rejected() {
+fn collection_with_any_byte_changed_round_trips_or_is_rejected() {
     for payload in samples() {
         let body = dump::strip_footer(&payload).unwrap();
         assert!(read_body(body).is_ok());
@@ -67,7 +67,7 @@ fn row_27_collection_with_any_byte_changed_round_trips_or_is_rejected() {
 }
 
 #[test]
-fn row_27_truncated_collections_are_rejected() {
+fn truncated_collections_are_rejected() {
     for payload in samples() {
         let body = dump::strip_footer(&payload).unwrap();
         for len in 1..body.len() {
@@ -78,7 +78,7 @@ fn row_27_truncated_collections_are_rejected() {
 }
 
 #[test]
-fn row_27_invalid_list_nodes_are_rejected() {
+fn invalid_list_nodes_are_rejected() {
     let node = |kind: u8, bytes: &[u8]| {
         let blob = blob(kind, bytes);
         read_body(&[&[18, 1], &blob[..]].concat())
@@ -103,7 +103,7 @@ fn row_27_invalid_list_nodes_are_rejected() {
 }
 
 #[test]
-fn row_27_corrupt_ziplists_are_rejected_for_every_type() {
+fn corrupt_ziplists_are_rejected_for_every_type() {
     // Two entries, "f" and the integer 5.
     let good = [16, 0, 0, 0, 13, 0, 0, 0, 2, 0, 0, 1, b'f', 3, 0xf6, 0xff];
     let list = Value::List(vec![ListNode::Listpack(listpack(&["f", "5"]).into())]);
@@ -128,7 +128,7 @@ fn row_27_corrupt_ziplists_are_rejected_for_every_type() {
 }
 
 #[test]
-fn row_28_sorted_set_listpack_with_bad_score_order_or_duplicate_is_rejected() {
+fn sorted_set_listpack_with_bad_score_order_or_duplicate_is_rejected() {
     let zset = |texts: &[&str]| read_body(&blob(17, &listpack(texts)));
     assert!(zset(&["b", "-inf", "a", "1", "b2", "1", "c", "1.5", "d", "inf"]).is_ok());
     for score in ["nan", "-nan", "NaN", "", "x", "1x", " 1", "1 "] {
@@ -163,7 +163,7 @@ fn row_28_sorted_set_listpack_with_bad_score_order_or_duplicate_is_rejected() {
 }
 
 #[test]
-fn row_28_non_listpack_sorted_set_with_nan_score_or_duplicate_is_rejected() {
+fn non_listpack_sorted_set_with_nan_score_or_duplicate_is_rejected() {
     let binary = |members: &[(&str, f64)]| {
         read(&dump::write(11, true, |value| {
             let mut zset = value.zset(members.len());
@@ -199,7 +199,7 @@ fn row_28_non_listpack_sorted_set_with_nan_score_or_duplicate_is_rejected() {
 }
 
 #[test]
-fn row_28_sets_with_duplicate_members_are_rejected() {
+fn sets_with_duplicate_members_are_rejected() {
     let set = |texts: &[&str]| read_body(&blob(20, &listpack(texts)));
     assert!(set(&["b", "a", "1"]).is_ok());
     assert_eq!(set(&["a", "b", "a"]), Err(RdbErrorKind::DuplicateMember));
@@ -222,7 +222,7 @@ fn row_28_sets_with_duplicate_members_are_rejected() {
 }
 
 #[test]
-fn row_31_malformed_intsets_are_rejected() {
+fn malformed_intsets_are_rejected() {
     let read = |bytes: &[u8]| read_body(&blob(11, bytes));
     let good = intset(2, &[-5, 0, 7]);
     assert_eq!(
@@ -259,7 +259,7 @@ fn row_31_malformed_intsets_are_rejected() {
 }
 
 #[test]
-fn row_31_huge_declared_element_count_returns_unexpected_end_error() {
+fn huge_declared_element_count_returns_unexpected_end_error() {
     // A huge element count must not cause allocation, and fails at the end of the input.
     for kind in [1, 2, 3, 4, 5, 14, 18, 15, 19, 21] {
         let body = [&[kind, 0x81], &u64::MAX.to_be_bytes()[..], b"\x05a"].concat();
@@ -272,7 +272,7 @@ fn row_31_huge_declared_element_count_returns_unexpected_end_error() {
 }
 
 #[test]
-fn row_31_set_of_a_million_duplicates_is_rejected() {
+fn set_of_a_million_duplicates_is_rejected() {
     // A million copies of one member, which the reader detects long before the end.
     let body = [&[2, 0x80, 0, 0x10, 0, 0][..], &vec![0; 1 << 20]].concat();
     assert_eq!(read_body(&body), Err(RdbErrorKind::DuplicateMember));
@@ -302,7 +302,7 @@ fn read_in_chunks(stream: &[u8], chunk_len: usize) -> (usize, usize, usize) {
 }
 
 #[test]
-fn row_33_large_set_and_list_are_written_and_read_with_bounded_buffers() {
+fn large_set_and_list_are_written_and_read_with_bounded_buffers() {
     const LEN: usize = 200_000;
     let (chunks, chunk) = (Arc::new(Mutex::new(Vec::new())), 1 << 14);
     let sink = Arc::clone(&chunks);

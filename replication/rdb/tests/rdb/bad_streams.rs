@@ -101,7 +101,7 @@ fn valid_stream_round_trips_in_versions_10_and_11() {
 }
 
 #[test]
-fn row_27_stream_with_any_byte_changed_round_trips_or_is_rejected() {
+fn stream_with_any_byte_changed_round_trips_or_is_rejected() {
     let payload = write(&valid_stream(), 11);
     let body = dump::strip_footer(&payload).unwrap();
     for index in 0..body.len() {
@@ -121,7 +121,7 @@ fn row_27_stream_with_any_byte_changed_round_trips_or_is_rejected() {
 }
 
 #[test]
-fn row_27_stream_node_with_invalid_count_flag_or_id_is_rejected() {
+fn stream_node_with_invalid_count_flag_or_id_is_rejected() {
     use StreamNodeError as E;
     let parse = |elements: &[&str]| StreamNodeRef::parse(id(10, 0), &node(elements)).map(drop);
     assert_eq!(parse(&NODE), Ok(()));
@@ -166,7 +166,7 @@ fn row_27_stream_node_with_invalid_count_flag_or_id_is_rejected() {
 }
 
 #[test]
-fn row_27_unordered_stream_nodes_are_rejected_and_wrong_length_or_last_id_is_corrected() {
+fn unordered_stream_nodes_are_rejected_and_wrong_length_or_last_id_is_corrected() {
     assert!(read_after(|_| ()).is_ok());
     let unordered = || refused(StreamError::NodesUnordered);
     assert_eq!(read_after(|stream| stream.nodes.swap(0, 1)), unordered());
@@ -191,7 +191,7 @@ fn row_27_unordered_stream_nodes_are_rejected_and_wrong_length_or_last_id_is_cor
 }
 
 #[test]
-fn row_27_inconsistent_pending_lists_are_rejected() {
+fn inconsistent_pending_lists_are_rejected() {
     let group = |change: fn(&mut StreamGroup)| read_after(|stream| change(&mut stream.groups[0]));
     assert_eq!(
         group(|g| g.pending.swap(0, 1)),
@@ -224,7 +224,7 @@ fn row_27_inconsistent_pending_lists_are_rejected() {
 }
 
 #[test]
-fn row_29_pending_entry_shared_by_two_consumers_is_rejected() {
+fn pending_entry_shared_by_two_consumers_is_rejected() {
     let shared = refused(StreamError::PendingShared);
     let second =
         read_after(|stream| stream.groups[0].consumers[1].pending = vec![id(10, 0), id(20, 0)]);
@@ -237,7 +237,7 @@ fn row_29_pending_entry_shared_by_two_consumers_is_rejected() {
 }
 
 #[test]
-fn row_31_extreme_counters_and_id_differences_do_not_overflow() {
+fn extreme_counters_and_id_differences_do_not_overflow() {
     let read = |number| read_after(|stream| stream.groups[0].entries_read = Some(number));
     assert!(read(i64::MAX.cast_unsigned()).is_ok());
     let unknown = read_after(|stream| stream.groups[0].entries_read = None);

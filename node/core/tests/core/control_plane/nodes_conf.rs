@@ -62,7 +62,7 @@ fn failed_saveconfig_is_fatal_if_the_same_save_carries_a_new_epoch() {
 }
 
 #[test]
-fn row_35_corrupt_nodes_conf_never_yields_new_node_id() {
+fn corrupt_nodes_conf_never_yields_new_node_id() {
     let valid = NODES_CONF;
     let whole = plane(valid).expect("sound").my_id();
     for end in 1..valid.len() {

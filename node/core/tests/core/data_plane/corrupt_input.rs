@@ -159,7 +159,7 @@ const STREAM: [&str; 7] = [
 const INVALID: [&str; 3] = ["SELECT 99", "SET b 1", "NOSUCH x"];
 
 #[test]
-fn row_30_corrupt_replication_stream_leaves_replica_usable() {
+fn corrupt_replication_stream_leaves_replica_usable() {
     let intact = primary_output(&[&STREAM[..], &INVALID].concat());
     for seed in 0..600 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);

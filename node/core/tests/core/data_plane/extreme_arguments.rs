@@ -4,7 +4,7 @@ use crate::support::Rig;
 
 /// CVE-2022-35977 and CVE-2021-41099: integer overflow of offset plus length.
 #[test]
-fn row_31_huge_setrange_setbit_and_sort_offsets_do_not_overflow() {
+fn huge_setrange_setbit_and_sort_offsets_do_not_overflow() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "RPUSH l 3 1 2");
     let too_long = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n";
@@ -33,7 +33,7 @@ fn row_31_huge_setrange_setbit_and_sort_offsets_do_not_overflow() {
 
 /// CVE-2023-28856: an invalid float stored in a hash field crashed Redis when it was read.
 #[test]
-fn row_31_float_increment_rejects_nan_and_infinity() {
+fn float_increment_rejects_nan_and_infinity() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for increment in ["nan", "-nan", "inf", "-inf", "infinity", "1e5000"] {
         let reply = rig.ask(client, &format!("HINCRBYFLOAT h f {increment}"));
@@ -52,7 +52,7 @@ fn row_31_float_increment_rejects_nan_and_infinity() {
 
 /// CVE-2021-29477: overflow in the size of the `LCS` table for two long strings.
 #[test]
-fn row_31_lcs_of_long_strings_returns_memory_error() {
+fn lcs_of_long_strings_returns_memory_error() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let long = vec![b'x'; 200_000];
     rig.call(client, &[b"MSET", b"a", &long, b"b", &long]);
@@ -62,7 +62,7 @@ fn row_31_lcs_of_long_strings_returns_memory_error() {
 
 /// CVE-2024-31227: an ACL rule that ends before its key pattern.
 #[test]
-fn row_31_incomplete_acl_rules_are_rejected() {
+fn incomplete_acl_rules_are_rejected() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for rule in ["%", "%R", "%R~", "(%", "(%)", "(%R)", "(", "(()", "(~k"] {
         let reply = rig.ask(client, &format!("ACL SETUSER u {rule}"));
@@ -75,7 +75,7 @@ fn row_31_incomplete_acl_rules_are_rejected() {
 
 /// CVE-2022-24834: heap overflow in the Lua `cjson` library.
 #[test]
-fn row_31_cjson_rejects_deep_nesting_and_encodes_large_strings() {
+fn cjson_rejects_deep_nesting_and_encodes_large_strings() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let deep = "local t = {} for _ = 1, 1001 do t = {t} end return cjson.encode(t)";
     let reply = rig.call(client, &[b"EVAL", deep.as_bytes(), b"0"]);

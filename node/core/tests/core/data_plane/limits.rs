@@ -1,4 +1,4 @@
-//! Limits on client input and output. A `row_NN` prefix refers to `fuzz/bad-input.md`.
+//! Limits on client input and output.
 
 use shoal_core::PeerInfo;
 
@@ -7,7 +7,7 @@ use crate::support::{Rig, encode};
 const LOCKED: &str = "requirepass secret";
 
 #[test]
-fn row_13_large_headers_are_refused_before_auth() {
+fn large_headers_are_refused_before_auth() {
     for (bytes, error) in [
         (
             &b"*11\r\n"[..],
@@ -34,7 +34,7 @@ fn row_13_large_headers_are_refused_before_auth() {
 }
 
 #[test]
-fn row_13_oversized_input_before_auth_disconnects_client() {
+fn oversized_input_before_auth_disconnects_client() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     rig.send(client, b"*10\r\n$4\r\nECHO\r\n");
     // One request before `AUTH` (at most ten arguments of 16384 bytes) cannot reach the 1 MiB input
@@ -56,7 +56,7 @@ fn auth_in_pipeline_lifts_limits_for_following_requests() {
 }
 
 #[test]
-fn row_15_unauthenticated_client_with_unread_errors_is_disconnected() {
+fn unauthenticated_client_with_unread_errors_is_disconnected() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     let pipeline = b"GET x\r\n".repeat(1000);
     // The client never reads, and its `NOAUTH` errors must not exhaust memory.
@@ -68,7 +68,7 @@ fn row_15_unauthenticated_client_with_unread_errors_is_disconnected() {
 }
 
 #[test]
-fn row_15_pipeline_stops_soon_after_output_limit() {
+fn pipeline_stops_soon_after_output_limit() {
     let mut rig = Rig::standalone("client-output-buffer-limit normal 100000 0 0");
     let client = rig.client();
     assert_eq!(
@@ -190,7 +190,7 @@ fn auth_without_configured_password_returns_error() {
 }
 
 #[test]
-fn row_16_authenticated_client_over_input_limit_is_disconnected() {
+fn authenticated_client_over_input_limit_is_disconnected() {
     let argument = [b"$65536\r\n".to_vec(), vec![b'x'; 65536], b"\r\n".to_vec()].concat();
     let large = [b"$2000000\r\n".to_vec(), vec![b'x'; 2_000_000]].concat();
     for (budget, sent, line) in [
@@ -238,7 +238,7 @@ fn query_buffer_overflow_sends_error_before_disconnect() {
 }
 
 #[test]
-fn row_18_invalid_bulk_lengths_are_rejected() {
+fn invalid_bulk_lengths_are_rejected() {
     for length in [
         "9223372036854775807",
         "9223372036854775808",
@@ -261,7 +261,7 @@ fn row_18_invalid_bulk_lengths_are_rejected() {
 }
 
 #[test]
-fn row_20_inline_request_checks_length_and_quotes() {
+fn inline_request_checks_length_and_quotes() {
     for (bytes, answer) in [
         (
             b"SET \"k\r\n".to_vec(),
@@ -284,7 +284,7 @@ fn row_20_inline_request_checks_length_and_quotes() {
 }
 
 #[test]
-fn row_20_http_request_is_disconnected_before_later_commands_run() {
+fn http_request_is_disconnected_before_later_commands_run() {
     for bytes in [
         &b"POST / HTTP/1.1\r\nSET k 1\r\n"[..],
         b"GET\r\nHost: example.org\r\nSET k 1\r\n",
@@ -303,7 +303,7 @@ fn row_20_http_request_is_disconnected_before_later_commands_run() {
 }
 
 #[test]
-fn row_21_protocol_errors_are_logged_at_most_once_per_second() {
+fn protocol_errors_are_logged_at_most_once_per_second() {
     let mut rig = Rig::standalone("");
     for _ in 0..100 {
         let client = rig.client();

@@ -398,7 +398,7 @@ fn script_waits_for_declared_migrating_key_and_fails_on_undeclared() {
 
 /// The target detects corruption in transit through the checksum of the `DUMP` payload.
 #[test]
-fn row_34_migrate_keeps_key_if_payload_is_corrupted() {
+fn migrate_keeps_key_if_payload_is_corrupted() {
     const VALUE: &str = "a-value-of-some-length";
     for at in 0..VALUE.len() {
         let mut pair = pair();

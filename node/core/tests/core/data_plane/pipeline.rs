@@ -39,7 +39,7 @@ fn pipeline_split_into_any_chunk_size_yields_same_replies() {
 }
 
 #[test]
-fn row_14_empty_requests_in_pipeline_are_ignored() {
+fn empty_requests_in_pipeline_are_ignored() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mixed = b"*0\r\n\r\n*-1\r\n*1\r\n$4\r\nPING\r\n\r\n   \r\n*0\r\nPING\r\n*-1\r\n*2\r\n$4\r\nECHO\r\n$1\r\nx\r\n";
     assert_eq!(rig.send(client, mixed), "+PONG\r\n+PONG\r\n$1\r\nx\r\n");
