@@ -140,7 +140,7 @@ fn local_cluster_keeps_node_id_across_restart() {
         "a node is still running"
     );
     let (local, printed) = start();
-    assert_contains!(printed, "was here before");
+    assert_contains!(printed, "Restarting the existing cluster");
     assert_eq!(first_id(), id);
     local.interrupt();
 }
