@@ -29,7 +29,7 @@ class ShardsView {
     this.#cluster = cluster;
     show(this.find, cluster.nodes.size > 12);
     const sought = this.find.value.trim().toLowerCase();
-    const matches = (node) => node.address.toLowerCase().includes(sought) || node.id.startsWith(sought) || node.health.includes(sought);
+    const matches = (node) => node.address.toLowerCase().includes(sought) || node.id.startsWith(sought) || node.health.includes(sought) || HEALTH[node.health]?.[1].includes(sought);
     const shards = sought ? cluster.shards.filter((shard) => shard.nodes.some(matches)) : cluster.shards;
     this.cards.update(shards);
     mark(byId("shards"), "class", cluster.nodes.size > 24 ? "many" : undefined);
