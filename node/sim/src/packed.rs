@@ -1,8 +1,8 @@
 //! Compression of cluster bus packets in flight, for large simulations.
 //!
-//! The sender's slot bitmap is 90% of most packets, and is almost all zeros with hundreds of
-//! shards. With 100,000 packets in flight, omitting the leading and trailing zeros saves memory and
-//! copying.
+//! The sender's slot bitmap makes up 90% of most packets. In a cluster with hundreds of shards, the
+//! bitmap is almost all zeros. Omitting its leading and trailing zeros saves memory and copying
+//! when 100,000 packets are in flight.
 
 use core::ops::Range;
 
@@ -11,9 +11,10 @@ use bytes::Bytes;
 /// The position of the slot bitmap in a full header.
 const SLOTS: Range<usize> = 80..2128;
 
-/// The first byte of a compressed packet, with which no real bus packet starts. The next two bytes
-/// count the 64-byte blocks of zeros omitted from the start and the end of the slot bitmap. The
-/// rest of the packet follows.
+/// The first byte of a compressed packet. No uncompressed bus packet starts with this byte.
+///
+/// The next two bytes are the numbers of all-zero 64-byte blocks omitted from the start and from
+/// the end of the slot bitmap. The rest of the packet follows.
 const MARK: u8 = 0;
 
 const WORD: usize = 64;

@@ -41,11 +41,13 @@ impl WriteHistory {
         });
     }
 
-    /// Records the reply to a write or flush.
+    /// Records the reply to a write or `FLUSHALL`.
     ///
-    /// `is_owner` is whether the replying node serves the slot: writes that a stale primary
-    /// acknowledges need not survive. `is_unchanged` returns whether a node has neither restarted
-    /// nor begun a full resync since the command was sent.
+    /// `is_owner` is `true` if the replying node serves the slot. Otherwise the node is a stale
+    /// primary, and the write is not required to survive.
+    ///
+    /// `is_unchanged` returns `false` for a node that has restarted or begun a full resync since
+    /// the command was sent. Such a node is not required to hold the write.
     pub(crate) fn note(
         &mut self,
         now: Instant,
@@ -136,8 +138,8 @@ impl WriteHistory {
         self.records.get(&group).is_some_and(Record::is_certain)
     }
 
-    /// Restarts the history from the values `found` on the primary after a crash, which later
-    /// checks treat as durable. Valid only for a cluster with a single primary.
+    /// Resets the history to the values `found` on the primary after a crash. Later checks treat
+    /// these values as durable. Valid only for a cluster with a single primary.
     pub(crate) fn reset_to(&mut self, found: &[(Group, u64)]) {
         self.flushes.clear();
         for (group, number) in found {

@@ -45,8 +45,8 @@ impl Allowed {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
     sent: u64,
-    /// The value found in the keys after the node's last restart. It was loaded from disk, so it
-    /// must survive later crashes too.
+    /// The sequence number that the keys held after the node's last restart. That write was loaded
+    /// from disk, so it must survive later crashes too.
     base: u64,
     acknowledged: Vec<Acknowledged>,
 }
@@ -61,8 +61,8 @@ impl Record {
         self.acknowledged.push(Acknowledged { number, sent, at });
     }
 
-    /// Discards the acknowledged writes, and takes the value `found` after a restart as the new
-    /// durable minimum.
+    /// Resets the history after a restart. `found` is the sequence number that the node loaded from
+    /// disk, and later checks require at least that number.
     pub(crate) fn reset_to(&mut self, found: u64) {
         self.base = found;
         self.acknowledged.clear();
@@ -73,7 +73,7 @@ impl Record {
         self.reset_to(0);
     }
 
-    /// Returns whether some write must have survived.
+    /// Returns whether the history contains a write that is required to survive.
     pub(crate) const fn is_certain(&self) -> bool {
         !self.acknowledged.is_empty() || self.base > 0
     }
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_acknowledged_before_deadline_are_required() {
+    fn writes_acknowledged_before_cutoff_time_must_survive() {
         let record = three_writes();
         let allowed = record.allowed(at(2), &[]);
         assert_eq!(
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn restart_makes_found_number_the_minimum() {
+    fn write_loaded_at_restart_must_survive_later_crashes() {
         let mut record = three_writes();
         record.reset_to(2);
         let allowed = record.allowed(at(0), &[]);

@@ -12,7 +12,7 @@ use shoal_slots::Instant;
 use super::connection::Connection;
 use super::write::{Command, Kind};
 
-/// The time after which a client closes a connection that has not connected or replied.
+/// How long a client waits for a connection or a reply before it closes the connection.
 const REPLY_MAX: Duration = Duration::from_millis(1500);
 /// The timeout argument of `WAIT`, in milliseconds.
 const CONFIRM_MAX: &str = "700";
@@ -260,8 +260,10 @@ fn refusal(frame: &Frame) -> Option<String> {
     frame.as_error().map(text).or_else(inner)
 }
 
-/// Returns the commands that follow a write to find the replicas that have it: `ROLE` for the
-/// write's offset, `WAIT`, and `ROLE` for the offsets that the replicas have acknowledged.
+/// Returns the commands that a client sends after a write to learn which replicas have it.
+///
+/// The first `ROLE` returns the primary's replication offset after the write. `WAIT` waits for one
+/// replica. The second `ROLE` returns the offset that each replica has acknowledged.
 fn confirmation() -> [Command; 3] {
     [&["ROLE"][..], &["WAIT", "1", CONFIRM_MAX], &["ROLE"]]
         .map(|words| words.iter().map(ToString::to_string).collect())

@@ -15,7 +15,7 @@ mod strip_multi;
 use crate::world::InjectedBug;
 pub use fault::DiskFault;
 
-/// The data that a crash loses.
+/// The kind of a crash, which determines how much written data is lost.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Loss {
     /// A process crash: all completed writes survive. Writes queued for another thread may be lost.
@@ -42,7 +42,7 @@ pub(crate) struct Disk {
     visible: Option<Arc<NodesConfText>>,
     /// The pending writes of nodes.conf, in order.
     writes: VecDeque<Write>,
-    /// All other files.
+    /// The data plane's files, which are all files except nodes.conf.
     files: MemoryDisk,
     /// The data plane's pending disk operations, with one FIFO queue per [`Lane`].
     requests: BTreeMap<Lane, VecDeque<PendingRequest>>,
@@ -93,8 +93,8 @@ impl Disk {
     /// Queues an operation of the data plane. `delay` is the duration of a sync.
     pub(crate) fn submit(&mut self, now: Instant, delay: Duration, request: DiskRequest) {
         let takes = takes(&request, delay);
-        // Closing a file waits for the operations in all queues. Any other operation waits only for
-        // earlier ones in its own queue.
+        // A close operation starts after the pending operations of all queues. Any other operation
+        // starts after the pending operations of its own queue.
         let closes = matches!(request.operation, DiskOperation::Close { .. });
         let before = self.requests.iter();
         let before = before.filter(|(lane, _)| closes || **lane == request.lane);
@@ -147,8 +147,8 @@ impl Disk {
         Some(self.carry_out(pending.request, pending.takes))
     }
 
-    /// Removes the operation queues once all are empty. [`Self::next_done`] iterates over them
-    /// after every event of the node, so it should have nothing to do for an idle disk.
+    /// Removes the operation queues if all of them are empty. This keeps [`Self::next_done`] cheap
+    /// for an idle disk, which matters because it scans the queues after every event of the node.
     fn forget_idle_lanes(&mut self) {
         if self.requests.values().all(VecDeque::is_empty) {
             self.requests.clear();
@@ -239,7 +239,8 @@ impl Disk {
         }
     }
 
-    /// Keeps or drops the latest nodes.conf as a whole, because the file is replaced atomically.
+    /// Applies a crash to nodes.conf. The latest unsynced version survives if `arrives` is set, and
+    /// is lost otherwise. It is never torn, because the file is replaced atomically.
     fn crash_nodes_conf(&mut self, arrives: bool) {
         let last = self.writes.drain(..).next_back().map(|write| write.text);
         let unsynced = last.or_else(|| self.visible.take());

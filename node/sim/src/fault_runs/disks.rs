@@ -15,16 +15,16 @@ use crate::clients::{ClientOptions, Group};
 use crate::disk::Loss;
 use crate::world::{InjectedBug, Options, SimError, World};
 
-/// The longest period of acknowledged writes that a power failure may lose with
-/// `appendfsync everysec`. A node blocks writes once its oldest unsynced write is 2 s old. It may
-/// take 100 ms to notice that, and its last reply may take another 100 ms to arrive.
+/// With `appendfsync everysec`, a power failure may lose the writes acknowledged during this
+/// period. A node blocks writes once its oldest unsynced write is 2 s old. The node may take 100 ms
+/// to detect that, and its last reply may take another 100 ms to arrive.
 const EVERYSEC_MAX: Duration = Duration::from_millis(2200);
-/// The longest period of acknowledged writes that a process crash may lose with
-/// `appendfsync everysec`, as a multiple of the duration of one fsync.
+/// With `appendfsync everysec`, a process crash may lose the writes acknowledged during the time
+/// that this many fsyncs take.
 const SYNCS: u32 = 6;
-/// The simulated delay before the data thread handles work that an I/O thread left for it. The
-/// delay is long enough for a reply to reach its client, so a crash can expose a reply that was
-/// sent before its write reached the AOF.
+/// The simulated delay before the data thread does the follow-up work for commands that an I/O
+/// thread executed. A reply can reach its client within this delay. A crash can therefore reveal a
+/// bug in which the reply is sent before the write reaches the AOF.
 const WAKE_DELAY: Duration = Duration::from_millis(3);
 /// The longest time that a node needs, after its disk is repaired, to retry a failed AOF write.
 const RETRY_MAX: Duration = Duration::from_secs(1);
@@ -39,8 +39,9 @@ pub enum Fsync {
 }
 
 impl Fsync {
-    /// Returns the redis.conf lines for this policy. They also stop a restarted primary from
-    /// waiting for a replica with more data to take over, because that would hide data loss.
+    /// Returns the redis.conf lines for this policy. They include `cluster-lost-data-patience 0`,
+    /// so that a restarted primary does not wait for a replica with more data to take over. Such a
+    /// failover would hide the primary's data loss.
     const fn conf(self) -> &'static str {
         match self {
             Self::Always => "appendonly yes\nappendfsync always\ncluster-lost-data-patience 0\n",
@@ -177,8 +178,8 @@ struct Run {
     /// The time at which the primary's disk finishes the operations that were queued while it was
     /// slow.
     slow_until: Instant,
-    /// The time by which the node has retried the AOF writes that failed during the last disk
-    /// fault.
+    /// The time by which the node will have retried any AOF writes that the last disk fault made
+    /// fail.
     retried_by: Instant,
     rng: Pcg64Mcg,
 }
@@ -223,7 +224,7 @@ impl Run {
         let loss = self.loss();
         let until = self.durable_until(world, loss);
         world.crash(PRIMARY, loss);
-        // A restarted node gets a disk of normal speed.
+        // Restore the normal disk speed before the node restarts.
         world.set_disk_delay(self.disk_delay);
         let down = u64::from(self.below(1500));
         world.run_for(Duration::from_millis(down))?;
@@ -259,8 +260,8 @@ impl Run {
             (Fsync::Everysec, Loss::Nothing) if quick => usual.min(EVERYSEC_MAX),
             (Fsync::Everysec, _) => EVERYSEC_MAX,
         };
-        // Count the permitted loss back from the last acknowledged write instead of from now. A
-        // slow fsync blocks all replies, so the last one may be long past.
+        // Measure the period of permitted loss backward from the last acknowledged write, not from
+        // now. That write may be much older, because a slow fsync blocks all replies.
         before(world.clients.history.last_acknowledged(), lost)
     }
 
@@ -295,7 +296,8 @@ impl Run {
         world.set_disk_fault(victim, None);
         self.retried_by = world.now() + RETRY_MAX;
         world.restart(victim)?;
-        // After a failed snapshot, writes are refused until a snapshot succeeds.
+        // Request a new snapshot. If the fault made a snapshot fail, the node refuses writes until
+        // one succeeds.
         world.send_commands(victim, &[&["BGSAVE", "SCHEDULE"]]);
         Ok(())
     }

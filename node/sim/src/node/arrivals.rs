@@ -87,8 +87,9 @@ impl Node {
         };
         match process.wires.receive(conn) {
             Some(Wire::Bus(link)) => {
-                // Large simulations compress packets in flight, and normally decompress them while
-                // prefetching. That step skips packets whose connection was not yet accepted.
+                // Decompress the packet if it is still compressed. Large simulations compress
+                // packets in flight. Prefetching normally decompresses them, but skips those whose
+                // connection was not yet accepted.
                 let unpacked = unpack(payload);
                 let payload = unpacked.as_deref().unwrap_or(payload);
                 let fatal = process

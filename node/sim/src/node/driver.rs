@@ -244,7 +244,7 @@ impl DataEventHandler for Driver<'_, '_> {
         self.write_log(level, &text);
     }
 
-    // Simulated connections have no backpressure.
+    // These flow control events need no action, because simulated connections have no backpressure.
     fn merge_writes(&mut self, _: ClientId) {}
     fn pause_primary_link(&mut self, _: bool) {}
 
@@ -257,7 +257,7 @@ impl DataEventHandler for Driver<'_, '_> {
     fn free(&mut self, _: LazyFreeQueue) {}
     fn allocator(&mut self, _: Ticket, _: AllocatorRequest) {}
 
-    // No scenario uses the commands that cause these events.
+    // Ignore these events, because no scenario sends the commands that cause them.
     fn rewrite_config(&mut self, _: Ticket) {}
     fn crash(&mut self, _: String) {}
     fn start_again(&mut self, _: Duration) {}
@@ -306,7 +306,8 @@ impl ControlEventHandler for Driver<'_, '_> {
 /// The start of `REPLCONF ACK`, up to the offset.
 const ACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n";
 
-/// Replaces the offset in `REPLCONF ACK` with one beyond any real offset.
+/// Injects a deliberate bug: replaces the offset in a `REPLCONF ACK` with a huge value, so that the
+/// replica acknowledges data that it has not received.
 fn inflate_ack(bytes: Bytes) -> Bytes {
     if bytes.starts_with(ACK) {
         [ACK, b"$12\r\n999999999999\r\n"].concat().into()

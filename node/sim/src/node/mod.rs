@@ -34,7 +34,8 @@ pub(crate) struct NodeContext<'a> {
     pub(crate) bug: InjectedBug,
     /// Whether cluster bus packets are compressed in flight. See [`crate::packed`].
     pub(crate) packs: bool,
-    /// The votes sent during the current event, each with its candidate.
+    /// The failover vote packets sent during the current event, each with the candidate that it was
+    /// sent to.
     pub(crate) sent_votes: &'a mut Vec<(Option<HostId>, Bytes)>,
 }
 
@@ -44,7 +45,8 @@ pub(crate) struct Process {
     pub(crate) data: Box<DataPlane>,
     pub(crate) control: ControlPlane,
     pub(crate) wires: Wires,
-    /// The end of a `DEBUG SLEEP`. The data plane gets no timeouts until then.
+    /// The time at which the current `DEBUG SLEEP` ends. The data plane's timers do not fire until
+    /// then.
     stalled_until: Instant,
     /// The data plane gets no input and no timeouts while this is set.
     is_data_suspended: bool,
@@ -55,8 +57,8 @@ pub(crate) struct Process {
     /// Whether the process simulates `io-threads`, where an I/O thread executes client commands
     /// itself when it can.
     has_io_threads: bool,
-    /// The time at which the simulated data thread wakes up to finish the work left by commands
-    /// that an I/O thread executed.
+    /// The time at which the simulated data thread next wakes up. It then does the follow-up work
+    /// for commands that an I/O thread executed.
     catch_up_at: Option<Instant>,
     /// The fatal error that the process exited with.
     pub(crate) died: Option<String>,

@@ -156,9 +156,9 @@ pub const SHARED_EPOCH: Regression = Regression {
     },
 };
 
-/// A replica is isolated while the FAIL message about its primary is broadcast, and must still take
-/// over. Nine of twenty primaries crash, so marking a node FAIL needs reports from all surviving
-/// primaries.
+/// A replica misses the FAIL message about its primary because it is isolated at the time. It must
+/// still take over. Nine of twenty primaries crash, so marking a node FAIL needs reports from all
+/// surviving primaries.
 pub const MISSED_FAIL: Regression = Regression {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",

@@ -181,7 +181,8 @@ pub const TWO_CLUSTERS: Regression = Regression {
         ..Options::default()
     },
     body: |world| {
-        // Each cluster owns all slots, so disable the check that a slot has one primary per epoch.
+        // The two separate clusters both claim all slots, so disable the invariant that a slot has
+        // only one primary per epoch.
         world.allow_epoch_conflicts();
         for (number, name) in [(0, "one"), (1, "other")] {
             let all = ["CLUSTER", "ADDSLOTSRANGE", "0", "16383"];

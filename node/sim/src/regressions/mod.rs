@@ -31,7 +31,8 @@ pub enum Prevention {
     /// A rule that could formerly be disabled at run time.
     #[deprecated = "rules cannot be switched off any more"]
     Rule(shoal_slots::Rule),
-    /// Two rules that could formerly be disabled at run time, either of which is sufficient.
+    /// Two safety rules, either of which prevents the failure. Earlier versions could disable them
+    /// at run time.
     #[deprecated = "rules cannot be switched off any more"]
     Either(shoal_slots::Rule, shoal_slots::Rule),
     /// An option whose default in Shoal prevents the failure. The given redis.conf lines restore
@@ -104,9 +105,9 @@ impl Regression {
         (self.body)(&mut World::new(seed, options))
     }
 
-    /// Runs the scenario without the setting that prevents the failure. For a
-    /// [`Prevention::Mutant`] this is the same as [`Self::run`], because removing the safeguard
-    /// requires a patch.
+    /// Runs the scenario with its safeguard disabled, to reproduce the original failure. A
+    /// [`Prevention::Mutant`] safeguard can be removed only by a patch, so in that case this is the
+    /// same as [`Self::run`].
     ///
     /// # Errors
     /// Returns [`SimError`] if the original failure occurs.

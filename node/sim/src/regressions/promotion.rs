@@ -91,8 +91,8 @@ pub const DATA_OF_ANOTHER_SHARD_ON_DISK: Regression = Regression {
 
 const NEWCOMER: HostId = HostId(6);
 
-/// Moves a replica with a high offset from the first shard to the second, whose primary it cannot
-/// reach.
+/// Reassigns a replica with a high replication offset from the first shard to the second. The
+/// replica cannot reach its new primary, so it keeps its old data.
 fn move_without_sync(world: &mut World) -> Result<(), SimError> {
     world.form_cluster(3)?;
     let primary = host(1);
@@ -207,8 +207,8 @@ pub const STALE_HEARTBEAT_AMONG_REPLICAS: Regression = Regression {
     },
 };
 
-/// Delays by `by` all packets from `senders` to `receivers` during the next second. Later packets
-/// on other connections can overtake them.
+/// Adds the latency `by` to the links from `senders` to `receivers` for one second. Later packets
+/// on other connections can overtake the delayed ones.
 fn delay_packets(
     world: &mut World,
     senders: &[HostId],

@@ -15,8 +15,9 @@ const OBSERVER: HostId = HostId(1);
 /// A key in slot 0, which belongs to `PRIMARY`.
 const KEY: &str = "{06S}";
 
-/// The redis.conf variants that each test runs with. A replica verifies its primary's node ID with
-/// `CLUSTER MYID`, or on the cluster bus if `masteruser` is set, so both cases are covered.
+/// The redis.conf variants that each test runs with. They cover both ways in which a replica
+/// verifies its primary's node ID: on the cluster bus if `masteruser` is set, and with
+/// `CLUSTER MYID` otherwise.
 const CONFIGS: [&str; 3] = [
     "",
     "cluster-rosters no\n",
@@ -68,7 +69,8 @@ fn reply(world: &mut World, host: HostId, words: &[&str]) -> String {
     String::from_utf8(world.command(host, words).unwrap()).unwrap()
 }
 
-/// Asserts that no reply of `OBSERVER` sends a client to port 0 while `time` passes.
+/// Runs for `time`, and asserts that the node `OBSERVER` never directs a client to port 0, in a
+/// redirection or in `CLUSTER SLOTS`.
 fn assert_no_empty_address(world: &mut World, time: Duration) {
     for _ in 0..20 {
         let redirection = reply_text(world, OBSERVER, &["GET", KEY]).unwrap();
@@ -97,7 +99,7 @@ fn primary_replaced_by_empty_node_fails_over_with_data() {
 }
 
 #[test]
-fn replica_keeps_data_before_bus_notices_replacement() {
+fn replica_keeps_data_if_primary_is_replaced_before_gossip_detects_it() {
     for_each_cluster("", |world| {
         // Drop PONG packets (type 1), so that the replica never sees the new node ID on the cluster
         // bus.
@@ -127,7 +129,8 @@ fn primary_reset_hard_stops_feeding_its_replica() {
         expect_ok(world, PRIMARY, &["CLUSTER", "RESET", "HARD"]).unwrap();
         expect_ok(world, PRIMARY, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]).unwrap();
         assert_no_empty_address(world, seconds(6));
-        // The node is now the only member of another cluster.
+        // After the reset, `PRIMARY` forms a separate cluster. Its writes must not reach its former
+        // replica.
         expect_ok(world, PRIMARY, &["SET", KEY, "foreign"]).unwrap();
         world.run_for(seconds(3)).unwrap();
         assert_eq!(key_count(world, REPLICA), 0);
@@ -160,7 +163,7 @@ fn primaries_that_swap_addresses_keep_their_replicas() {
 }
 
 #[test]
-fn replica_restarted_after_replacement_stays_eligible() {
+fn replica_restarted_after_its_primary_is_replaced_still_takes_over() {
     let conf = "cluster-replica-validity-factor 0\nappendonly yes\nappendfsync always\n";
     for_each_cluster(conf, |world| {
         let old = replace(world, PRIMARY);

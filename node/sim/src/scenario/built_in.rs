@@ -16,10 +16,10 @@ use crate::disk::Loss;
 pub enum BuiltInScenario {
     /// One primary is killed.
     KillOne,
-    /// Half of the nodes are killed at once: the largest minority of the primaries, and replicas of
-    /// the others. Fewer are killed if there are too few replicas.
+    /// Half of the nodes are killed at once. The victims are just under half of the primaries, plus
+    /// replicas of the surviving primaries. Fewer nodes are killed if there are too few replicas.
     KillHalf,
-    /// The largest minority of the primaries is partitioned from the other nodes for a while.
+    /// Just under half of the primaries are partitioned from the other nodes for a while.
     Partition,
     /// Nodes are isolated in turn for less than the node timeout. None should be flagged FAIL.
     Flapping,
@@ -76,7 +76,7 @@ impl Scenario {
     #[must_use]
     pub fn with(mut self, built_in: BuiltInScenario) -> Self {
         let timeout = self.options.node_timeout;
-        // A majority of the primaries must survive.
+        // Select just under half of the primaries, so that a majority survives the fault.
         let minority = Self::first(usize::from(self.shards.saturating_sub(1) / 2));
         self.steps = match built_in {
             BuiltInScenario::KillOne => kill(Self::first(1)),
@@ -104,8 +104,8 @@ impl Scenario {
         (0..self.options.nodes).map(HostId)
     }
 
-    /// Selects half of the nodes so that the cluster can still recover: the `minority` of the
-    /// primaries, and replicas of the surviving primaries only.
+    /// Selects half of the nodes to kill, such that the cluster can still recover. The selection
+    /// holds the primaries in `minority`, plus replicas of the other primaries.
     fn half(&self, minority: Nodes) -> Nodes {
         let shards = u32::from(self.shards.max(1));
         let is_lost = |primary: u32| minority.names(HostId(primary));
@@ -188,8 +188,8 @@ impl Scenario {
             if number == 5 {
                 steps.extend(kill(HostId(1).into()));
                 steps.push(Step::UntilWell);
-                // The target's replica took over after the crash. Fail back, so that the remaining
-                // migrations can use the same target.
+                // The migration target was killed, and its replica took over. Fail back to the
+                // original target, so that the remaining migrations can still use it.
                 let command = ["CLUSTER", "FAILOVER"].map(str::to_owned).to_vec();
                 steps.push(Step::Act(Action::Tell(HostId(1).into(), command)));
                 steps.push(Step::Wait(Duration::from_secs(2)));
@@ -209,7 +209,8 @@ fn kill(nodes: Nodes) -> Vec<Step> {
     ]
 }
 
-/// Returns the steps that execute `begin`, kill and restart the first primary, and execute `end`.
+/// Returns steps that kill and restart the first primary during a fault. The action `begin` starts
+/// the fault, and `end` repairs it.
 fn during(begin: Action, end: Action) -> Vec<Step> {
     let mut steps = vec![Step::Act(begin)];
     steps.extend(kill(Scenario::first(1)));

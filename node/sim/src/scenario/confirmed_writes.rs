@@ -1,8 +1,9 @@
-//! Checks that a replica keeps every write that `WAIT` confirmed on it, including after its
-//! promotion.
+//! Checks that a replica never loses a write that it has acknowledged for `WAIT`, even after it is
+//! promoted.
 //!
-//! Each node's data is compared periodically with the writes that it is known to hold. After a
-//! restart or a full resync, a node is no longer required to hold its earlier writes.
+//! Each node's data is compared periodically with the writes that the node is known to have
+//! applied. After a restart or a full resync, a node is no longer required to hold its earlier
+//! writes.
 
 use core::time::Duration;
 use std::collections::BTreeSet;

@@ -57,11 +57,11 @@ impl fmt::Display for TimedEvent {
 
 impl fmt::Display for ScenarioEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        /// The maximum number of nodes that a line names.
+        /// The maximum number of nodes listed in the text. Any others appear as "and N more".
         const NAMED: usize = 5;
         let kind = match self {
-            // The text for `Unserved` includes the slot count. Use it even when all slots are
-            // served, so that the count is always shown.
+            // Format a `Served` event as `Kind::Unserved` even when all slots are served, because
+            // only that kind's text shows the slot count.
             Self::Served(_) => Kind::Unserved,
             _ => self.kind(),
         };

@@ -35,7 +35,7 @@ pub(super) struct Feed<'a> {
     names: BTreeMap<NodeId, HostId>,
     shown: BTreeMap<HostId, Node>,
     served: Option<usize>,
-    /// The time of the last sample, and the total of acknowledged writes then.
+    /// The time of the last write rate sample, and the number of writes acknowledged by that time.
     counted: (Duration, u64),
 }
 
@@ -81,8 +81,8 @@ impl<'a> Feed<'a> {
         }
     }
 
-    /// Emits an event. `by` holds the nodes that suspect the affected nodes, and `outage` is the
-    /// duration of the current outage.
+    /// Emits an event as an observer message. `by` holds the nodes that flag the event's nodes as
+    /// PFAIL or FAIL. `outage` is the duration of the current outage.
     pub(super) fn event(&mut self, timed: &TimedEvent, by: &BTreeSet<HostId>, outage: Duration) {
         let TimedEvent { at, what } = timed;
         let mut event = Event::new(millis(*at), what.kind(), what.hosts(), what.text());
@@ -93,7 +93,7 @@ impl<'a> Feed<'a> {
         (self.show)(Message::Event(event));
     }
 
-    /// Emits the nodes and cluster totals that have changed.
+    /// Emits messages for the node states and cluster totals that changed since the last call.
     pub(super) fn update(&mut self, world: &World, probes: &[Probe], served: usize) {
         let at = millis(world.elapsed());
         for Probe { host, .. } in probes {
@@ -140,7 +140,8 @@ impl<'a> Feed<'a> {
         (before > 0).then_some(rate.round())
     }
 
-    /// Assigns each slot to the claimant with the greatest epoch, even if that node is down.
+    /// Returns the slots that each node owns. If several nodes claim a slot, the one with the
+    /// greatest epoch owns it, even if that node is down.
     fn owned(&self) -> BTreeMap<HostId, SlotSet> {
         let mut claims: Vec<(&HostId, &Claim)> = self.claims.iter().collect();
         claims.sort_by_key(|(_, claim)| Reverse(claim.epoch));

@@ -16,9 +16,10 @@ const NODES_MAX: u32 = 5000;
 /// The largest number of databases on all nodes together. Each one takes about 800 kB when empty.
 const DATABASES_MAX: u64 = NODES_MAX as u64;
 
-/// Refuses options whose empty databases would exhaust the memory.
+/// Returns an error if `cluster-databases` is so large that the empty databases of all simulated
+/// nodes would exhaust the memory.
 pub(super) fn check_databases(options: &Options) -> Result<(), String> {
-    // An invalid configuration is reported when the first node starts.
+    // Ignore an invalid configuration here. It is reported when the first node starts.
     let config = config(options.node_timeout, &options.conf).ok();
     let databases = config
         .filter(Config::cluster_enabled)
@@ -295,7 +296,8 @@ mod tests {
         assert!(refusal.starts_with("line 2: cluster-databases 2000000000 is too large"));
         assert!(error("config CLUSTER-DATABASES 16\nnodes 1000").contains("for 1000 nodes"));
 
-        // The command line can raise the number of nodes after the file was read.
+        // `run` must check the limit too, because the command line can raise the number of nodes
+        // after the file is parsed.
         let mut scenario: Scenario = "config cluster-databases 500"
             .parse()
             .expect("the scenario parses");

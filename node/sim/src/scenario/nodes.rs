@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn halves_partition_the_set() {
+    fn halves_splits_selection_into_two_disjoint_sets() {
         let nodes = Nodes::parse("1-3,p1,p2", 10).expect("the selector is valid");
         let halves = nodes
             .halves()

@@ -34,13 +34,13 @@ pub(super) struct Watch<'a> {
     /// new snapshot is needed.
     views: u64,
     last_poll: Duration,
-    /// A node on the side of the network partition where the clients are assumed to be. `None` if
-    /// no link is cut.
+    /// During a network partition, one node that the clients can reach. The clients are assumed to
+    /// be on this node's side. `None` if no link is cut.
     client_side: Option<HostId>,
     /// Whether a link may have been cut or restored since the last poll.
     links_changed: bool,
     outage: Option<Duration>,
-    /// The duration of the outage since all slots were last served.
+    /// The duration of the current outage. It is reset to zero when all slots are served again.
     current_outage: Duration,
     confirmed_writes: Option<ConfirmedWrites>,
 }
@@ -154,7 +154,8 @@ impl<'a> Watch<'a> {
         done: impl Fn(&Self, &World) -> bool,
     ) -> Result<(), SimError> {
         let deadline = world.elapsed() + limit;
-        // The previous step may have changed the network.
+        // Determine again which side of a partition the clients are on, because the previous step
+        // may have cut or restored links.
         let client_side = best_connected(world);
         self.links_changed |= self.client_side.is_some() || client_side.is_some();
         self.client_side = client_side;
@@ -166,7 +167,8 @@ impl<'a> Watch<'a> {
                 return Ok(());
             }
             let left = deadline.saturating_sub(world.elapsed());
-            // Virtual time has a resolution of one microsecond.
+            // Treat a remainder below one microsecond as a timeout, because virtual time cannot
+            // advance by less.
             if left.as_micros() == 0 {
                 return Err(SimError::TimedOut);
             }
@@ -268,8 +270,9 @@ impl<'a> Watch<'a> {
                 }
                 taken.union_with(&slots);
             }
-            // Skip a node that flags the same peers as a node already processed, which is the
-            // common case. Only the observer feed needs to know every node that set a flag.
+            // Skip this node if an earlier node has the same PFAIL and FAIL flags, which is the
+            // common case. Do not skip it if there is an observer feed, which lists every node that
+            // set a flag.
             if !digests.insert(gossip.failure_digest()) && self.feed.is_none() {
                 continue;
             }
@@ -290,9 +293,10 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// Returns the node that reaches the most other nodes, or `None` if no link is cut. Clients are
-/// assumed to be on that node's side of the partition, so slots that are served only on a smaller
-/// side count as unavailable.
+/// Returns the node that can reach the most other nodes, or `None` if no link is cut.
+///
+/// During a partition, the clients are assumed to be on this node's side. A slot counts as
+/// unavailable if its owner is on another side.
 fn best_connected(world: &World) -> Option<HostId> {
     let (network, hosts) = (world.network(), world.hosts());
     let reached = |from: &HostId| {

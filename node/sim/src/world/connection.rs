@@ -74,7 +74,8 @@ impl World {
         self.receive(connection)
     }
 
-    /// Makes one [`Self::request`] on a new connection and closes it, so a late reply is lost.
+    /// Opens a connection, sends one command with [`Self::request`], and closes the connection. A
+    /// reply that does not arrive immediately is lost.
     ///
     /// Returns `None` if the node is down or rejects the client.
     pub fn command(&mut self, host: HostId, words: &[&str]) -> Option<Vec<u8>> {

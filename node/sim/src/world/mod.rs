@@ -37,9 +37,9 @@ const START_UNIX_MICROS: u64 = 1_700_000_000_000_000;
 
 /// A simulated cluster: nodes, network, disks and clients in virtual time.
 ///
-/// A `World` can be moved to, used on and dropped on any thread. A move changes a run only if the
-/// run uses Lua: it resets the variables of function libraries and aborts a script that is paused.
-/// See [the thread rules of the data plane](shoal_core#threads).
+/// A `World` can be moved to another thread, and used or dropped there. Moving it affects only Lua:
+/// the variables of function libraries are reset, and a paused script is aborted. See [the thread
+/// rules of the data plane](shoal_core#threads).
 pub struct World {
     seed: u64,
     options: Options,
@@ -61,8 +61,8 @@ pub struct World {
 }
 
 const REPLY_TIMEOUT_MS: u32 = 2000;
-/// The interval at which [`World::run_until`] evaluates its condition, which can cost more than the
-/// events themselves.
+/// The interval at which [`World::run_until`] evaluates its condition. Evaluating it after every
+/// event could cost more than the events themselves.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The maximum number of steps at one instant. More indicate a busy loop in a node.
 const MAX_STEPS_PER_INSTANT: u32 = 10_000;
@@ -210,7 +210,8 @@ impl World {
         }
     }
 
-    /// Returns when a node's disk completes all queued operations of the data plane.
+    /// Returns the time at which a node's disk will have completed the data plane's queued
+    /// operations.
     pub(crate) fn disk_busy_until(&self, host: HostId) -> Instant {
         let node = self.node(host);
         let busy = node.and_then(|node| node.disk.busy_until());
@@ -294,7 +295,7 @@ impl World {
         self.log.add(self.now, host, text);
     }
 
-    /// Steps the wall clock of a node.
+    /// Moves the wall clock of a node forward or back.
     pub(crate) fn set_clock(&mut self, host: HostId, jump: Jump) {
         let micros = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
         if let Some(node) = self.node_mut(host) {
@@ -315,8 +316,8 @@ impl World {
     }
 
     /// Disables the check that no two primaries claim a slot in the same epoch. Call this before
-    /// commands that assign slots or bump epochs without an election, which can legitimately cause
-    /// that.
+    /// sending commands that assign slots or bump epochs without an election, because such commands
+    /// can legitimately cause conflicting claims.
     pub(crate) const fn allow_epoch_conflicts(&mut self) {
         self.checker.allows_epoch_conflicts = true;
     }

@@ -81,15 +81,18 @@ impl World {
         })
     }
 
-    /// Returns the current primary of a shard, taken to be the owner of the first slot that the
-    /// shard had when the cluster was formed. Shards are numbered from 1.
+    /// Returns the current primary of a shard. Shards are numbered from 1.
+    ///
+    /// A shard is identified by the first slot that it was assigned when the cluster formed. This
+    /// returns the current owner of that slot.
     pub(crate) fn primary_of(&self, shard: u16) -> Option<HostId> {
         let (shard, shards) = (u32::from(shard.checked_sub(1)?), u32::from(self.shards));
         let first = shard * u32::from(SLOT_COUNT) / shards.max(1);
         self.owner_of_slot(Slot::new(first.try_into().ok()?)?)
     }
 
-    /// Returns the owner of `slot` with the greatest config epoch in the view of any running node.
+    /// Returns the most recent owner of `slot`. If the running nodes disagree about the owner, the
+    /// one with the greatest config epoch is chosen.
     pub(crate) fn newest_owner(&self, slot: Slot) -> Option<NodeId> {
         let views = self.hosts().into_iter().filter_map(|host| {
             let gossip = self.gossip(host)?;
@@ -99,8 +102,8 @@ impl World {
         views.max().map(|(_, owner)| owner)
     }
 
-    /// Returns whether `host` may accept writes for `slot`: it is the owner with the greatest
-    /// config epoch that any node knows, or it imports the slot from that owner.
+    /// Returns whether `host` may accept writes for `slot`. It may if it is the slot's [newest
+    /// owner](Self::newest_owner), or if it is importing the slot from that owner.
     pub(crate) fn is_served_by(&self, slot: Slot, host: HostId) -> bool {
         let (Some(gossip), Some(owner)) = (self.gossip(host), self.newest_owner(slot)) else {
             return false;

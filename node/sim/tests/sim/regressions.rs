@@ -96,7 +96,7 @@ fn nodes_with_swapped_addresses_rejoin() {
 }
 
 #[test]
-fn candidate_losing_shared_epoch_retries_quickly() {
+fn loser_of_two_elections_in_same_epoch_retries_quickly() {
     check(&regressions::SHARED_EPOCH);
 }
 

@@ -52,7 +52,7 @@ fn request_and_reply_bytes_are_counted() {
 }
 
 #[test]
-fn multi_exec_bytes_count_and_blocked_commands_count_when_served() {
+fn slot_stats_count_bytes_of_transactions_and_of_unblocked_commands() {
     let mut world = cluster_with(&[], ON);
     let (client, other) = (world.client(A), world.client(A));
     for command in ["MULTI", "SET la2 value", "EXEC"] {
@@ -78,7 +78,7 @@ fn replication_bytes_count_on_primary_and_replica() {
 }
 
 #[test]
-fn shard_channels_count_for_their_slots() {
+fn shard_pubsub_bytes_count_toward_slot_of_channel() {
     let mut world = cluster_with(&[], ON);
     let subscriber = world.client(A);
     world.ask(subscriber, "ssubscribe la2");

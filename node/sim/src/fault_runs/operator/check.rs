@@ -17,8 +17,8 @@ fn static_keys(writer: usize) -> impl Iterator<Item = String> {
     (0..STATIC_KEYS).map(move |number| format!("{{writer:{writer}}}:kept:{number}"))
 }
 
-/// Creates keys that are never modified in each client's slot, so that every slot migration has
-/// keys to move.
+/// Adds keys to each slot that a client writes to, so that every slot migration has keys to move.
+/// These keys are never modified.
 pub(super) fn add_static_keys(world: &mut World) -> Result<(), SimError> {
     for key in (0..WRITERS).flat_map(static_keys) {
         if let Some(owner) = world.owner_of(key.as_bytes()) {

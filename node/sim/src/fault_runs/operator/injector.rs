@@ -1,5 +1,5 @@
-//! Injects random faults while a simulated operator works, and tracks the slots whose writes those
-//! faults are allowed to lose.
+//! Injects random faults while a simulated operator works. A fault can cause a failover that loses
+//! writes, so this module also tracks the slots in which lost writes are acceptable.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -121,8 +121,8 @@ impl FaultInjector {
                 slots,
             };
             let before = self.seen.insert(host, now.clone()).unwrap_or_default();
-            // `CLUSTER RESET` also turns a replica into a primary. Require slots, so that only a
-            // failover counts as a promotion.
+            // Count a replica as promoted only if it is now a primary that owns slots. This
+            // excludes `CLUSTER RESET`, which also turns a replica into a primary.
             let leads = me.is_primary() && gossip.slot_count_of(&id) > 0;
             let Some(primary) = before.primary.filter(|_| leads) else {
                 continue;

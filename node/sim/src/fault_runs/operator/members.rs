@@ -20,8 +20,8 @@ impl Operator {
         else {
             return Ok(());
         };
-        // `CLUSTER RESET` fails if the replica has just been promoted, because a primary that holds
-        // keys refuses it.
+        // Give up if `CLUSTER RESET` fails. That happens if the replica has just been promoted,
+        // because a primary that holds keys cannot be reset.
         let way = ["SOFT", "HARD"][self.below(2) as usize];
         if !self.is_done(world, replica, &["CLUSTER", "RESET", way])? {
             return Ok(());
@@ -36,8 +36,8 @@ impl Operator {
         self.add_outsiders(world)
     }
 
-    /// Adds every unknown node and every primary without slots as a replica, like
-    /// `redis-cli --cluster add-node --cluster-slave`.
+    /// Adds nodes to the cluster as replicas, like `redis-cli --cluster add-node --cluster-slave`.
+    /// This applies to nodes that the cluster does not know, and to primaries without slots.
     pub(super) fn add_outsiders(&mut self, world: &mut World) -> Result<(), SimError> {
         let belongs = |host: &HostId| {
             let gossip = world.gossip(*host);

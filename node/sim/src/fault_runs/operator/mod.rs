@@ -1,7 +1,7 @@
 //! A run in which an operator reshards and changes membership while clients write and faults occur.
 //!
-//! A write that the owner of its slot acknowledged must survive, with two exceptions: the owner was
-//! replaced without a coordinated failover, or the slot was migrating to such a primary.
+//! Every write that the slot's owner acknowledged must survive, unless an uncoordinated failover
+//! affects the slot. Such a failover may replace either the slot's owner or its migration target.
 
 mod check;
 mod injector;
@@ -21,7 +21,7 @@ use crate::clients::{ClientOptions, slot_of};
 use crate::world::{InjectedBug, Options, Session, SimError, World};
 use injector::FaultInjector;
 
-/// The number of clients. Only the slots of their keys are migrated.
+/// The number of writing clients. The operator migrates only the slots that these clients write to.
 const WRITERS: usize = 6;
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -35,10 +35,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 ///
 /// The run checks these guarantees at the end:
 ///
-/// - Every write that the owner of its slot acknowledged exists. An uncoordinated failover exempts
-///   the slots that the old or new primary owned, was migrating or was importing.
+/// - Every write that the slot's owner acknowledged still exists. An uncoordinated failover may
+///   lose writes, but only in slots that the old or new primary owned, was migrating or was
+///   importing.
 /// - Primaries hold keys only of their own slots.
-/// - Every slot is served, and none is open.
+/// - Every slot is served, and none is left in the migrating or importing state.
 /// - Every replica has the same data as its primary.
 #[derive(Clone, Debug)]
 pub struct OperatorRun {
@@ -67,7 +68,8 @@ impl OperatorRun {
                 nodes: 6 + 3 * below(2),
                 node_timeout: Duration::from_millis(1000),
                 disk_delay: Duration::from_micros(500),
-                // Acknowledged writes must survive restarts.
+                // Use `appendfsync always`, because the checks require acknowledged writes to
+                // survive restarts.
                 conf: "appendonly yes\nappendfsync always\n".into(),
                 ..Options::default()
             },
@@ -121,8 +123,8 @@ impl OperatorRun {
             operator.advance(world, Duration::from_millis(pause))?;
         }
         operator.injector.end(world)?;
-        // A primary that was unreachable until the repair may still be replaced by its replica.
-        // Wait for such failovers to finish.
+        // Wait for late failovers to finish. A primary that was unreachable until the faults were
+        // repaired may still be replaced by its replica.
         operator.advance(world, self.options.node_timeout * 3)?;
         operator.repair(world)?;
         super::repair_and_converge(world)?;

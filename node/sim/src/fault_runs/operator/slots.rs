@@ -1,10 +1,10 @@
 //! Operator tasks that migrate slots and fix open slots. A slot is *open* if it is in the migrating
 //! or importing state, or if a node other than its owner holds some of its keys.
 //!
-//! Slots move key by key in the order of `redis-cli --cluster reshard`, or atomically with
-//! `CLUSTER MIGRATESLOTS`. Any error aborts a task, and some tasks are abandoned at random. Open
-//! slots are then closed as by `redis-cli --cluster fix`: started migrations are completed, and
-//! stray keys return to the owner.
+//! The operator moves a slot either key by key, like `redis-cli --cluster reshard`, or atomically
+//! with `CLUSTER MIGRATESLOTS`. A task can leave slots open, because any error aborts it and some
+//! tasks are abandoned at random. The operator later closes those slots like
+//! `redis-cli --cluster fix`: it completes the migrations and returns stray keys to the owner.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ const MAX_KEYS_PER_MIGRATE: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Direction {
-    /// From the owner to the importing node.
+    /// Keys move from the slot's owner to the importing node.
     Forward,
     /// From a node that holds stray keys back to the slot's owner. Existing keys are not replaced,
     /// because the owner's copies are newer.
@@ -40,7 +40,7 @@ struct Open {
 
 impl Operator {
     pub(super) fn reshard(&mut self, world: &mut World) -> Result<(), SimError> {
-        // Like `redis-cli`, do not reshard while a slot is open.
+        // Like `redis-cli`, do not reshard while any slot is still in an unfinished migration.
         if !self.fix_open_slots(world)? {
             return Ok(());
         }
@@ -152,7 +152,8 @@ impl Operator {
         if !busy {
             return Ok(false);
         }
-        // Delete the stale copies of keys that the destination already has.
+        // The destination already has some of these keys. Delete the source's copies of those keys,
+        // which are stale.
         for key in keys {
             let there = self.call_all(world, to, &[&["EXISTS", key]])?;
             if there.first().and_then(Frame::as_integer) == Some(1) {
@@ -233,8 +234,9 @@ impl Operator {
             if Some(host) == target {
                 continue;
             }
-            // Choose where the stray keys go. An owner that is migrating the slot accepts no new
-            // keys in it, so prefer the migration's target.
+            // This node holds stray keys of a slot that it does not own. Move them to the slot's
+            // owner, or to the migration target if the slot is migrating. A migrating owner accepts
+            // no new keys in the slot.
             let home = target.unwrap_or(owner);
             if !self.move_keys(world, slot, host, home, Direction::Back)? {
                 return Ok(false);

@@ -247,7 +247,7 @@ fn cluster_shards_and_links_replies_match_redis() {
 }
 
 #[test]
-fn replica_at_offset_zero_is_omitted_from_slots_and_loading_in_shards() {
+fn replica_at_offset_zero_is_hidden_by_cluster_slots_and_shown_as_loading_by_shards() {
     let mut world = cluster(&[A]);
     for n in [A, D] {
         for entry in entries("CLUSTER SLOTS", SLOTS_NOTE) {

@@ -302,7 +302,7 @@ fn migration_fails_if_target_claims_slots_with_addslots() {
 }
 
 #[test]
-fn delslots_or_forget_source_on_target_fails_migration() {
+fn migration_fails_if_target_runs_delslots_or_forgets_source() {
     let forget = format!("CLUSTER FORGET {}", id(SOURCE));
     for command in ["CLUSTER DELSLOTS 16000", &forget] {
         let mut world = cluster_during_import();
@@ -401,7 +401,7 @@ fn migration_retry_after_target_failover_succeeds_after_flushslot() {
 }
 
 #[test]
-fn commit_delayed_until_source_resumes_writes_is_refused() {
+fn migration_commit_is_refused_after_source_has_resumed_writes() {
     let mut world = cluster_during_import();
     assert_eq!(world.cmd(TARGET, "CLIENT PAUSE 6000 ALL"), OK);
     world.advance_ms(10);
