@@ -34,8 +34,9 @@ pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, Strin
             if_jemalloc!(jemalloc::control(name, value), Err(NOT_SUPPORTED.into()))
                 .map(AllocatorAnswer::Number)
         }
-        // `thread.tcache.flush` is a jemalloc control that performs an action and has no value to
-        // read. The Redis test suite writes to it.
+        // Handle `thread.tcache.flush` separately, because it is an action and has no value.
+        // Writing to it flushes the cache, which the Redis test suite does. Reading it returns an
+        // error.
         AllocatorRequest::Text { name, value } if name == b"thread.tcache.flush" => {
             flush_thread_cache();
             value

@@ -116,8 +116,8 @@ impl Builder {
         node::run(self, context, None)
     }
 
-    /// Reads the configuration that a command line describes. A `dir` directive in it changes the
-    /// working directory `dir` as soon as it is read.
+    /// Creates a builder from a redis-server command line. A `dir` directive in the configuration
+    /// takes effect immediately, by changing the [`WorkingDir`] that is passed in.
     pub(crate) fn load(
         line: &CommandLine,
         stdin: &[u8],

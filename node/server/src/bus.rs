@@ -58,7 +58,8 @@ pub(crate) struct Bus {
 struct Link {
     outbox: Rc<Outbox>,
     task: AbortHandle,
-    /// Whether the send buffer size last reported to the control plane was nonzero.
+    /// Whether this link had unsent bytes when its queue size was last reported to the control
+    /// plane.
     has_backlog: Cell<bool>,
     /// The bytes that this link contributes to [`Bus::buffered_bytes`].
     buffered_bytes: Cell<usize>,
@@ -185,9 +186,11 @@ impl Bus {
         }
     }
 
-    /// Returns the maximum number of inbound links whose peer is not yet identified. Every new link
-    /// starts out unidentified, so the limit grows by one for each member that has no inbound link.
-    /// Members that all connect at once then do not evict each other.
+    /// Returns the maximum number of inbound links whose peer is not yet identified.
+    ///
+    /// The limit is a fixed pool size, plus one for each cluster member that has no inbound link
+    /// yet. Every new link starts out unidentified, so without this allowance, members that connect
+    /// at the same time would evict each other.
     fn unknown_max(&self, control: &Control) -> usize {
         let links = self.links.borrow();
         let is_member =
@@ -328,8 +331,8 @@ impl Session {
     /// Sends and receives packets until the link closes.
     async fn serve(mut self, mut stream: Stream) {
         let control = self.control.clone();
-        // A ping timeout detects a dead peer only on an outbound link. Inbound links therefore use
-        // TCP keepalive.
+        // Enable TCP keepalive on inbound links to detect dead peers. Outbound links do not need
+        // it, because a ping timeout detects a dead peer there.
         let idle_time = control.plane.lock().gossip().config().node_timeout * 2;
         let inbound = self.link.is_inbound();
         let keepalive = inbound.then(|| idle_time.max(Duration::from_secs(1)));
@@ -367,8 +370,9 @@ impl Protocol for Session {
         let (control, link) = (&self.control, self.link);
         let max = control.plane.lock().gossip().packet_max(link);
         let is_unknown = max < Framer::DEFAULT_MAX;
-        // Unsent output counts only on an inbound link, where it consists of replies to the peer.
-        // On an outbound link, this node decides how much to send.
+        // Count unsent output toward the buffer limit only on an inbound link. There the peer can
+        // make the output grow, by sending requests and not reading the replies. On an outbound
+        // link, this node decides how much to send.
         let unread = if link.is_inbound() {
             self.outbox.waiting()
         } else {

@@ -9,11 +9,11 @@ use crate::process::{Supervisor, daemon};
 use crate::working_dir::WorkingDir;
 use crate::{Builder, Exit, ProcessControl, log};
 
-/// Runs a node as redis-server does, with the command-line arguments after the program name.
+/// Runs a node as redis-server does. `args` are the command-line arguments after the program name.
 ///
-/// The node has [all](ProcessControl::all) control of the process. In addition, `dir` changes the
-/// working directory of the process, and `daemonize` and `supervised` take effect. Call this from
-/// `main` before starting any thread, and return its result.
+/// The node runs with [`ProcessControl::all`], so it may change every process-wide setting. In
+/// addition, `dir` changes the working directory of the process, and `daemonize` and `supervised`
+/// take effect. Call this from `main` before starting any thread, and return its result.
 #[allow(clippy::print_stderr, reason = "an invalid configuration has no log")]
 pub fn main(args: &[Vec<u8>]) -> ExitCode {
     let line = CommandLine::parse(args);

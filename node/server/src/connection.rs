@@ -36,8 +36,8 @@ pub(crate) trait Protocol {
     fn received(&mut self, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// Writes `outbox` to `stream` and passes input to `protocol` until either returns an error. All
-/// links of a thread share `buffer`.
+/// Writes `outbox` to `stream`, and passes received bytes to `protocol`. Runs until the stream or
+/// the protocol returns an error. `buffer` is the read buffer that all links of a thread share.
 pub(crate) async fn transfer<P: Protocol>(
     protocol: &mut P,
     outbox: &Outbox,

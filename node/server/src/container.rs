@@ -17,9 +17,11 @@ pub(crate) fn check_maxmemory(config: &Config) {
     }
 }
 
-/// Checks that the empty databases fit in the machine, the container and the address space.
+/// Checks that there is enough memory to create `cluster-databases` empty databases. They must fit
+/// in physical memory, the cgroup limit and the address space.
 ///
-/// A cluster node allocates a table for each slot of each database when it starts.
+/// Even empty databases are large, because a cluster node allocates one table per slot and database
+/// when it starts.
 pub(crate) fn check_databases(config: &Config) -> Result<(), String> {
     let databases = config.databases();
     if !config.cluster_enabled() || databases == 1 {
@@ -70,8 +72,9 @@ fn memory_limit(root: &Path, groups: &str) -> Option<u64> {
             }
             _ => return None,
         };
-        // Check every ancestor up to the mount point. Inside a container, the process's own cgroup
-        // may be mounted there, so that the full path does not exist.
+        // Read the limit of the process's cgroup and of each ancestor up to the mount point. Skip
+        // paths that do not exist: a container may mount its own cgroup directly at the mount
+        // point.
         let limits = Path::new(group).ancestors().filter_map(|group| {
             let group = group.strip_prefix("/").unwrap_or(group);
             let text = read_to_string(root.join(group).join(file)).ok()?;

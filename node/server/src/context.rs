@@ -44,8 +44,8 @@ pub(crate) struct Lifetime {
 }
 
 impl Lifetime {
-    /// Requests that the node exit for the given reason. If an exit was already requested, the
-    /// earlier reason is kept, except that a failure replaces a reason that is not a failure.
+    /// Requests that the node exit, with `exit` as the reason. If there are several requests, the
+    /// first failure is recorded. Without a failure, the first reason is recorded.
     pub(crate) fn stop(&self, exit: Exit) {
         let mut current = lock(&self.exit);
         if current
@@ -187,8 +187,8 @@ pub(crate) fn runtime() -> io::Result<Runtime> {
         .build()
 }
 
-/// Shuts a runtime down. Normally this waits for the blocking pool, where a DNS lookup can take 30
-/// seconds. If the node controls the exit of the process, it does not wait.
+/// Shuts a runtime down, and waits for its blocking pool. Skips the wait if the node has
+/// [`ProcessControl::EXIT`], because a DNS lookup in the pool can take 30 seconds.
 pub(crate) fn shut_down(runtime: Runtime) {
     if controls(ProcessControl::EXIT) {
         runtime.shutdown_background();

@@ -51,7 +51,7 @@ pub(crate) struct ControlIo {
     queued: Cell<usize>,
 }
 
-/// The data thread's sender of messages to the control thread.
+/// The handle through which the data thread sends messages to the control thread.
 pub(crate) struct ToControlThread {
     queue: mpsc::UnboundedSender<ToControl>,
     heartbeat: Arc<AtomicU64>,
@@ -73,7 +73,7 @@ impl ToControlThread {
     }
 }
 
-/// The control thread's ends of its channels to and from the data thread.
+/// The channel endpoints through which the control thread communicates with the data thread.
 pub(crate) struct ControlQueues {
     /// Time of the data thread's last heartbeat, in microseconds on the monotonic clock.
     heartbeat: Arc<AtomicU64>,
@@ -82,7 +82,8 @@ pub(crate) struct ControlQueues {
 }
 
 impl ControlQueues {
-    /// Creates the channels. Returns the control thread's ends, then the data thread's two ends.
+    /// Creates the channels between the control thread and the data thread. Returns the control
+    /// thread's endpoints, the data thread's sender and the data thread's receiver.
     pub(crate) fn new(clock: Clock) -> (Self, ToControlThread, mpsc::UnboundedReceiver<ToData>) {
         let (queue, from_data) = mpsc::unbounded_channel();
         let (to_data, from_control) = mpsc::unbounded_channel();
@@ -127,8 +128,8 @@ pub(crate) async fn run(
         spawn_local(crate::bus::accept(control.clone(), listener));
     }
     spawn_local(control.clone().run_timer());
-    // An empty call processes the outputs that the control plane queued when it was created: the
-    // initial cluster state for the data thread, and the first save of nodes.conf.
+    // Make an empty call to process the outputs that the control plane queued when it was created.
+    // These send the initial cluster state to the data thread and save nodes.conf.
     control.call(|_| ());
     control
         .receive(queues.from_data, ControlPlane::handle_data)

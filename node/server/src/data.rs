@@ -217,8 +217,8 @@ impl Data {
         spawn_local(self.clone().run_deferred_work());
         spawn_local(self.clone().run_timer());
         spawn_local(receive_disk_results(self.clone(), from_disk));
-        // An empty call processes the events that the data plane queued when it was created, such
-        // as loading files and connecting to the primary.
+        // Make an empty call to process the events that the data plane queued when it was created,
+        // such as requests to load files and to connect to the primary.
         self.call(|_| ());
         spawn_local(refresh_stats(self.clone(), info));
         if let Some(from_control) = from_control {

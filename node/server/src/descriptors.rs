@@ -15,7 +15,7 @@ use crate::{ProcessControl, context, log};
 /// same number.
 const BASE: u64 = 32;
 
-/// A limit on open files that is too low for `maxclients`.
+/// The error returned when the limit on open files is too low for `maxclients`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shortage {
     /// The limit that `maxclients` requires.
@@ -49,8 +49,8 @@ pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
     })
 }
 
-/// Raises the limit on open files to cover the connections to the port that `option` enables. Logs
-/// a warning if that is not possible.
+/// Raises the limit on open files for a newly enabled port, and logs a warning if that is not
+/// possible. `option` is the name of the port's option, for the warning.
 pub(crate) fn raise_limit_for_port(option: &str, config: &Config) {
     if let Err(Shortage { maxclients, .. }) = raise_limit(config) {
         log::warning(&format!(

@@ -23,11 +23,11 @@ pub(crate) const MESSAGES_PER_POLL: usize = 64;
 
 /// A state machine that a [`Driver`] can run: the data plane or the control plane.
 pub(crate) trait Plane: Sized + 'static {
-    /// The sockets, threads and channels that execute the state machine's outputs.
+    /// The I/O resources (sockets, threads and channels) that the state machine needs.
     type Io;
 
-    /// If the next deadline is at most this far away, the driver yields to other tasks in a loop
-    /// instead of arming its timer, which is slower.
+    /// The longest wait for a deadline that does not use the timer. For such a short wait, the
+    /// driver yields to other tasks in a loop, which is faster than arming the timer.
     const YIELD_THRESHOLD: Duration;
 
     /// Returns the time at which the state machine next needs [`Self::handle_deadline`].
@@ -129,8 +129,8 @@ impl<P: Plane> Driver<P> {
         self.rearm.notify_one();
     }
 
-    /// Passes each message from `queue` to `handle` in order, until the queue is closed. The data
-    /// thread and the control thread each use it to receive the other's messages.
+    /// Passes each message from `queue` to `handle` in order, until the queue is closed. This is
+    /// how the data thread and the control thread receive messages from each other.
     pub(crate) async fn receive<M>(
         self: Rc<Self>,
         mut queue: mpsc::UnboundedReceiver<M>,

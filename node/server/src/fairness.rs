@@ -41,20 +41,21 @@ fn yield_cpu() {
     }
 }
 
-/// Limits the CPU time that a thread gives away by yielding.
+/// Limits the CPU time that a thread loses by yielding to other threads.
 ///
-/// Next to a CPU-bound process each yield costs a whole time slice, so yielding after every short
-/// step would starve the server.
+/// If a CPU-bound process shares the CPU, each yield gives that process a whole time slice.
+/// Yielding after every short step would then starve the server.
 #[derive(Clone, Copy, Debug, Default)]
 struct YieldBackoff {
     until: Option<Instant>,
 }
 
 impl YieldBackoff {
-    /// The longest yield that causes no backoff. A longer one means that the CPU went to a
-    /// CPU-bound process, not to a client that was waiting for a reply.
+    /// A yield that returns within this time causes no backoff. A slower yield means that the CPU
+    /// went to a CPU-bound process, not to a client that was waiting for a reply.
     const CHEAP: Duration = Duration::from_micros(250);
-    /// After a slow yield, further yields are skipped for this multiple of the time that it took.
+    /// After a slow yield, the thread does not yield again for `FACTOR` times the duration of that
+    /// yield.
     const FACTOR: u32 = 32;
     /// Upper bound of the backoff. Without it, suspending the process during a yield would disable
     /// yielding for a very long time.

@@ -74,8 +74,8 @@ impl Ports {
                 ports.0.insert(address.port(), listeners);
             }
         }
-        // Apply the ports as configuration file text, because `cluster-port` is immutable and
-        // cannot be changed as `CONFIG SET` would.
+        // Set the ports by loading them as redis.conf lines. The `CONFIG SET` code path would
+        // reject `cluster-port`, which is immutable.
         let loaded = config.load(None, options.as_bytes(), &mut WorkingDir::private());
         loaded.map_err(|error| StartErrorKind::Config.error(error.to_string()))?;
         Ok(ports)
@@ -119,7 +119,7 @@ impl Listeners {
         Ok(listeners)
     }
 
-    /// Returns the addresses for clients.
+    /// Returns the addresses on which these listeners accept clients.
     pub(crate) fn addresses(&self) -> Addresses {
         let local = tokio::net::TcpListener::local_addr;
         Addresses {
@@ -176,7 +176,8 @@ impl Accepting {
         }
     }
 
-    /// Rebinds the listeners of `kind`. On failure, logs the error and leaves none of that kind.
+    /// Closes the listeners of `kind` and binds new ones. If binding fails, logs the error, and the
+    /// old listeners stay closed.
     pub(crate) async fn rebind(&mut self, kind: Kind, config: &Config) -> Result<(), ()> {
         // Close the old listeners first, because they may hold some of the new addresses.
         for task in self.tasks(kind).drain(..) {

@@ -29,7 +29,8 @@ use crate::listeners::{self, Ports};
 use crate::server_thread::ServerThread;
 use crate::{StartError, StartErrorKind, clients, descriptors, log};
 
-/// Timeout for the data thread's replies. A probe would have given up by then.
+/// How long an HTTP request waits for the data thread's replies. Waiting longer is useless, because
+/// a health probe would have timed out by then.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Capacity in bytes of the in-memory pipe through which the metrics thread sends commands to the
 /// data thread.

@@ -9,8 +9,10 @@ use std::sync::OnceLock;
 /// The routing table, read when the first IPv4 client connects.
 static ROUTES: OnceLock<Routes> = OnceLock::new();
 
-/// The kernel's IPv4 routing table. IPv6 routes are not needed: a container does not see IPv6
-/// addresses through a published port, so all IPv6 clients count as local.
+/// The kernel's IPv4 routing table.
+///
+/// IPv6 routes are not read, and all IPv6 clients count as local. A client that connects through a
+/// container's published port does not appear with an IPv6 address.
 #[derive(Debug, Default, Eq, PartialEq)]
 struct Routes {
     /// The address and mask of each directly connected network.
@@ -64,7 +66,7 @@ impl Routes {
 mod tests {
     use super::*;
 
-    /// Uses the `/proc/net/route` of a container on a little-endian machine.
+    /// The test input is the `/proc/net/route` of a container, in little-endian byte order.
     #[cfg(target_endian = "little")]
     #[test]
     fn gateway_and_addresses_beyond_local_subnet_count_as_outside_clients() {

@@ -61,8 +61,7 @@ pub(crate) fn run(
     Ok(context.lifetime.exit().unwrap_or(Exit::Killed))
 }
 
-/// The settings of a node, and the resources that are released only after its tokio tasks have been
-/// dropped.
+/// A node's settings, and the resources that must outlive its tokio tasks.
 struct Node {
     builder: Builder,
     clock: Clock,
@@ -239,18 +238,18 @@ impl Node {
         Ok((to_control, from_control))
     }
 
-    /// Stops the node's threads and removes its Unix socket and pid file. If the process is about
-    /// to exit, skips the work that the exit makes unnecessary.
+    /// Stops the node's threads and removes its Unix socket and pid file. Skips unnecessary cleanup
+    /// if the process is about to exit.
     ///
-    /// After a graceful shutdown, the final "ready to exit" log line is written only once a new
-    /// node can take over the ports and files.
+    /// After a graceful shutdown, this logs "ready to exit" as its last step. When that line
+    /// appears, the ports and files are free for a new node.
     fn release(self, graceful: bool) {
         let context = context::current();
         let exits_process = controls(ProcessControl::EXIT);
         if exits_process {
-            // Leak this reference to the data plane. The I/O threads are not joined before the
-            // process exits, so one of them could otherwise hold the last reference and drop the
-            // Lua state on the wrong thread.
+            // Leak this reference, so that the data plane is never dropped. The I/O threads are
+            // still running when the process exits. Without the leak, one of them could drop the
+            // last reference, and so free the Lua state on the wrong thread.
             std::mem::forget(self.plane);
             if !graceful {
                 return;
@@ -306,7 +305,8 @@ fn open_nodes_file(config: &Config) -> Result<(NodesFile, Option<String>), Start
 }
 
 fn seed() -> u64 {
-    // The seed only has to differ between processes, so the time is an adequate fallback.
+    // Fall back to the time and the process ID if the OS provides no random bytes. That is
+    // sufficient, because the seed only has to differ between processes.
     getrandom::u64().unwrap_or_else(|_| {
         shoal_platform::clock::unix_micros() ^ u64::from(std::process::id()).rotate_left(32)
     })

@@ -13,8 +13,8 @@ use crate::data::Data;
 use crate::listeners::{Accepting, Kind, Ports};
 use crate::{allocator, context, descriptors, log, process};
 
-/// The options that one `CONFIG SET` changed, with the ticket that identifies that request when the
-/// result is reported to the data plane.
+/// The options that one `CONFIG SET` changed, and the ticket that identifies the request. The
+/// ticket is passed back to the data plane with the result.
 pub(crate) type Changed = (Ticket, Vec<DriverOption>);
 
 /// Applies the options that `CONFIG SET` changes, and reports each result to the data plane. Runs

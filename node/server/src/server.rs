@@ -14,8 +14,8 @@ use tokio::task::coop::unconstrained;
 use crate::context::{Context, lock};
 use crate::{Builder, Exit, ShutdownError, StartError, StartErrorKind, node};
 
-/// The stack size of an embedded node's data thread. It matches the usual size for a main thread,
-/// on which the `shoal` binary runs the same code.
+/// The stack size of an embedded node's data thread. The `shoal` binary uses its main thread as the
+/// data thread, so this matches the usual stack size of a main thread.
 const STACK_SIZE: usize = 8 << 20;
 
 /// A running node.
@@ -68,7 +68,8 @@ impl Server {
 
     /// Returns the configuration that the node started with, including its ephemeral ports.
     ///
-    /// After the exit, [`Self::start`] with a copy restarts the node on the same ports and files.
+    /// To restart an exited node on the same ports and files, pass a clone of this to
+    /// [`Self::start`].
     pub const fn config(&self) -> &Config {
         &self.config
     }
@@ -165,8 +166,8 @@ pub(crate) struct HandleChannels {
     pub(crate) requests: mpsc::Receiver<oneshot::Sender<ShutdownError>>,
 }
 
-/// The data thread, which joins the other threads of the node before it exits. Dropping it kills
-/// the node.
+/// A handle to the data thread. Dropping the handle kills the node. The data thread joins the
+/// node's other threads before it exits.
 #[derive(Debug)]
 struct DataThread {
     context: Arc<Context>,

@@ -51,7 +51,7 @@ impl WorkingDir {
         path.into_os_string().into_vec()
     }
 
-    /// Changes the directory, with the errors of `chdir`.
+    /// Changes the working directory. Fails in the same cases as `chdir`.
     pub(crate) fn change(&self, path: &Path) -> io::Result<()> {
         let Self::Private(dir) = self else {
             return std::env::set_current_dir(path);

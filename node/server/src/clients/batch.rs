@@ -65,7 +65,7 @@ impl Batch {
         self.push(client, 0..0);
     }
 
-    /// Returns the number of reads that still fit.
+    /// Returns how many more socket reads the batch can hold.
     pub(super) const fn reads_left(&self) -> usize {
         if self.received < BYTES_MAX {
             INPUTS_MAX.saturating_sub(self.inputs.len())

@@ -24,12 +24,12 @@ use crate::log;
 /// Maximum bytes read from one connection before the next connection is served. The limit is small
 /// because executing the commands in those bytes may be slow, which delays the other clients.
 const READ_PER_POLL: usize = 16 * 1024;
-/// The higher read limit that applies while a client is sending one large argument. It is still
-/// bounded because storing the bytes touches new memory pages, and each page fault can take 15 µs
-/// in a virtual machine.
+/// The upper bound on the bytes read from one connection at a time while its client is sending a
+/// large argument. Even larger reads would delay other clients: storing the bytes touches new
+/// memory pages, and each page fault can take 15 µs in a virtual machine.
 const READ_PER_POLL_MAX: usize = 64 * 1024;
-/// Buffer size of each io_uring read. The buffers are adjacent, so a power of two would map them
-/// all to the same CPU cache sets.
+/// Buffer size in bytes of each io_uring read. The size is deliberately not a power of two, which
+/// would map all the adjacent buffers to the same CPU cache sets.
 const SHORT_READ: usize = 1024 + 64;
 /// Minimum number of sockets for which io_uring beats one system call per socket.
 const RING_SOCKETS_MIN: usize = 3;
@@ -381,17 +381,18 @@ impl Connection {
         }
     }
 
-    /// Clears tokio's read readiness after io_uring has drained the socket without tokio's
-    /// knowledge. Data that arrives in between is not missed, because tokio polls for new events
-    /// later, on this same thread.
+    /// Marks the socket as not readable in tokio, which does not know that io_uring has drained it.
+    ///
+    /// Data that arrived after the io_uring read is not missed. tokio polls for new events on this
+    /// same thread, so it sees that data only after this call.
     fn wait_for_input(&self) {
         let Some(tcp) = self.stream.plain_tcp() else {
             return;
         };
         let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
         let _ = tcp.try_io(Interest::READABLE, drained);
-        // Register the waker again. If the client has half-closed the socket, it is still ready, so
-        // schedule another read to see the EOF.
+        // Register the waker for the next input. A socket that the client has half-closed stays
+        // readable. In that case, schedule another read to detect the EOF.
         let ready = tcp.poll_read_ready(&mut Context::from_waker(&self.waker));
         if ready.is_ready() {
             self.waker.wake_by_ref();

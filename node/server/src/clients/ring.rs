@@ -23,7 +23,8 @@ impl Ring {
         builder.setup_single_issuer().setup_defer_taskrun();
         builder.setup_submit_all();
         let ring = builder.build(INPUTS_MAX as u32)?;
-        // A seccomp filter may allow `io_uring_setup` but not `io_uring_enter`.
+        // Test the ring with an empty submission, because a seccomp filter may allow
+        // `io_uring_setup` but forbid `io_uring_enter`.
         ring.submit()?;
         Ok(Self(Some(ring)))
     }

@@ -30,9 +30,9 @@ pub(crate) struct NodesFile {
     path: PathBuf,
     /// The current file, kept open because closing it would release the `flock`.
     locked: File,
-    /// Two spare file descriptors, which are closed if a save fails because the process has run out
-    /// of descriptors. The save can then open the new file and its directory. This matters because
-    /// a node that cannot save nodes.conf has to exit.
+    /// Two spare file descriptors for saving nodes.conf, because a node that cannot save it has to
+    /// exit. If the process runs out of descriptors, the save closes these two so that it can open
+    /// the new file and its directory.
     reserve: Option<(UnixStream, UnixStream)>,
 }
 
@@ -103,8 +103,8 @@ impl NodesFile {
             // Another thread took the spare descriptors that were just closed, so overwrite the
             // file in place.
             Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
-            // The assignment closes the old file immediately, which frees a descriptor for
-            // reopening the spare ones.
+            // Replacing `self.locked` closes the old file. That frees a descriptor, which is needed
+            // to refill `self.reserve`.
             result => result.map(|new| self.locked = new),
         }
     }
@@ -153,15 +153,18 @@ fn open_locked(path: &str) -> Result<Option<File>, StartError> {
         )
     })?;
     match lock(&file) {
-        // Another process may have replaced the file since it was opened, and locked the new one.
+        // Check that the locked file is still the one at `path`. After it was opened here, another
+        // process may have renamed a new, locked file over it.
         Ok(()) => Ok((!is_replaced(&file, path)).then_some(file)),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
         Err(error) => Err(failed(format!("Impossible to lock {path}"), error)),
     }
 }
 
-/// Returns whether `path` no longer refers to the open `file`. Requires both a link count of zero
-/// and a different inode number, because shared folders may report either one incorrectly.
+/// Returns whether `path` no longer refers to the open `file`.
+///
+/// The file counts as replaced only if its link count is zero and `path` has a different inode
+/// number. Both are checked because shared folders may report either one incorrectly.
 fn is_replaced(file: &File, path: &str) -> bool {
     let (Ok(ours), Ok(named)) = (file.metadata(), resolve(path).metadata()) else {
         return true;

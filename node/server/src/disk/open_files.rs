@@ -56,7 +56,8 @@ impl OpenFiles {
             DiskOperation::SetLen { len, .. } => {
                 let file = file?;
                 file.set_len(len)?;
-                // Seek, so that the next write does not leave a hole.
+                // Move the write position to the new end of the file, so that the next write does
+                // not leave a hole.
                 (&*file).seek(SeekFrom::End(0))?;
             }
             DiskOperation::ReadAt { offset, len, .. } => return read(file?.as_ref(), offset, len),
@@ -311,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_file_fails_length_query_but_not_remove_or_discard() {
+    fn length_of_missing_file_fails_but_remove_and_discard_succeed() {
         in_directory(|files, path| {
             let missing = execute(files, DiskOperation::Length { path: path("x") });
             let error = missing.unwrap_err();

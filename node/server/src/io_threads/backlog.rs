@@ -98,8 +98,9 @@ impl Outputs for Backlogs {
             chunk.advance(len);
             chunk.is_empty()
         });
-        // Each report wakes the data thread. Report only if the client was reported as blocked, or
-        // once a quarter of its output window has been written.
+        // Report progress rarely, because each report wakes the data thread. Report an empty
+        // backlog only if the client was last reported as blocked, or if at least a quarter of
+        // `OUTPUT_WINDOW` has been written since the last such report.
         if chunks.is_empty()
             && (std::mem::take(reported) > 0 || *unreported_bytes >= OUTPUT_WINDOW / 4)
         {

@@ -45,7 +45,7 @@ impl Notifier {
         self.activated.notified().await;
     }
 
-    /// Clears the activity flag, so that the next activity notifies again.
+    /// Marks the data plane as idle, so that its next activity wakes [`Self::active`] again.
     pub(crate) fn clear_active(&self) {
         self.active.store(false, Ordering::Relaxed);
     }
@@ -94,8 +94,9 @@ impl InlineExecutor {
         let mut has_deferred = plane.handle_inputs_inline(now, batch.buffer(), batch.inputs());
         let may_reply = plane.may_reply_inline();
         for client in batch.inputs().iter().map(|input| input.client) {
-            // Take at most one output window, and only if the client has no unsent output. The data
-            // thread sends the rest later, subject to flow control.
+            // Take up to `OUTPUT_WINDOW` bytes of replies, unless this thread still has unsent
+            // output for the client. The data thread sends any remaining replies later, subject to
+            // flow control.
             if may_reply
                 && backlogs.output(client).is_empty()
                 && let Some(bytes) = plane.take_output(client, OUTPUT_WINDOW)

@@ -46,11 +46,11 @@ enum FromWorker {
     Progress(ClientId, Progress),
     /// The worker's recent CPU usage, in percent.
     Load(usize),
-    /// The number of active workers has changed, so that this client is now assigned to another
-    /// worker and should migrate there.
+    /// This client should migrate to another worker, because its assignment changed with the number
+    /// of active workers.
     NeedsMigration(ClientId),
-    /// The connection that [`ClientAction::Release`] requested for migration, or `None` if the
-    /// worker keeps it.
+    /// The reply to [`ClientAction::Release`]. It carries the connection to migrate, or `None` if
+    /// the worker keeps the connection.
     Released(ClientId, Option<MovedConnection>),
     /// A connection has completed its TLS handshake and must be registered as a client.
     HandshakeDone(Box<dyn ClientStream>, PeerInfo),
@@ -65,9 +65,10 @@ enum ToWorker {
     /// Take over a connection that has just completed its TLS handshake or is migrating from
     /// another worker.
     Adopt(ClientId, MovedConnection),
-    /// The new number of active workers, from which a worker computes where each client belongs.
+    /// The number of active workers has changed. Each worker needs the new number to compute which
+    /// worker a client is assigned to.
     ActiveCount(usize),
-    /// The value of the option `io-uring`.
+    /// Enable or disable io_uring, as set by the `io-uring` option.
     UseRing(bool),
     /// Replies and instructions for clients. If the data thread has executed one of the worker's
     /// batches, the batch is returned so that its buffer can be reused.

@@ -27,14 +27,14 @@ use crate::tls::Tls;
 
 /// Maximum number of worker reports handled before other tasks run.
 const REPORTS_PER_POLL: usize = 16;
-/// Maximum bytes of output passed to a worker for a client that is being closed immediately. Such a
-/// client gets only one more write attempt, and no socket accepts this much at once.
+/// Maximum bytes of output passed to a worker when a client is closed immediately. More would be
+/// useless: the worker makes only one more write attempt, and no socket accepts this much at once.
 const LAST_WRITE_MAX: usize = 8 * OUTPUT_WINDOW;
 
 /// Returns the thread count for `io-threads auto`, including the data thread.
 ///
-/// One CPU is left to the kernel, the cluster bus and the disk threads. With fewer than four CPUs,
-/// that would leave room for at most one I/O thread, which would gain nothing, so none is used.
+/// One CPU is reserved for the kernel, the cluster bus and the disk threads. Machines with fewer
+/// than four CPUs get no I/O threads: at most one would fit, and a single I/O thread gains nothing.
 fn auto_thread_count(cpus: usize) -> usize {
     match cpus {
         0..4 => 1,
@@ -191,8 +191,8 @@ impl IoThreads {
         self.add(client, thread.unwrap_or(0), ToWorker::Serve(client, stream));
     }
 
-    /// Passes a new connection to a worker for its TLS handshake. Workers are normally chosen by
-    /// client ID, which the connection does not have yet, so this uses round-robin.
+    /// Passes a new connection to a worker for its TLS handshake. The worker is chosen round-robin,
+    /// because the connection has no client ID yet from which to compute its assigned worker.
     pub(crate) fn start_handshake(
         &mut self,
         stream: std::net::TcpStream,
@@ -250,9 +250,10 @@ impl IoThreads {
         is_new
     }
 
-    /// Applies a worker's flow control report. If the client's socket is full or has just drained,
-    /// returns the number of bytes that the worker buffers, which the caller must report to the
-    /// data plane.
+    /// Applies a worker's flow control report for a client.
+    ///
+    /// Returns `Some` if the client's socket is full or has just drained. The value is the number
+    /// of bytes that the worker still buffers, and the caller must report it to the data plane.
     fn record_progress(&mut self, client: ClientId, progress: Progress) -> Option<usize> {
         let remote = self.clients.get_mut(client)?;
         match progress {
@@ -366,8 +367,8 @@ impl IoThreads {
 
     /// Handles a client's EOF: sends the pending output and closes the connection.
     fn handle_disconnect(&mut self, client: ClientId) {
-        // A worker never releases the connection of a disconnected client, so a pending migration
-        // would never complete. Cancel it.
+        // Cancel any pending migration to another thread. It would never complete, because a worker
+        // does not release the connection of a disconnected client.
         if let Some(remote) = self.clients.get_mut(client) {
             remote.moves_to = None;
         }
@@ -465,8 +466,9 @@ fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
 
 fn send_replies(data: &Rc<Data>, executed: Option<(usize, Batch)>) {
     collect(data);
-    // Write to the replicas, which the data thread serves, before passing the replies to the
-    // workers, because those replies may acknowledge commands in the replication stream.
+    // Write the replication stream to the replicas before passing client replies to the workers.
+    // Otherwise a client could see a write acknowledged before it was sent to the replicas. The
+    // data thread serves the replica connections itself.
     clients::write(data);
     data.io.io_threads.borrow_mut().send_replies(executed);
 }

@@ -1,8 +1,8 @@
-//! Scales the number of active I/O threads with the load.
+//! Scales the number of active I/O threads (workers) with the load.
 //!
-//! A lightly loaded worker sleeps after each request, and waking it costs as much as the request,
-//! so clients share as few workers as possible. One worker also preserves the arrival order of
-//! commands across clients.
+//! Clients are packed onto as few workers as possible. A lightly loaded worker sleeps after each
+//! request, and waking it costs as much as the request itself. With a single worker, commands from
+//! different clients also execute in the order in which they arrived.
 
 use std::time::Duration;
 
@@ -16,12 +16,13 @@ const PERIOD: Duration = Duration::from_millis(100);
 const IDLE_AFTER: Duration = Duration::from_millis(300);
 /// Average CPU percentage above which another worker is activated.
 const SCALE_UP: usize = 75;
-/// A worker is deactivated if the average CPU percentage of the remaining workers would stay below
-/// this value. It is well below [`SCALE_UP`] so that the count does not oscillate.
+/// The CPU percentage below which the pool shrinks. A worker is deactivated if the remaining
+/// workers would average less than this. The gap to [`SCALE_UP`] keeps the count from oscillating.
 const SCALE_DOWN: usize = 50;
 
 /// Returns the index of the worker that should serve a client when `size` workers are active, or
-/// `None` if none is. Client indices are consecutive, so the remainder spreads clients evenly.
+/// `None` if `size` is zero. Client indices are consecutive, so taking them modulo `size` spreads
+/// the clients evenly.
 pub(super) const fn assigned_worker(client: ClientId, size: usize) -> Option<usize> {
     client.index().checked_rem(size)
 }

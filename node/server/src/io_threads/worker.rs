@@ -32,8 +32,8 @@ pub(super) struct Queues {
     pub(super) number: usize,
     pub(super) to_worker: UnboundedReceiver<ToWorker>,
     pub(super) reports: UnboundedSender<(usize, FromWorker)>,
-    /// Number of non-empty [`ToWorker::Replies`] messages that the data thread is assembling or has
-    /// sent, and that this worker has not yet processed.
+    /// Number of non-empty [`ToWorker::Replies`] messages that this worker has yet to process. The
+    /// count includes a message that the data thread is still assembling.
     pub(super) pending_replies: Arc<AtomicUsize>,
 }
 
@@ -76,7 +76,8 @@ struct Worker {
     executor: InlineExecutor,
     connections: Connections,
     backlogs: Backlogs,
-    /// Empty batch buffers. The others have been sent to the data thread for execution.
+    /// The batch buffers that are free for reading. A buffer is absent while the data thread
+    /// executes its batch.
     spare: Vec<Batch>,
     /// Disconnected clients to report in the next batch.
     closed: Vec<ClientId>,
@@ -107,12 +108,13 @@ impl Worker {
         for client in self.closed.drain(..) {
             batch.push_disconnect(client);
         }
-        // Always use the default read size. Only the data plane knows whether a client is in the
-        // middle of a large argument, and larger reads are not worth locking it.
+        // Always use the default read size. A larger size would help a client that is sending a
+        // large argument, but detecting that case requires locking the data plane, which is not
+        // worth the cost.
         self.connections.read(&mut batch, |_| 0);
-        // Execute on this thread only if none of this worker's earlier batches is still with the
-        // data thread, or commands would run out of order. Disconnections always go to the data
-        // thread.
+        // Execute the batch on this thread only if the data thread has returned all earlier
+        // batches. Otherwise commands would run out of order. A batch that contains a disconnection
+        // always goes to the data thread.
         let may_inline = self.spare.len() + 1 == BATCHES && !batch.has_disconnect();
         let pending_replies = &self.queues.pending_replies;
         if batch.is_empty()
@@ -235,8 +237,8 @@ impl Worker {
     }
 
     fn serve(&mut self, client: ClientId, stream: Box<dyn ClientStream>, backlog: Backlog) {
-        // Write first. The new client may reuse the table index of a closed client whose final
-        // output is still pending, and would replace its entry.
+        // Write pending output before adding the client. The new client may reuse the table index
+        // of a closed client, and would then overwrite that client's unsent final output.
         self.write();
         self.backlogs.add(client, backlog);
         self.connections.add(client, stream);

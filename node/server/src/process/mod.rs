@@ -1,4 +1,4 @@
-//! Settings of the whole process, which a node changes only under [`ProcessControl`].
+//! Process-wide settings. A node changes them only if its [`ProcessControl`] flags permit it.
 
 mod affinity;
 mod crash;

@@ -25,8 +25,8 @@ impl Launch {
     pub(crate) fn capture() -> Self {
         let directory = std::env::current_dir().unwrap_or_default();
         let called = std::env::args_os().next().unwrap_or_default();
-        // If `argv[0]` has no slash, the shell found it in `PATH`, so it is not relative to the
-        // working directory.
+        // Resolve `argv[0]` against the working directory only if it contains a slash. Otherwise
+        // the shell found the binary through `PATH`.
         let named = called.as_bytes().contains(&b'/');
         let named = named.then(|| directory.join(&called));
         let program = match named.filter(|program| program.is_file()) {

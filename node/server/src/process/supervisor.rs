@@ -23,7 +23,8 @@ pub(crate) enum Supervisor {
 }
 
 impl Supervisor {
-    /// Returns the configured supervisor if its environment variable is set.
+    /// Returns the supervisor that `supervised` selects, provided that the supervisor's environment
+    /// variable (`NOTIFY_SOCKET` or `UPSTART_JOB`) is set.
     pub(crate) fn find(config: &Config) -> Self {
         let (systemd, upstart) = (
             env::var_os(SYSTEMD).is_some(),
@@ -63,7 +64,8 @@ impl Supervisor {
             Self::Systemd => notify_systemd("STATUS=Ready to accept connections\nREADY=1\n"),
             Self::Upstart => {
                 log::notice("Supervised by upstart, will stop to signal readiness.");
-                // upstart resumes the process once it has seen the stop.
+                // Signal readiness to upstart by sending SIGSTOP to this process. upstart then
+                // resumes it.
                 let _ = rustix::process::kill_process(
                     rustix::process::getpid(),
                     rustix::process::Signal::STOP,

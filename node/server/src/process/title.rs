@@ -14,7 +14,7 @@ use shoal_platform::error_text;
 use crate::ProcessControl;
 use crate::context::controls;
 
-/// Size of the title buffer, including two terminating bytes.
+/// Size of the title buffer in bytes, including the title's NUL terminator and a nonzero last byte.
 const LEN: usize = 2048;
 
 /// The buffer that holds the NUL-terminated process title. Its last byte is nonzero, which makes
@@ -69,7 +69,7 @@ mod system {
 
     use rustix::process::{PrctlMmMap, configure_virtual_memory_map};
 
-    /// Points the process's argument range at `memory`.
+    /// Tells the kernel to read the process's command line from `memory`, so that `ps` shows it.
     pub(super) fn show(memory: &'static [AtomicU8]) -> io::Result<()> {
         let stat = std::fs::read_to_string("/proc/self/stat")?;
         // In `/proc/self/stat`, the command name (field 2) is in parentheses and may contain
@@ -108,9 +108,10 @@ mod system {
         let mut map = map().ok_or(io::ErrorKind::Unsupported)?;
         // SAFETY: `sbrk(0)` changes nothing and returns the program break.
         map.brk = unsafe { libc::sbrk(0) } as u64;
-        // SAFETY: the map repeats the current layout except for the argument range, which the
-        // kernel only reads and which is `'static`. The program break cannot have moved since
-        // `sbrk`, because this is the only thread (field 20).
+        // SAFETY: `map` matches the process's current memory layout, except for the address range
+        // of the arguments. That range is `'static`, and the kernel only reads it. The program
+        // break cannot have moved since `sbrk`, because this is the only thread (checked above with
+        // field 20 of `/proc/self/stat`).
         unsafe { configure_virtual_memory_map(&map) }.map_err(io::Error::from)
     }
 }
