@@ -15,9 +15,10 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
-/// A grace period (the idle time before a connection may be evicted) for protocols whose peers send
-/// a request as soon as they connect. It is short because a [`Gate`] that is full of idle
-/// connections can replace each of them only once per grace period.
+/// A short grace period, for protocols whose peers send a request as soon as they connect.
+///
+/// The grace period is the time that a connection must be idle before it can be evicted. A longer
+/// period would delay new connections while the [`Gate`] is full of idle ones.
 pub const SHORT_GRACE: Duration = Duration::from_millis(25);
 
 const POOL_MIN: usize = 16;
@@ -84,7 +85,8 @@ impl Gate {
 
     /// Waits until fewer than `capacity` permits exist, evicting idle connections if necessary.
     ///
-    /// Call it after accepting a connection, so that nothing is evicted without need.
+    /// Call this after `accept`, not before, so that a connection is evicted only when a new one is
+    /// actually waiting.
     pub async fn admit(self: &Arc<Self>, capacity: usize) -> Permit {
         loop {
             let mut released = pin!(self.released.notified());
@@ -92,8 +94,8 @@ impl Gate {
             if let Some(permit) = self.try_admit(capacity) {
                 return permit;
             }
-            // Let the admitted connections run first. One whose request has already arrived then
-            // reads it, and is not evicted as idle.
+            // Yield before evicting, so that admitted connections can read any requests that have
+            // already arrived. Otherwise they could be mistaken for idle.
             yield_now().await;
             let retry = self.evict(capacity);
             tokio::select! {

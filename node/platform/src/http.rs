@@ -27,8 +27,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::gate::{Gate, Permit, SHORT_GRACE, pool_size};
 
-/// Time allowed for sending a whole request, and for each step of reading a response. A streaming
-/// response must produce data more often than this.
+/// The time that a client has to send a whole request, and the longest time that a response may
+/// make no progress. A streaming response must therefore produce data more often than this.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a request body, in bytes.
 const BODY_MAX: usize = 64 << 10;

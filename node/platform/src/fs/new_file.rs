@@ -1,7 +1,7 @@
 //! Permissions of new files and directories.
 //!
-//! Modes never exceed those that Redis uses, minus the umask. A replacement file is accessible to
-//! no more users than the file that it replaces.
+//! New files and directories get at most the permissions that Redis would give them, and the umask
+//! applies. Replacing a file never makes it accessible to more users.
 
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
@@ -25,9 +25,9 @@ pub fn make_directories(path: &Path, with_parents: bool) -> io::Result<()> {
         .create(path)
 }
 
-/// Creates a temporary file at `path` that the caller will rename to `replaced`. The new file
-/// grants group and other users no access that `replaced` does not grant them. Removes any file
-/// that an earlier attempt left at `path`.
+/// Creates a temporary file at `path`, which the caller will rename to `replaced`. The group and
+/// other permissions of the new file are no wider than those of `replaced`. Removes any file that
+/// an earlier attempt left at `path`.
 pub fn create_to_replace(path: &Path, replaced: &Path) -> io::Result<File> {
     let create = |mode| {
         let mut builder = OpenOptions::new();

@@ -1,5 +1,7 @@
-//! Maps the OpenSSL names in `tls-protocols`, `tls-ciphers` and `tls-ciphersuites` to rustls. Rules
-//! that exclude weak ciphers or versions before TLS 1.2 have no effect, as rustls has neither.
+//! Maps the OpenSSL names in `tls-protocols`, `tls-ciphers` and `tls-ciphersuites` to rustls.
+//!
+//! rustls supports no weak ciphers and no versions before TLS 1.2, so rules that exclude those have
+//! no effect.
 
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::crypto::ring::{cipher_suite, default_provider};

@@ -92,8 +92,9 @@ impl Contexts {
         let identity = Identity::load(dir, &cert, &key, password.as_deref())?;
         let common = Common::load(config, dir)?;
         let clients = common.server(config, identity.clone(), config.tls_auth_clients())?;
-        // The bus needs its own session cache. Otherwise a client without a certificate could
-        // resume its session on the bus port.
+        // Give the cluster bus a separate server configuration with its own session cache. With a
+        // shared cache, a client without a certificate could resume its TLS session on the bus
+        // port.
         let peers = config
             .tls_cluster()
             .then(|| common.server(config, identity.clone(), TlsAuthClients::Yes))
@@ -106,7 +107,8 @@ impl Contexts {
         })
     }
 
-    /// Loads only a connector. It presents a certificate only if `tls-client-cert-file` is set.
+    /// Creates a TLS connector for outgoing connections, without any acceptors. The connector
+    /// presents a client certificate only if `tls-client-cert-file` is set.
     ///
     /// # Errors
     /// Returns a message for the user if a file or an option is missing or invalid.

@@ -45,7 +45,8 @@ pub(super) fn authorities(
         paths.extend(entries.flatten().map(|entry| entry.path()));
     }
     for path in &paths {
-        // Skip unreadable directory entries, but not the explicitly configured file.
+        // An unreadable file in the CA directory is skipped. An unreadable CA file that was
+        // configured explicitly is an error.
         let optional = Some(path.as_path()) != file.map(Path::new);
         match std::fs::read(path) {
             Ok(bytes) => {

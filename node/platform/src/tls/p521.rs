@@ -1,4 +1,5 @@
-//! Support for the P-521 curve, which is OpenSSL's strongest and which ring lacks.
+//! Support for P-521, the strongest elliptic curve in OpenSSL. The `ring` crate does not implement
+//! it.
 
 use std::sync::{Arc, LazyLock};
 
@@ -55,9 +56,9 @@ fn algorithms() -> WebPkiSupportedAlgorithms {
     }
 }
 
-/// The length in bytes to which digests are padded, which is that of SHA-512. ECDSA verification
-/// would truncate a digest longer than the curve's field size, and rejects one shorter than half of
-/// it.
+/// The length in bytes to which digests are padded (the size of a SHA-512 digest). ECDSA
+/// verification rejects a digest that is shorter than half the curve's field size, and truncates
+/// one that is longer than the field size.
 const LEN: usize = 64;
 
 /// Pads a digest with leading zeros, which do not change its numeric value.

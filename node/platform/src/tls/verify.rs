@@ -1,5 +1,5 @@
-//! Certificate verification. A certificate is trusted if a configured CA signed it, whatever its
-//! host name, or if it is that CA's own certificate.
+//! Certificate verification. A peer's certificate is trusted if a configured CA signed it, or if it
+//! is itself a configured CA certificate.
 //!
 //! Like Redis, Shoal does not check host names, because node addresses change. The CA in
 //! `tls-ca-cert-file` is assumed to sign certificates for this cluster only.
@@ -28,10 +28,12 @@ pub(super) struct Authorities {
 }
 
 impl Authorities {
-    /// Returns `true` if a peer's `certificate` is identical to a configured CA certificate, and
-    /// webpki rejected it only for being a CA certificate. Accepting it lets nodes share one
-    /// self-signed certificate from `openssl req -x509`. webpki checks the validity period before
-    /// the CA flag, so the certificate has not expired.
+    /// Returns `true` if a peer's `certificate` is one of the configured CA certificates, and
+    /// webpki rejected it only for being a CA certificate.
+    ///
+    /// Accepting such a certificate lets all nodes share one self-signed certificate from
+    /// `openssl req -x509`. It cannot be expired, because webpki checks the validity period before
+    /// the CA flag.
     fn is_configured_ca(&self, certificate: &CertificateDer<'_>, error: &Error) -> bool {
         webpki_error(error) == Some(&webpki::Error::CaUsedAsEndEntity)
             && self.certificates.iter().any(|own| own == certificate)
