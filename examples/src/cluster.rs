@@ -18,7 +18,8 @@ use tokio::net::TcpStream;
 /// The result type of this crate, with a boxed error.
 pub type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Maximum number of attempts per command. More redirections mean that the nodes disagree.
+/// Maximum number of attempts per command. If a command is still redirected after that, the nodes
+/// disagree about the slot's owner.
 const REDIRECTS_MAX: usize = 5;
 
 /// A cluster client, with a slot map and a pool of idle connections.
@@ -210,7 +211,8 @@ mod tests {
                 "dropping the future closes the connection"
             );
 
-            // Release the abandoned reply. The next command must not receive it.
+            // Let the mock node send its late reply to the canceled command. The next command must
+            // not receive that reply.
             allowed.notify_one();
             let prompt: &[&[u8]] = &[b"GET", b"prompt"];
             let reply = client.command(None, prompt).await.expect("a reply");

@@ -53,7 +53,7 @@ fn main() -> Outcome<()> {
     })
 }
 
-/// Serves one client, using separate connections to the nodes for each client.
+/// Serves one client. Each client gets its own connections to the cluster nodes.
 async fn serve(mut stream: TcpStream, seed: Address) -> Outcome<()> {
     let mut cluster = Client::connect(seed).await?;
     let (mut input, mut decoder) = (BytesMut::new(), Decoder::new(Limits::default()));
@@ -112,8 +112,8 @@ async fn forward(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
 /// A slot and the command to send to its owner.
 type Part = (Option<Slot>, Vec<Bytes>);
 
-/// Splits a multi-key command into one command per slot. Any other command goes whole to the slot
-/// of its first key, where the node rejects it if its keys span several slots.
+/// Splits MGET, MSET, DEL, EXISTS, TOUCH and UNLINK into one command per slot. Any other command is
+/// routed unchanged by its first key, and the node rejects it if its keys span several slots.
 fn split(name: &str, words: &[Bytes], keys: &[usize]) -> Vec<Part> {
     let width = match name {
         "mget" | "del" | "exists" | "touch" | "unlink" => 1,
