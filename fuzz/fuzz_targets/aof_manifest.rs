@@ -12,7 +12,8 @@ fuzz_target!(|text: &[u8]| {
     let Ok(mut manifest) = Manifest::parse(text) else {
         return;
     };
-    // A manifest with only comments serializes to an empty file, which is invalid.
+    // Skip a manifest that contains only comments. It serializes to an empty file, which the parser
+    // rejects.
     if manifest.is_empty() && manifest.history().is_empty() {
         return;
     }

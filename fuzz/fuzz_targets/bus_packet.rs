@@ -15,7 +15,8 @@ const DIALECTS: [Dialect; 4] = [
     Dialect::Valkey8,
 ];
 
-/// Resets the count of malformed gossip entries, which are dropped and so do not round-trip.
+/// Sets a message's count of malformed gossip entries to zero. The parser drops those entries, so
+/// the count would differ after a round trip.
 fn without_count(mut message: Message) -> Message {
     if let Message::Full(packet) = &mut message
         && let Body::Ping(heartbeat) | Body::Pong(heartbeat) | Body::Meet(heartbeat) =

@@ -112,8 +112,9 @@ fn library(name: Name, functions: &[Function]) -> Option<BTreeMap<String, u8>> {
     (name != Name::Bad && !library.is_empty()).then_some(library)
 }
 
-/// Adds a library to the model, unless its name or one of its function names conflicts with an
-/// existing one. `replace` permits the former. Returns whether the library was added.
+/// Adds a library to the model, and returns whether it was added. A library is rejected if another
+/// library has a function of the same name, or if the library's name exists and `replace` is not
+/// set.
 fn add(model: &mut Model, name: &str, library: BTreeMap<String, u8>, replace: bool) -> bool {
     let others = model.iter().filter(|(other, _)| *other != name);
     let taken: BTreeSet<String> = others
@@ -185,7 +186,8 @@ fn perform(step: &Step<'_>, libraries: &mut Libraries, model: &mut Model) {
     }
 }
 
-/// Loads arbitrary code, then deletes the library, whose functions the model cannot predict.
+/// Loads arbitrary code as a library. If that succeeds, deletes the library again, because the
+/// model cannot predict its functions.
 fn load_unknown(text: &[u8], replace: bool, libraries: &mut Libraries, model: &mut Model) {
     if let Ok(name) = libraries.load(&mut StubHost(0), text, replace) {
         assert!(libraries.delete(&name), "a loaded library exists");

@@ -20,7 +20,8 @@ fuzz_target!(|data: &[u8]| {
     let Some((&choice, body)) = data.split_first() else {
         return;
     };
-    // The headers mark the cached cardinality as stale, so that commands read the registers.
+    // Both generated headers mark the cached cardinality as stale, which forces commands to read
+    // the registers.
     let text = match choice & 3 {
         0 => body.to_vec(),
         1 => {
@@ -61,7 +62,8 @@ fn assert_commands_agree(node: &mut Node, text: &[u8], elements: u8) {
     let dense = execute(node, "PFDEBUG TODENSE d", text);
     let merged = execute(node, "PFMERGE m a", text);
     let union = execute(node, "PFCOUNT a b", text);
-    // PFCOUNT trusts a cached cardinality, so compare results only if the cache is stale.
+    // Compare the commands only if the cached cardinality is marked stale. Otherwise PFCOUNT
+    // returns the cached value without validating the registers.
     if text.get(15).is_some_and(|byte| byte & 0x80 != 0) {
         assert_eq!(
             valid,

@@ -1,10 +1,11 @@
 //! Fuzzes the replica state machine with arbitrary bytes from a primary.
 //!
 //! The offset must never decrease within one replication history, and handshake lines must
-//! round-trip. The output must not depend on the read size, except for a snapshot with an EOF
-//! marker, which is by design recognized only at the end of a read.
+//! round-trip. The output must not depend on the read size. The exception is a snapshot that ends
+//! with an EOF marker, because by design the marker is recognized only at the end of a read.
 //!
-//! The first byte selects the read size and the replication history that the replica offers.
+//! The first byte selects the read size, and the replication history that the replica sends in
+//! PSYNC.
 #![no_main]
 
 use bytes::BytesMut;
@@ -55,7 +56,8 @@ fn drain(replica: &mut Replica, output: &mut Output) {
         output.commands.push((command.db, args));
         let before = replica.offset();
         replica.applied();
-        // A plain SYNC provides no replication history, so the offset is meaningless.
+        // The offset must not decrease, except after a plain SYNC. SYNC provides no replication
+        // history, so the offset is meaningless.
         assert!(replica.offset() >= before || replica.history().is_none());
         if let Some(raw) = replica.poll_stream() {
             output.stream.extend_from_slice(&raw);
@@ -80,7 +82,8 @@ fn serve(input: &[u8], read: usize, history: Option<History>) -> Output {
         assert!(bytes.is_empty());
         drain(&mut replica, &mut output);
         if replica.link() == LinkState::Down {
-            // A real driver would have closed the connection and discarded the remaining bytes.
+            // Stop once the link is down, because a real driver would close the connection and
+            // discard the remaining bytes.
             break;
         }
     }

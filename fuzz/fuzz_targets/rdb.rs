@@ -1,9 +1,14 @@
-//! Fuzzes RDB files and DUMP payloads. The result must not depend on the read size, memory use must
-//! be proportional to the input, and values must round-trip.
+//! Fuzzes RDB files and DUMP payloads. The result must not depend on the read size, and memory use
+//! must be proportional to the input. Values must round-trip in every RDB version that the writer
+//! supports.
 //!
-//! The low two bits of the first byte select a whole file, a body after a valid header, a payload
-//! body before a valid footer, or a raw payload. The high three bits select the version of that
-//! header or footer. Values are written back in every version that the writer produces.
+//! The high three bits of the first byte select the RDB version of a generated header or footer.
+//! The low two bits select how the rest of the input is used:
+//!
+//! - 0: as a whole RDB file.
+//! - 1: as the body of an RDB file, after a generated header.
+//! - 2: as the body of a DUMP payload, before a generated footer.
+//! - 3: as a whole DUMP payload.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -25,7 +30,7 @@ fn items(stream: &[u8], piece: usize) -> Items {
 }
 
 fn limits() -> Limits {
-    // Skip checksum verification, which nearly every generated input would fail at its end.
+    // Skip checksum verification, because nearly every generated input has a wrong checksum.
     Limits {
         verify_checksum: false,
         string_len_max: 1 << 20,
@@ -118,7 +123,8 @@ fn entries(items: &[Item]) -> Vec<Item> {
 
 /// Asserts that `copy` is `value` after a round trip through `version`.
 fn assert_same(copy: &Value, value: &Value, version: u16) {
-    // Version 10 has neither set listpacks nor the active times of consumers.
+    // For set listpacks and streams in RDB version 10, compare only the contents. That version
+    // stores neither set listpacks nor the active times of stream consumers.
     if version == 10 && matches!(value, Value::SetListpack(_) | Value::Stream(_)) {
         assert!(copy.has_same_content(value), "{copy:?} is not {value:?}");
     } else {
@@ -186,8 +192,8 @@ fn stream(data: &[u8], piece: usize) {
         _ => None,
     });
     let total: usize = values.sum();
-    // A hash template stores field names once for many hashes, so the decoded size can grow by the
-    // size of those names for every item.
+    // Scale the size bound by the number of items if the input may contain a hash template. A
+    // template stores field names once, but every hash that uses it decodes to its own copy.
     let repeats = if data.contains(&TEMPLATE) {
         whole.0.len().max(1)
     } else {
@@ -206,7 +212,8 @@ fn stream(data: &[u8], piece: usize) {
     }
 }
 
-/// Checks that skipping the unknown items of a newer version does not depend on the read size.
+/// Reads an RDB file of a newer version, skipping unsupported items. Asserts that the result does
+/// not depend on the read size.
 fn check_newer_version(data: &[u8], piece: usize) {
     let read = |piece| {
         let mut reader = Reader::new(limits());

@@ -129,7 +129,7 @@ fn content(payload: &[u8]) -> String {
     }
 }
 
-/// Returns whether any score is -0, whose sign is lost in a listpack, as in Redis.
+/// Returns whether any sorted set score is -0. As in Redis, a listpack stores such a score as 0.
 fn has_minus_zero(payload: &[u8]) -> bool {
     let value = dump::read(payload, &Limits::default()).expect("a DUMP payload is valid");
     let members = value.zset_members().unwrap_or_default();
@@ -181,7 +181,8 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(keyspace.total_keys(), 0);
         return;
     }
-    // LZF expands at most 88-fold, and a two-byte element can become a whole hash table entry.
+    // Bound the memory by the payload size. LZF expands data at most 88-fold. The factor 64 allows
+    // for a two-byte element that becomes a whole hash table entry.
     let bound = 88 * 64 * body.len() + (1 << 16);
     assert!(
         keyspace.memory_used() <= bound,

@@ -1,5 +1,8 @@
-//! Fuzzes RDB streams. An accepted stream must have ordered entries, a correct length, and one
-//! owner per pending entry. The first byte selects a raw node or a valid stream to corrupt.
+//! Fuzzes the RDB encoding of Redis streams. An accepted stream must have ordered entries, a
+//! correct length, and one owner per pending entry.
+//!
+//! If the first byte is 0, the rest of the input is parsed as one stream node. Otherwise it is used
+//! to generate a valid stream and then corrupt it.
 #![no_main]
 
 use std::collections::BTreeMap;
@@ -121,8 +124,8 @@ fn stream(input: &mut Unstructured<'_>) -> Result<Stream> {
     Ok(stream)
 }
 
-/// Generates a node whose entries, except the first, may be deleted. Also returns the number of
-/// live entries and the last ID.
+/// Generates a stream node in which any entry but the first may be marked as deleted. Returns the
+/// node, its number of live entries and its last ID.
 fn valid_node(input: &mut Unstructured<'_>, id: StreamId) -> Result<(StreamNode, u64, StreamId)> {
     let (mut entries, mut live, mut deleted, mut last) = (Vec::new(), 0, 0, id);
     for at in 0..input.int_in_range(1..=4_u64)? {

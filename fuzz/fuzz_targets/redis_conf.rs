@@ -19,7 +19,8 @@ impl Host for Mirror<'_> {
 }
 
 fuzz_target!(|data: &[u8]| {
-    // Long inputs that include themselves are slow and add no coverage.
+    // Skip long inputs. Every `include` loads the input again, so they are slow, and they add no
+    // coverage.
     if data.len() > 1024 {
         return;
     }

@@ -38,7 +38,8 @@ fuzz_target!(|data: &[u8]| {
     assert_eq!(whole, frames(data.chunks(7)));
     for frame in &whole.0 {
         let (copy, written) = round_trip(frame, Version::Resp3);
-        // RESP3 has a single null, so only a RESP2 null array may decode as a different frame.
+        // Every frame must survive a RESP3 round trip, unless it contains a RESP2 null array. RESP3
+        // has only one kind of null.
         if !format!("{frame:?}").contains("NullArray") {
             assert_eq!(&copy, frame);
         }

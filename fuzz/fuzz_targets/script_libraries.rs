@@ -17,8 +17,9 @@ use shoal_script::{Run, Scripts, sha1_hex};
 const JSON: &str = "local ok, value = pcall(cjson.decode, ARGV[1]) if not ok then return 0 end \
      local ok, text = pcall(cjson.encode, value) if not ok then return 0 end \
      assert(cjson.encode(cjson.decode(text)) == text or type(value) == 'table') return 1";
-/// A Lua script that unpacks MessagePack input, packs it and unpacks it again. The second unpack
-/// may fail, because a value nested too deeply is packed as nil, which is not a valid table key.
+/// A Lua script that unpacks MessagePack input, packs the value and unpacks it again. The second
+/// unpack is allowed to fail: `cmsgpack.pack` replaces a table that is nested too deeply with nil,
+/// and unpacking fails if that nil is a table key.
 const MSGPACK: &str = "local all = {pcall(cmsgpack.unpack, ARGV[1])} if not all[1] then return 0 end \
      local text = cmsgpack.pack(all[2]) pcall(cmsgpack.unpack, text) return 1";
 const STRUCT: &str = "local format = string.sub(ARGV[1], 1, 8) pcall(struct.size, format) \

@@ -90,7 +90,8 @@ fn through_lua(frame: &Frame, version: Version) -> String {
         // Lua numbers are doubles, so large integers lose precision.
         Frame::Integer(number) => format!(":{}", through_float(*number)),
         Frame::Array(items) => {
-            // A RESP3 null becomes nil, which ends a Lua array. A RESP2 null becomes false.
+            // In RESP3, the array ends at its first null, because a null converts to Lua's nil. In
+            // RESP2, a null converts to false, so the array continues.
             let ends = |frame: &&Frame| version == Version::Resp2 || !matches!(frame, Frame::Null);
             let items: Vec<String> = items.iter().take_while(ends).map(inner).collect();
             format!("[{}]", items.join(", "))
@@ -177,8 +178,8 @@ fuzz_target!(|input: Input<'_>| {
     let sent = input.reply.frame(0);
     let mut reply = Vec::new();
     encode(&sent, version, &mut reply);
-    // Decode the encoded reply and use that as the expected value, because encoding as RESP2
-    // converts RESP3 types.
+    // Derive the expected value from the encoded reply, not from the original frame. Encoding as
+    // RESP2 replaces RESP3 types with RESP2 ones.
     let sent = read(&reply);
     let mut echo = Echo {
         received: Vec::new(),

@@ -41,7 +41,8 @@ struct Draft<'m> {
     args: Vec<Vec<u8>>,
     /// Index of the `numkeys` argument, which is filled in after the keys are generated.
     numkeys_at: Option<usize>,
-    /// The last repetition count, reused so that parallel lists such as keys and IDs match.
+    /// How many times the last repeatable argument was repeated. Reusing the count gives parallel
+    /// lists, such as the keys and IDs of XREAD, the same length.
     repeats: Option<usize>,
 }
 
@@ -186,7 +187,8 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Generates a key, usually named after the command's group so that it holds the right type.
+    /// Generates a key name. The name usually contains the command's group (such as `hash` or
+    /// `list`), so that commands mostly find a value of their own type.
     fn key(&self, input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
         const GROUPS: [&str; 8] = [
             "string", "hash", "list", "set", "sorted", "stream", "bitmap", "hyper",

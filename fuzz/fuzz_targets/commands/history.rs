@@ -12,7 +12,8 @@ thread_local! {
 pub(crate) fn begin() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        // Print first, because libFuzzer's hook aborts the process.
+        // Print the commands before calling libFuzzer's panic hook, because that hook aborts the
+        // process.
         let next = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             COMMANDS.with_borrow(|commands| eprintln!("after:\n{}", commands.join("\n")));

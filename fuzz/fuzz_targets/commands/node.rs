@@ -39,14 +39,14 @@ impl NodeConfig {
         };
         let options = &mut config.options;
         options.string_len_max = STRING_LEN_MAX;
-        // The primary and the replica need the same sparse size limit, because the limit affects
-        // the bytes of a HyperLogLog, which are compared.
+        // Give the primary and the replica the same `hll-sparse-max-bytes`. The limit affects the
+        // bytes of a HyperLogLog, and those bytes must be equal on both nodes.
         options.hll_sparse_max_bytes = self.hll_sparse_max;
         options.encodings_of_7_0 = self.old_encodings;
         if self.small {
-            // The primary and the replica need the same sorted set limits. If members have
-            // different scores, the result of a lexicographic range command depends on the
-            // encoding.
+            // Give the primary and the replica the same sorted set limits, so that they use the
+            // same encoding. The result of a lexicographic range command depends on the encoding if
+            // members have different scores.
             options.zset_max_listpack_entries = 4;
             options.zset_max_listpack_value = 10;
         }
@@ -155,7 +155,7 @@ impl Node {
         matches!(ctx.blocking, Blocking::Wanted(_))
     }
 
-    /// Makes keys visible that have expired but have not been deleted yet.
+    /// Makes later commands see keys that have expired but have not been deleted yet.
     pub(crate) const fn show_expired_keys(&mut self) {
         self.from_primary = true;
     }

@@ -156,7 +156,8 @@ fn member(input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     })
 }
 
-/// Generates up to 20 arbitrary bytes, or a run of one byte with a boundary length.
+/// Generates either up to 20 arbitrary bytes, or one letter repeated to a boundary length such as
+/// 63, 64 or 65.
 fn long(input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     if input.ratio(1, 2)? {
         let len = input.int_in_range(0..=20usize)?;
