@@ -110,7 +110,7 @@ fn evalsha_in_aof_finds_script_after_many_other_scripts() {
 }
 
 #[test]
-fn eval_rejected_during_loading_does_not_share_sha_with_script_in_aof() {
+fn eval_rejected_during_loading_is_not_confused_with_script_in_aof() {
     let mut rig = Rig::standalone("");
     rig.plane = DataPlane::from_disk(config("appendonly yes"), 2, rig.now);
     rig.disk = disk_with_aof(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);

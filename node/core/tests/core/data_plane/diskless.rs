@@ -127,7 +127,7 @@ fn swapdb_load_with_different_replid_returns_loading() {
 }
 
 #[test]
-fn interrupted_on_empty_db_load_leaves_keyspace_empty() {
+fn interrupted_diskless_load_in_on_empty_db_mode_leaves_keyspace_empty() {
     let mut net = servers("on-empty-db");
     net.ask(0, "DEBUG POPULATE 50 key 70000");
     slow_down(&mut net);

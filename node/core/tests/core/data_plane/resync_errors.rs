@@ -366,7 +366,7 @@ fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
 }
 
 #[test]
-fn flush_before_load_returns_loading_until_rdb_is_complete() {
+fn replica_in_flush_before_load_mode_returns_loading_until_rdb_is_complete() {
     let (mut rig, client) = replica("repl-diskless-load flush-before-load");
     let payload = snapshot(&[("key", b"value"), ("long", &noise(2 << 20))]);
     let (most, rest) = payload.split_at(payload.len() - 9);
