@@ -1,5 +1,6 @@
-//! Rejects the modes of redis-server that Shoal lacks, and suggests alternatives. A data server
-//! that silently started instead of a Sentinel would look healthy but monitor nothing.
+//! Rejects the modes of redis-server that Shoal does not implement, such as Sentinel, and suggests
+//! alternatives. If Shoal ignored a request for Sentinel mode and started as a data server, it
+//! would look healthy but monitor nothing.
 
 use shoal_config::NO_SENTINEL;
 

@@ -52,7 +52,7 @@ fn generate_activity(client: &mut Client) {
 }
 
 #[test]
-fn metrics_include_every_series_that_replies_of_real_redis_would_yield() {
+fn metrics_include_every_series_generated_for_real_redis() {
     let Some(redis) = tool("redis-server") else {
         return skip("redis-server");
     };

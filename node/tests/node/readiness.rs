@@ -69,7 +69,7 @@ fn replica_writing_its_first_aof_is_not_ready() {
 }
 
 #[test]
-fn node_in_down_cluster_is_not_ready_but_passes_plain_ping_without_slots() {
+fn node_in_down_cluster_is_not_ready_and_plain_ping_passes_only_if_it_has_no_slots() {
     let metrics = free_port();
     let node = Server::start_node(&["--metrics-port", &metrics.to_string()]);
     let check = || {
@@ -108,7 +108,7 @@ fn node_shutting_down_is_not_ready() {
 }
 
 #[test]
-fn shoal_ping_as_user_denied_info_command_succeeds_with_warning() {
+fn shoal_ping_without_permission_for_info_succeeds_with_warning() {
     let server = Server::start(&[]);
     server
         .client()

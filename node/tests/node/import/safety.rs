@@ -145,7 +145,7 @@ fn resumed_import_overwrites_existing_keys_only_with_replace_flag() {
 }
 
 #[test]
-fn new_source_database_requires_databases_flag_which_overrides_saved_state() {
+fn reimport_requires_databases_flag_if_source_has_new_database() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "0"]);
     succeeded(&setup.import(&[]));
@@ -252,7 +252,7 @@ fn source_cluster_without_slots_or_with_migrating_slot_fails_import() {
 }
 
 #[test]
-fn import_denied_the_function_command_fails_and_is_not_resumable() {
+fn import_without_permission_for_function_command_fails_and_cannot_resume() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "1"]);
     setup.run(&["ACL", "SETUSER", "default", "-function"]);
