@@ -2,9 +2,9 @@
 //! durable. For example, a vote must not be sent before it is on disk.
 //!
 //! A *save* is one rewrite of nodes.conf, identified by its [`Generation`]. Bus packets and
-//! messages to the data plane leave in order. Each one waits until the driver has confirmed the
-//! last save with fsync that was requested before the packet or message was queued. Redis gets the
-//! same guarantee by blocking its event loop during the save.
+//! messages to the data plane are queued and leave in order. Each is tagged with the latest save
+//! that was requested with fsync, and waits until the driver has confirmed that save. Redis gets
+//! the same guarantee by blocking its event loop during the save.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -16,17 +16,19 @@ use shoal_slots::Instant;
 use super::event::Generation;
 use crate::messages::{Ticket, ToData};
 
-/// A client that waits in `CLUSTER SAVECONFIG`: the save it waits for, its ticket and its RESP
-/// version.
+/// A client that waits in `CLUSTER SAVECONFIG`. The fields are the save of nodes.conf that it waits
+/// for, the ID of its request, and its RESP version.
 type SaveClient = (Generation, Ticket, Version);
 
 /// Minimum interval between non-urgent saves of nodes.conf. Without it, the whole file would be
 /// rewritten once per node when many nodes fail or join at once.
 const SAVE_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval between non-urgent saves grows by one [`SAVE_INTERVAL`] per this many nodes.
+/// Large clusters save nodes.conf less often. The interval between non-urgent saves is
+/// [`SAVE_INTERVAL`] times the node count divided by this number, rounded up.
 const NODES_PER_INTERVAL: usize = 100;
 
-/// Schedules saves of nodes.conf, and queues the packets and messages that must wait for a save.
+/// Schedules saves of nodes.conf. Withholds bus packets and messages to the data plane until the
+/// saves that they depend on are durable.
 #[derive(Debug, Default)]
 pub(super) struct Barrier {
     /// The most recently requested save of nodes.conf.
@@ -60,17 +62,20 @@ impl Barrier {
         if fsync {
             self.durable = self.last;
         }
-        // Make a failure of this save fatal, because the save now persists a change of the cluster
-        // state. To do so, remove its `CLUSTER SAVECONFIG` clients from the list of those that
-        // would merely get an error reply.
+        // The save now includes a change of the cluster state, so its failure must stop the node. A
+        // failure is tolerated only for the saves listed in `clients`, so remove this save from
+        // that list.
         let last = self.last;
         self.clients.retain(|(asked, ..)| *asked != last);
         self.request = Some(self.request == Some(true) || fsync);
         self.last
     }
 
-    /// Returns the next save and its fsync flag, once the previous save has completed. Non-urgent
-    /// saves are rate-limited, because joining a large cluster makes 1,000 changes per second.
+    /// Returns the next save of nodes.conf to perform, and whether it needs an fsync. Returns
+    /// `None` while the previous save is still running.
+    ///
+    /// Non-urgent saves are rate-limited, because joining a large cluster makes 1,000 changes per
+    /// second.
     pub(super) fn take_request(
         &mut self,
         now: Instant,
@@ -88,22 +93,25 @@ impl Barrier {
         Some((self.last, fsync))
     }
 
-    /// Returns when the pending save is due, or `None` if there is none or a save is in progress.
+    /// Returns the time at which the next non-urgent save of nodes.conf may start. Returns `None`
+    /// if no save is requested, or if one is still running.
     pub(super) fn next_request(&self) -> Option<Instant> {
         let waits = self.request.is_some() && self.submitted <= self.saved;
         waits.then_some(self.next)
     }
 
-    /// Records that this save and all earlier ones have completed.
+    /// Records that nodes.conf has been saved, up to and including the save `generation`.
     pub(super) fn saved(&mut self, generation: Generation) {
         self.saved = self.saved.max(generation);
         let saved = self.saved;
         self.clients.retain(|(asked, ..)| *asked > saved);
     }
 
-    /// Requests a save of nodes.conf for `CLUSTER SAVECONFIG`. If the save fails, the client gets
-    /// an error. The failure is fatal only if the same save also persists a change of the cluster
-    /// state.
+    /// Requests a save of nodes.conf for `CLUSTER SAVECONFIG`.
+    ///
+    /// If the save fails, the client normally gets an error and the node keeps running. However,
+    /// the request may be merged with a save of changed cluster state, whose failure stops the
+    /// node.
     pub(super) fn request_save_for_client(&mut self, ticket: Ticket, version: Version) {
         let waiting = self.request.is_some();
         let earlier = self.take_clients(self.last);
@@ -123,7 +131,7 @@ impl Barrier {
         self.clients.extract_if(.., asked).collect()
     }
 
-    /// Replaces the withheld reply for `ticket`.
+    /// Replaces the queued reply to the client request `ticket` with `text`.
     pub(super) fn replace_reply(&mut self, ticket: Ticket, text: &[u8]) {
         for (_, message) in &mut self.to_data {
             if let ToData::AdminReply {
@@ -149,10 +157,11 @@ impl Barrier {
         self.to_data.push_back((self.durable, message));
     }
 
-    /// Queues `OK` for a command that changed nothing.
+    /// Queues `OK` for a `CLUSTER` command that changed nothing.
     ///
-    /// Unlike other replies, this one does not make a pending save of nodes.conf start early. Any
-    /// unsaved changes came from gossip, so the node would learn them again after a restart.
+    /// Other replies make a pending save of nodes.conf start at once, but this one does not need
+    /// to. Any unsaved changes came from gossip, so the node would learn them again after a
+    /// restart.
     pub(super) fn confirm(&mut self, ticket: Ticket) {
         let reply = b"+OK\r\n".to_vec();
         let message = ToData::AdminReply { ticket, reply };

@@ -12,7 +12,7 @@ use shoal_slots::{NodeId, Now, UnixMillis};
 
 const EVENTS_MAX: usize = 200;
 
-/// The most recent events, oldest first.
+/// The most recent failure and failover events, oldest first, for `CLUSTER EVENTS`.
 #[derive(Debug, Default)]
 pub(super) struct EventHistory {
     events: VecDeque<Event>,
@@ -43,8 +43,8 @@ impl EventHistory {
     pub(super) fn record(&mut self, now: Now, notice: &Notice) {
         let relevant = match notice {
             Notice::Membership(_) | Notice::OwnIdSeen { .. } | Notice::ElectionScheduled => false,
-            // Skip the election win, because the `TookOver` notice follows and records the
-            // promotion.
+            // Do not record a won election. The `TookOver` notice that follows it already records
+            // the promotion.
             Notice::Elected { .. } => false,
             _ => true,
         };
@@ -81,7 +81,8 @@ impl EventHistory {
         }
     }
 
-    /// Writes the events after ID `since` as `[[id, milliseconds, name, [node, …], text], …]`.
+    /// Writes the reply to `CLUSTER EVENTS`: an array of the events whose ID is greater than
+    /// `since`. Each event is `[id, milliseconds, name, [node, …], text]`.
     pub(super) fn write_reply(&self, since: u64, out: &mut ReplyWriter<'_>) {
         let first = self.events.partition_point(|event| event.id <= since);
         out.array(self.events.len() - first);

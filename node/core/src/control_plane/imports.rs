@@ -77,8 +77,8 @@ impl Imports {
 }
 
 impl ControlPlane {
-    /// Handles `CLUSTER SLOTIMPORT BEGIN`. If the import is rejected, notifies the data plane,
-    /// which has already registered it.
+    /// Handles `CLUSTER SLOTIMPORT BEGIN`. The data plane records the import before it forwards the
+    /// command, so it must be notified if the import is rejected here.
     pub(super) fn begin_import(
         &mut self,
         name: String,
@@ -161,9 +161,11 @@ impl ControlPlane {
         let import = import.ok_or(ImportError::Unknown)?;
         let (slots, source) = (import.status.slots.clone(), import.status.source);
         // Refuse a late `COMMIT`. The source node waits two node timeouts for the reply and then
-        // resumes writes, which would be lost if this node took the slots afterward. Measure the
-        // delay from the last `ALIVE` keepalive. That can only overestimate it, because the source
-        // sent `COMMIT` after that keepalive was answered.
+        // resumes writes. Those writes would be lost if this node took the slots afterward.
+        //
+        // The time at which `COMMIT` was sent is unknown, so measure from the last `ALIVE`
+        // keepalive. This is safe, because the source sent `COMMIT` after that keepalive was
+        // answered.
         let limit = COMMIT_DELAY_MAX.max(2 * self.config.cluster_node_timeout());
         if self.now.instant.since(import.last_alive) >= limit {
             self.undo_import(name, &ImportError::Late.to_string());
@@ -214,7 +216,7 @@ impl ControlPlane {
         }
     }
 
-    /// Fails an import, if it is still running, and deletes its keys.
+    /// Aborts the slot import `name`, if it is still running, and deletes the keys received so far.
     pub(super) fn undo_import(&mut self, name: &str, why: &str) {
         let Some(import) = self.imports.running.get(name) else {
             return;

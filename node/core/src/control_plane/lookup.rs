@@ -23,8 +23,8 @@ pub(super) struct PendingMeet {
 }
 
 impl Lookup {
-    /// Creates a lookup that no client waits for. The coordinator requests such lookups for
-    /// hostnames at which it expects to find cluster nodes.
+    /// Creates a hostname lookup that no client waits for. The control plane uses these to discover
+    /// cluster nodes by hostname.
     pub(super) const fn background(place: UnresolvedAddress) -> Self {
         Self { place, meet: None }
     }

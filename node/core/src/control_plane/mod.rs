@@ -121,9 +121,9 @@ impl ControlPlane {
         }
         plane.warn_about_short_secrets();
         if plane.gossip().migrating().next().is_some() {
-            // Make the data plane request a sync of nodes.conf before any key of a migrating slot
-            // moves. The file lists migrating slots, but the previous process may have exited
-            // before syncing it.
+            // The previous process may have written the migrating slots to nodes.conf without an
+            // fsync. Notify the data plane, which then requests that fsync before it moves any key
+            // of those slots.
             plane.barrier.send_to_data(ToData::MovesUnsaved);
         }
         plane.finish_call();
@@ -307,14 +307,16 @@ impl ControlPlane {
         save.or_else(|| self.events.pop_front())
     }
 
-    /// Returns the next request to save nodes.conf, with the text still in separate pieces. This is
-    /// a cheaper alternative to the [`ControlEvent::Save`] from [`Self::poll_event`], which
-    /// concatenates the text into one string.
+    /// Returns the next request to save nodes.conf.
+    ///
+    /// [`Self::poll_event`] returns the same requests as [`ControlEvent::Save`]. This method is
+    /// cheaper, because it does not concatenate the file's contents into one string.
     #[must_use]
     pub fn poll_save(&mut self) -> Option<Save> {
         let nodes = self.gossip().nodes().len();
         let (generation, fsync) = self.barrier.take_request(self.now.instant, nodes)?;
-        // Serialize now rather than at each change, so that a burst of changes is serialized once.
+        // Generate the file's text only when the save starts, so that a burst of changes is
+        // serialized once.
         let text = self.coordinator.parts_to_save(options::DIALECT);
         Some(Save {
             generation,
@@ -342,8 +344,10 @@ impl ControlPlane {
         }
     }
 
-    /// Compares the slots that have keys (`loaded`) with the slots that this node owns. Unassigned
-    /// slots with keys are claimed, and slots of other nodes are marked as importing. Both cases
+    /// Handles keys that were found in slots that this node does not own. `loaded` is the set of
+    /// slots that have keys.
+    ///
+    /// An unassigned slot is claimed, and another node's slot is marked as importing. Both cases
     /// are logged, because an operator may have restored the wrong file.
     fn claim_loaded_slots(&mut self, loaded: &SlotSet) {
         let me = self.gossip().my_id();
@@ -404,7 +408,8 @@ impl ControlPlane {
         }
     }
 
-    /// Passes an input to the coordinator. Only packets can be rejected, so this cannot fail.
+    /// Passes an input other than a bus packet to the coordinator. This cannot fail, because the
+    /// coordinator rejects only packets.
     fn report(&mut self, input: Input<'_>) {
         let taken = self.coordinator.handle(self.now, input);
         debug_assert!(taken.is_ok(), "{taken:?}");
@@ -421,8 +426,8 @@ impl ControlPlane {
     /// Processes the coordinator's output after an input. Also advances the [`PrimaryProbe`], with
     /// which a replica checks that its primary is still at the known address.
     fn finish_call(&mut self) {
-        // Drain the coordinator first. If the primary's address has changed, the data plane must
-        // learn that before it receives `PrimaryConfirmed`.
+        // Forward the coordinator's output before checking the primary's address. If that address
+        // has changed, the data plane must receive the change before `PrimaryConfirmed`.
         self.drain_coordinator();
         match self.primary_probe.advance(self.now, &mut self.coordinator) {
             Progress::Idle => {}
@@ -519,7 +524,7 @@ impl ControlPlane {
     }
 }
 
-/// Returns the log level of a notice.
+/// Returns the level at which a cluster event is written to the server log.
 fn level(notice: &Notice) -> LogLevel {
     use shoal_gossip::Notice as Membership;
     match notice {

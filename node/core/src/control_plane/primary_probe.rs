@@ -23,22 +23,23 @@ pub(super) struct PrimaryProbe(Option<Request>);
 struct Request {
     ticket: Ticket,
     primary: NodeId,
-    /// Whether the primary has been sent a PING since this request arrived.
+    /// Whether the primary has been sent a PING since the data plane asked for this check.
     is_pinged: bool,
 }
 
 /// The result of [`PrimaryProbe::advance`].
 pub(super) enum Progress {
-    /// Nothing happened.
+    /// There is nothing to send or report: no check is running, or it is still waiting.
     Idle,
     /// A PING to the primary was just queued in the coordinator.
     Pinged,
-    /// The primary has answered a PING that was sent after the request with this ticket.
+    /// The primary has answered a new PING, so it is still at its known address. The ticket
+    /// identifies the data plane's request for this check.
     Confirmed(Ticket),
 }
 
 impl PrimaryProbe {
-    /// Starts a probe, replacing any unfinished one.
+    /// Starts checking that `primary` is still at its known address. Replaces any unfinished check.
     pub(super) const fn start(&mut self, ticket: Ticket, primary: NodeId) {
         self.0 = Some(Request {
             ticket,
@@ -57,8 +58,9 @@ impl PrimaryProbe {
             self.0 = None;
             return Progress::Idle;
         };
-        // A PING is still unanswered. Only a PONG with the primary's own node ID, received on the
-        // outbound link, clears `ping_sent`.
+        // Wait while a PING is unanswered. No other process can answer in the primary's place:
+        // `ping_sent` is cleared only by a PONG that has the primary's node ID and arrives on the
+        // outbound link.
         if primary.ping_sent.is_some() {
             return Progress::Idle;
         }

@@ -13,17 +13,18 @@ use shoal_slots::{ClusterState, Instant, NodeId, Role};
 
 /// The minimum number of nodes at which updates of the data plane's cluster view are batched.
 const LARGE_CLUSTER: usize = 64;
-/// How long a change to another shard may be withheld from the data plane's cluster view.
+/// The maximum delay before the data plane learns of a change to another shard.
 const DELAY_MAX: Duration = Duration::from_millis(100);
-/// Replaces [`DELAY_MAX`] while the cluster is down. Clients then mostly get errors instead of
-/// redirections, so an outdated cluster view matters less.
+/// The maximum delay of slot map and node updates to the data plane while the cluster is down. It
+/// is longer than [`DELAY_MAX`] because clients then mostly get errors, so outdated redirections
+/// matter less.
 const DELAY_MAX_WHILE_DOWN: Duration = Duration::from_millis(500);
 
-/// Decides when to send the next cluster view to the data plane.
+/// Rate-limits the cluster views (snapshots of the nodes and the slot map) sent to the data plane.
 #[derive(Debug, Default)]
 pub(super) struct ViewPacer {
-    /// This node's own state in the last cluster view that was sent. A change to it is never
-    /// delayed.
+    /// This node's role and slots and the cluster state, as last sent to the data plane. Changes to
+    /// these are sent without delay.
     sent: Option<OwnState>,
     next: Instant,
     is_stale: bool,
@@ -34,13 +35,14 @@ struct OwnState {
     state: ClusterState,
     role: Role,
     primary: NodeId,
-    /// A digest of the slots of this shard.
+    /// A hash of the set of slots that this node's shard owns, used to detect changes.
     slots: u64,
 }
 
 impl OwnState {
-    /// Captures this node's state. Returns `None` if cluster views must not be delayed at all,
-    /// which is the case in a small cluster and while a slot is migrating or importing.
+    /// Captures this node's role and slots and the cluster state. Returns `None` if updates to the
+    /// data plane must not be delayed: in a small cluster, and while a slot is migrating or
+    /// importing.
     fn of(gossip: &Gossip) -> Option<Self> {
         let me = gossip.myself();
         let primary = me.primary.unwrap_or(me.id);
@@ -59,14 +61,15 @@ impl OwnState {
 }
 
 impl ViewPacer {
-    /// Records a cluster change. Returns whether a view must be sent immediately.
+    /// Records that the nodes or the slot map have changed. Returns whether the data plane must be
+    /// updated immediately.
     pub(super) fn changed(&mut self, now: Instant, gossip: &Gossip) -> bool {
         self.is_stale = true;
         self.next <= now || self.sent.is_none() || self.sent != OwnState::of(gossip)
     }
 
-    /// Returns whether the cluster has changed since the last view was sent. If so, the caller must
-    /// send a new view, and the delay until the next one starts.
+    /// Returns whether the data plane's snapshot of the nodes and the slot map is outdated. If so,
+    /// the caller must send a new snapshot now, and the rate limit's delay restarts.
     pub(super) fn take(&mut self, now: Instant, gossip: &Gossip) -> bool {
         if self.is_stale {
             let pause = match gossip.state() {
@@ -78,7 +81,8 @@ impl ViewPacer {
         core::mem::take(&mut self.is_stale)
     }
 
-    /// Returns the time at which the pending view is due.
+    /// Returns the time at which to send delayed node and slot map changes to the data plane, or
+    /// `None` if there are none.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.is_stale.then_some(self.next)
     }

@@ -18,9 +18,9 @@ impl DataPlane {
             ToData::View(view) => {
                 let previous = core::mem::replace(&mut self.view, view);
                 if has_lost_primary(&self.view) && !has_lost_primary(&previous) {
-                    // The primary may have been reset with `CLUSTER RESET`, which changes its node
-                    // ID but keeps its connections open. Reconnect, because the handshake checks
-                    // the ID.
+                    // This replica's primary has just lost its address in the node table. It may
+                    // have run `CLUSTER RESET`, which changes its node ID but keeps its connections
+                    // open. Reconnect, so that the handshake checks the ID again.
                     self.close_primary_link();
                 }
                 if self.is_replica() && self.pause.end_if_demoted(&self.view) {
@@ -37,8 +37,8 @@ impl DataPlane {
                 }
             }
             ToData::BecomePrimary => self.become_primary(),
-            // The dataset is still loading at startup. The non-empty slots are reported anyway when
-            // loading completes.
+            // Ignore this request for the slots that have keys while the dataset is loading at
+            // startup. Those slots are reported anyway when loading completes.
             ToData::NameSlots if self.loading.is_starting() => {}
             ToData::NameSlots => {
                 let slots = Box::new(slots_with_keys(&self.keyspace));
@@ -60,9 +60,9 @@ impl DataPlane {
                     self.serve_link();
                 }
             }
-            // Ignore a replica's manual failover if this primary is shutting down and has already
-            // chosen a replica to take over. The ignored replica will follow the new primary or
-            // retry.
+            // A replica has requested a manual failover. Ignore the request if this primary is
+            // shutting down and has already chosen its successor. The requesting replica will
+            // follow the new primary or retry.
             ToData::PauseWrites { .. } if self.shutdown.is_handing_over() => {}
             ToData::PauseWrites { until } => {
                 self.pause.by_failover(until);

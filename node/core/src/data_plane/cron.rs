@@ -52,8 +52,8 @@ timers! { |plane, now|
         plane.migrations.handle_timeout(&plane.keyspace, plane.outbox.now);
         plane.advance_migrations();
     },
-    // Keep this timer before the replication timers. It may end a write pause, and the replication
-    // timers then resume applying the primary's stream.
+    // Check the snapshot's unwritten data before the replication timers run. The check may end a
+    // write pause, which lets those timers resume applying the primary's stream.
     BacklogGauge::of(plane).due(now) => plane.check_snapshot_backlog(),
     (BacklogGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
         .then_some(now) => Scheduler::of(plane).end_aborted_snapshot(),
@@ -71,8 +71,8 @@ timers! { |plane, now|
     plane.large_payloads.due() => if plane.large_payloads.advance(&mut plane.keyspace, now) {
         plane.pause.release(&mut plane.clients, &plane.outbox);
     },
-    // Active expiry and eviction wait while a script is suspended, because the dataset must not
-    // change in the middle of a script.
+    // Skip active expiry and eviction while a long-running script is unfinished, because they would
+    // change the dataset in the middle of that script.
     plane.expiry.due().filter(|_| !plane.scripts.is_suspended()) => {
         if is_due(plane.expiry.due(), now) && !plane.scripts.is_suspended() {
             plane.expire_keys(ExpireCycle::Fast);
@@ -100,9 +100,9 @@ timers! { |plane, now|
         plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
-    // The next two timers have no action of their own. They only cause a call into the data plane,
-    // and every call ends by flushing the AOF and resuming the writes that waited for replicas
-    // (`pending_work.rs`).
+    // The next two timers only wake the data plane, so their actions are empty. The work is done at
+    // the end of every call into the data plane (`pending_work.rs`): flushing the AOF, and resuming
+    // the writes that waited for replicas.
     plane.aof.deadline() => {},
     (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
     Some(plane.next_cron) => if plane.next_cron <= now {
@@ -119,7 +119,7 @@ fn is_due(deadline: Option<Instant>, now: Instant) -> bool {
     deadline.is_some_and(|deadline| deadline <= now)
 }
 
-/// Returns the time of the next loading step of a full resync.
+/// Returns the time at which this replica loads the next part of a full resync's snapshot.
 fn resync_due(upstream: Option<&PrimaryLink>, settings: &Settings) -> Option<Instant> {
     upstream?.incoming.as_ref()?.due(&settings.saving)
 }

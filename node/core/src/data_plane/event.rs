@@ -14,8 +14,9 @@ use crate::disk::DiskRequest;
 use crate::link::DataLinkId;
 use crate::messages::Ticket;
 
-/// One client's part of the buffer passed to
-/// [`DataPlane::handle_inputs`](super::DataPlane::handle_inputs).
+/// The location of one client's input within the buffer passed to
+/// [`DataPlane::handle_inputs`](super::DataPlane::handle_inputs). That buffer holds the input of
+/// several clients.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct ClientInput {
     /// The client that sent the bytes.
@@ -36,9 +37,11 @@ pub struct PeerInfo {
     pub unix: bool,
     /// Whether the connection uses TLS.
     pub tls: bool,
-    /// Whether the client connects from outside this node's networks. A connection from the gateway
-    /// of one of those networks also counts as outside, because clients of a container's published
-    /// ports arrive that way. Redirections for such clients use `cluster-outside-host`.
+    /// Whether the client connects from outside this node's networks. Redirections for such a
+    /// client use `cluster-outside-host`.
+    ///
+    /// A connection from a network's gateway counts as outside, because connections to a
+    /// container's published ports appear to come from the gateway.
     pub outside: bool,
 }
 
@@ -81,8 +84,8 @@ impl Rejected {
 /// An event on the connection requested by [`DataEvent::ConnectPrimary`].
 #[derive(Clone, Copy, Debug)]
 pub enum PrimaryLinkInput<'a> {
-    /// The addresses of both ends of the connection, formatted as in [`PeerInfo`]. The driver may
-    /// omit this event, and otherwise sends it before `Connected`.
+    /// The addresses of both ends of the connection, formatted as in [`PeerInfo`]. This event is
+    /// optional. If the driver sends it, it must do so before `Connected`.
     Addresses {
         /// The primary's address.
         primary: &'a str,
@@ -130,7 +133,8 @@ pub enum AllocatorRequest {
     Text {
         /// The name of the setting.
         name: Vec<u8>,
-        /// The new value, or `VOID` for names that trigger an action and take no value.
+        /// The new value, or `None` to only read the setting. For a name that triggers an action,
+        /// such as `thread.tcache.flush`, clients pass the placeholder `VOID`.
         value: Option<Vec<u8>>,
     },
 }
@@ -152,8 +156,8 @@ pub enum AllocatorAnswer {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum DataEvent {
-    /// Write the client's `output`. Emitted for output that is not the direct reply to an input
-    /// call, such as a Pub/Sub message or the reply to a blocked command.
+    /// Write the client's pending output to its connection. Emitted for output that is not the
+    /// direct reply to received input, such as a Pub/Sub message or the reply to a blocked command.
     Output(ClientId),
     /// Write the client's remaining `output`, close the connection, and call `handle_closed`.
     Close(ClientId),

@@ -52,8 +52,8 @@ impl ControlPlane {
         self.handle_status(call.replication);
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, call.version);
-        // First undo any slot import that has failed, which deletes the keys it received. Otherwise
-        // this command could assign a slot that still contains those partial copies.
+        // First delete the keys of any slot import that has failed. If they remained, this command
+        // could assign a slot that contains partially imported data.
         self.tick_imports();
         if let Err(CommandError(text)) = self.dispatch(call, &mut writer) {
             reply.clear();
@@ -261,8 +261,8 @@ impl ControlPlane {
         Ok(SetSlotOutcome::Deferred)
     }
 
-    /// Returns whether `action` moves a slot between two other nodes. Tools send such changes to
-    /// every primary, and this node's replicas do not need them.
+    /// Returns whether this `CLUSTER SETSLOT` moves a slot between two other nodes. Tools send such
+    /// commands to every primary. They need not be forwarded to this node's replicas.
     fn is_between_other_nodes(&self, slot: Slot, action: &SetSlot<'_>) -> bool {
         let me = self.gossip().my_id();
         let SetSlot::Node { id, .. } = action else {
@@ -290,9 +290,11 @@ impl ControlPlane {
         }
     }
 
-    /// Replicates a slot's actual migrating or importing state after a `CLUSTER SETSLOT` was
-    /// rejected. The replicas may have applied the rejected command already, and would otherwise
-    /// keep the wrong state after a failover.
+    /// Corrects the replicas after a rejected `CLUSTER SETSLOT`, by sending them the slot's actual
+    /// migrating or importing state.
+    ///
+    /// Replicas receive the command before this node executes it, so they may have applied it. A
+    /// promoted replica would then keep the wrong state.
     pub(super) fn resend_slot_state(&mut self, args: &[Bytes]) {
         let Some(slot) = args.first() else { return };
         let mut commands = vec![vec![slot.clone(), Bytes::from_static(b"STABLE")]];
@@ -301,7 +303,8 @@ impl ControlPlane {
         self.send_to_data(ToData::OpenSlots(commands));
     }
 
-    /// Completes a `CLUSTER MEET` by meeting every address that its hostname resolved to.
+    /// Completes a `CLUSTER MEET` after its hostname lookup. Starts a handshake with every address
+    /// that was found, and replies to the client.
     pub(super) fn finish_meet(
         &mut self,
         host: &str,
@@ -338,9 +341,11 @@ impl ControlPlane {
         self.send_to_data(ToData::AdminReply { ticket, reply });
     }
 
-    /// Replies with an error to the `CLUSTER SAVECONFIG` clients whose save of nodes.conf has
-    /// failed. Returns `false` and does nothing if the node also needed that save for another
-    /// reason.
+    /// Handles a failed save of nodes.conf by sending an error to the clients that requested it
+    /// with `CLUSTER SAVECONFIG`.
+    ///
+    /// Returns `false` and does nothing if the save included a change of the cluster state. The
+    /// caller must then stop the node.
     pub(super) fn reply_to_failed_save(&mut self, generation: Generation, reason: &str) -> bool {
         let clients = self.barrier.take_clients(generation);
         for (_, ticket, version) in &clients {
@@ -372,16 +377,18 @@ fn open_slots(gossip: &Gossip) -> Vec<Vec<Bytes>> {
 
 /// The outcome of a valid `CLUSTER SETSLOT`.
 enum SetSlotOutcome {
-    /// This node had already learned of the change through gossip.
+    /// The slot already had the requested owner, because this node had learned of the change
+    /// through gossip.
     AlreadyApplied,
-    /// The change took effect just now.
+    /// The command was executed.
     Applied,
-    /// The replicas must receive the command first. The data plane then resubmits it.
+    /// The command was not executed yet. The data plane sends it to the replicas first, and then
+    /// submits it again.
     Deferred,
 }
 
-/// Parses the arguments of `CLUSTER SETSLOT`, of which `id` is the third. Ignores Valkey's
-/// `TIMEOUT ms`, which the data plane handles.
+/// Parses the arguments of `CLUSTER SETSLOT`. `id` is the node ID argument (`args[2]`) as a string.
+/// Ignores Valkey's `TIMEOUT ms`, which the data plane handles.
 fn parse_set_slot<'a>(
     args: &[Bytes],
     id: &'a str,

@@ -65,7 +65,8 @@ impl Blocked {
     }
 }
 
-/// Indexes of the blocked clients: by deadline, by ticket, and those awaiting acknowledgments.
+/// Lookup tables for blocked clients: by deadline, by the ID of the request that they wait for, and
+/// a list of those in `WAIT` or `WAITAOF`.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     deadlines: BTreeSet<(Instant, ClientId)>,

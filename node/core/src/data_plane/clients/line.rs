@@ -109,7 +109,8 @@ pub(crate) fn client_line(session: &Session, now: Instant, request_len: usize) -
     line
 }
 
-/// Returns a unique placeholder for `fd`, because only the driver knows the real descriptor.
+/// Returns a made-up but unique value for the `fd` field of `CLIENT LIST`. Only the I/O driver
+/// knows the real file descriptor.
 fn descriptor(session: &Session) -> usize {
     if session.id.is_replay() {
         7

@@ -10,7 +10,7 @@ use shoal_slots::Instant;
 
 use super::session::Session;
 
-/// The size in bytes up to which an output buffer is not charged to its client.
+/// An output buffer of at most this many bytes does not count toward its client's memory usage.
 const UNCHARGED_OUTPUT_MAX: usize = 16 * 1024;
 /// The lowest effective `maxmemory-clients`, in bytes. A lower limit would evict every client.
 const LIMIT_MIN: u64 = 128 * 1024;
@@ -18,7 +18,7 @@ const LIMIT_MIN: u64 = 128 * 1024;
 /// The memory charged to a client, in bytes. For a replica, only `stream` is nonzero.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct ClientUsage {
-    /// Memory in use beyond the fixed size of a connection.
+    /// The client's memory in use, excluding the fixed size that every connection has.
     held: u64,
     /// Bytes of the current argument that its length prefix has announced but that have not arrived
     /// yet. They count toward `maxmemory-clients`, but never cause key eviction.
@@ -55,7 +55,8 @@ impl RecentMax {
         *newest = (*newest).max(number as u64);
     }
 
-    /// Advances the window to `now`, which may be several seconds later on an idle node.
+    /// Advances the sliding window to `now`, discarding the one-second buckets that have left it.
+    /// On an idle node, several seconds may have passed since the last call.
     #[inline]
     fn advance(&mut self, now: Instant) {
         if now >= self.ends {
@@ -98,13 +99,14 @@ impl ClientMemory {
         self.all.reserved
     }
 
-    /// Returns the size of the replication stream data that the driver has buffered.
+    /// Returns the bytes of the replication stream that the I/O driver has buffered for replicas.
     pub(crate) const fn stream(&self) -> u64 {
         self.all.stream
     }
 
-    /// Replaces a client's recorded usage (`counted`) with `to`, and updates the totals. Returns by
-    /// how many bytes the client's memory in use (`held`) grew.
+    /// Changes one client's recorded memory usage from `counted` to `to`, and updates the totals
+    /// for all clients. Returns the increase of the `held` field in bytes, or zero if it did not
+    /// grow.
     pub(super) const fn change(&mut self, counted: &mut ClientUsage, to: ClientUsage) -> u64 {
         let from = core::mem::replace(counted, to);
         self.all.held = self.all.held + to.held - from.held;
@@ -119,7 +121,8 @@ impl ClientMemory {
         self.closing -= usize::from(session.is_closing());
     }
 
-    /// Returns the usage that counts toward `maxmemory-clients`, given the number of connections.
+    /// Returns the bytes that count toward `maxmemory-clients`. `connections` is the number of
+    /// client connections, including those that are closing.
     pub(crate) const fn limited(&self, connections: usize) -> u64 {
         let open = connections - self.closing;
         (open * Session::FIXED_MEMORY) as u64 + self.all.total()

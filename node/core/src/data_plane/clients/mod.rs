@@ -60,9 +60,10 @@ pub use sessions::ClientId;
 /// The maximum unread output of an unauthenticated client, in bytes. Without a limit, `NOAUTH`
 /// errors could exhaust memory (CVE-2025-21605).
 const UNAUTHENTICATED_OUTPUT_MAX: usize = 1024;
-/// During `EXEC`, output limits are checked after each command once the output exceeds this many
-/// bytes. A single reply of more than this size is dropped at once if the client is closing or has
-/// turned replies off.
+/// The output size in bytes above which `EXEC` checks the output limits after each command.
+///
+/// If the client is closing or has turned replies off, `EXEC` instead discards each reply that is
+/// larger than this.
 const TRANSACTION_OUTPUT_CHECK_LEN: usize = 64 * 1024;
 /// The minimum number of clients checked per cron tick. Each client is checked about once a second.
 const CHECKED_PER_TICK_MIN: usize = 50;
@@ -94,8 +95,9 @@ pub(crate) struct Clients {
     next_index: usize,
     /// The time of the last rate-limited warning about a misbehaving client.
     last_warning: Option<Instant>,
-    /// Whether [`reconcile`] has work to do. Set when a client's memory usage changes, when
-    /// `closing` or `ended` gets a new entry, and when withheld replies must be checked.
+    /// Whether the deferred client cleanup in [`reconcile`] must run. Set when a client closes, is
+    /// reset, ends a transaction or changes its memory usage. Also set when replies that wait for
+    /// the AOF must be checked.
     changed: bool,
     /// Clients to close after their last reply.
     closing: VecDeque<ClientId>,
@@ -241,8 +243,9 @@ impl Clients {
             .pending
             .get_or_insert_with(|| Box::new(Pending::new(RequestParser::new(limits), &[])));
         pending.extend(bytes);
-        // For an unauthenticated client, arguments that are already parsed count toward the limit
-        // too. Otherwise it could exhaust memory with one request that has countless arguments.
+        // The query buffer limit normally applies only to unparsed input. For an unauthenticated
+        // client it includes parsed arguments too, so that one request with countless arguments
+        // cannot exhaust memory.
         let waiting = if limits.unauthenticated {
             pending.rest().len()
         } else {
@@ -309,8 +312,8 @@ impl Clients {
     /// writer fills a scratch buffer that is discarded.
     #[inline]
     pub(crate) fn reply(&mut self, client: ClientId) -> ReplyWriter<'_> {
-        // This duplicates `get_with_buffer`, whose result would keep all of `self` borrowed in the
-        // `None` arm.
+        // The borrow checker prevents calling `get_with_buffer` here. Its result would keep all of
+        // `self` borrowed, but the `None` arm needs `self.sink`.
         match self.sessions.get_mut(client) {
             Some(session) => {
                 if session.output.capacity() == 0 {
@@ -388,8 +391,8 @@ impl Clients {
         Some(len)
     }
 
-    /// Like [`Self::push`], for a Pub/Sub message with several recipients. A subscriber without
-    /// unsent output references the shared encoded message, and needs no buffer of its own.
+    /// Like [`Self::push`], but avoids copying a Pub/Sub message that has several recipients. If
+    /// the subscriber has no unsent output, it only gets a reference to the encoded message.
     pub(crate) fn push_message(
         &mut self,
         client: ClientId,
@@ -439,7 +442,8 @@ impl Clients {
         }
     }
 
-    /// Sends a client's deferred push messages, unless its reply to `EXEC` is only partly written.
+    /// Sends a client's deferred push messages. Does nothing while its `EXEC` is suspended, because
+    /// the messages would land in the middle of the reply to `EXEC`.
     #[inline]
     pub(crate) fn send_pending(&mut self, client: ClientId, outbox: &mut Outbox) {
         if !self.pushes.is_empty()
@@ -473,9 +477,9 @@ impl Clients {
             return None;
         }
         if session.flags.contains(Flags::DISCARD_OUTPUT) {
-            // Send nothing more to a client whose unsent output was discarded. Its running
-            // transaction may have added replies since then, and the client would match them to the
-            // wrong commands.
+            // This client's unsent replies were discarded, so send nothing more. Its running
+            // transaction may have produced later replies, which the client would mistake for the
+            // discarded ones.
             return Some(&[]);
         }
         if let Some(chunk) = session.shared.front() {
@@ -513,8 +517,8 @@ impl Clients {
         true
     }
 
-    /// Consumes `n` written bytes of [`Self::output`] or of the replication stream. Returns `None`
-    /// if the client has disconnected.
+    /// Records that `n` bytes were written to a client's connection. Returns whether they came from
+    /// [`Self::output`] or from the replication stream, or `None` if the client has disconnected.
     pub(crate) fn output_written(
         &mut self,
         client: ClientId,

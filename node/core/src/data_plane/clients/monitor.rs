@@ -21,9 +21,9 @@ use crate::data_plane::{ClientId, DataPlane, PrimaryLink, SlowPath};
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum CommandSource {
     Client(ClientId),
-    /// A script called by this client.
+    /// The command was called by a script that this client started.
     Script(ClientId),
-    /// This node's primary, with the selected database.
+    /// The command came from this node's primary. The value is the selected database.
     Primary(usize),
 }
 
@@ -79,8 +79,8 @@ impl Monitors {
         // Quoted arguments are ASCII, so the conversion is lossless.
         let line = String::from_utf8_lossy(&line);
         for &monitor in &self.clients {
-            // This client may have left `MONITOR` mode during the command, by being closed or by
-            // `RESET`.
+            // Skip a client that was closed or ran `RESET` during this command. It has left
+            // `MONITOR` mode, but is still in the list.
             if !clients.flags_of(monitor).contains(Flags::MONITOR) {
                 continue;
             }
@@ -93,9 +93,11 @@ impl Monitors {
 }
 
 impl DataPlane {
-    /// Sends a command to the `MONITOR` clients. Call this both before and after executing the
-    /// command, with `executed` set accordingly. Only one of the calls shows it: the first for a
-    /// command that calls other commands, and the second for any other.
+    /// Sends a command to the `MONITOR` clients. Call this twice: before executing the command, and
+    /// afterward with `executed` set.
+    ///
+    /// A command that calls other commands is shown before it executes, so that it precedes them in
+    /// the output. All other commands are shown after they execute.
     #[inline]
     pub(crate) fn feed_monitors(
         &mut self,

@@ -60,9 +60,10 @@ impl Notifier<'_> {
         }
     }
 
-    /// Records the keys that a command has read, if its client tracks keys.
+    /// Records the keys that a command has read, if its client has enabled `CLIENT TRACKING`.
     ///
-    /// `selected` is the database of a script, which may differ from that of the client.
+    /// If a script called the command, `selected` is the script's database, which may differ from
+    /// that of the client.
     #[inline]
     pub(crate) fn track_reads(
         self,

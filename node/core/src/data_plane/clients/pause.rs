@@ -62,7 +62,8 @@ impl Pause {
         self.failover = None;
     }
 
-    /// Returns whether the replication offset must stay fixed so that a replica can take over.
+    /// Returns whether writes are paused for `CLUSTER FAILOVER` or `FAILOVER`. The replication
+    /// offset must then stay fixed, so that a replica can catch up and take over.
     pub(crate) const fn for_failover(&self) -> bool {
         self.failover.is_some() || self.handover
     }
@@ -81,12 +82,12 @@ impl Pause {
         self.shutdown = false;
     }
 
-    /// Pauses writes while the disk cannot keep up with the AOF (`slow`), or resumes them.
+    /// Sets whether writes are paused because the disk cannot keep up with the AOF.
     pub(crate) const fn by_disk(&mut self, slow: bool) {
         self.disk = slow;
     }
 
-    /// Pauses writes while a replica lags too far behind (`slow`), or resumes them.
+    /// Sets whether writes are paused because a replica lags too far behind.
     pub(crate) const fn by_replicas(&mut self, slow: bool) {
         self.replicas = slow;
     }
@@ -95,8 +96,7 @@ impl Pause {
         self.replicas
     }
 
-    /// Pauses writes while a running snapshot has too much data waiting to be written, or resumes
-    /// them.
+    /// Sets whether writes are paused because a running snapshot has too much unwritten data.
     pub(crate) const fn by_snapshot(&mut self, on: bool) {
         self.snapshot = on;
     }
@@ -114,7 +114,8 @@ impl Pause {
         self.client.is_some() || self.for_failover() || waits
     }
 
-    /// Returns whether a command must wait. `writes` is set if it writes or may replicate.
+    /// Returns whether an active pause postpones a command. `writes` is `true` for a command that
+    /// writes or that may be propagated to replicas.
     pub(crate) fn holds(&self, writes: bool) -> bool {
         match self.client {
             Some((_, PauseKind::All)) => true,

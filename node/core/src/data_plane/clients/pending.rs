@@ -8,13 +8,12 @@
 use bytes::Bytes;
 use shoal_resp::RequestParser;
 
-/// The minimum length in bytes of an argument that is stored in the keyspace without being copied.
+/// Arguments of at least this many bytes are moved into the keyspace instead of being copied.
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
 /// Extra capacity in bytes after a large argument, for the short arguments that follow it.
 const TAIL: usize = 64 * 1024;
-/// A large argument gets its own allocation only if its index is at most this number. Moving an
-/// argument out of the buffer requires parsing all preceding arguments again, and this limit bounds
-/// that cost.
+/// The highest argument index at which a large argument is moved to its own allocation. Moving it
+/// requires parsing all preceding arguments of the request again, so this limit bounds that cost.
 const DETACHED_INDEX_MAX: usize = 10_000;
 /// The size of a memory page in bytes.
 const PAGE: usize = 4096;
@@ -83,8 +82,8 @@ impl Pending {
         in_buffer + self.arriving.as_ref().map_or(0, |it| it.missing)
     }
 
-    /// Appends received bytes. Reserves the full length of a large argument at once, which is cheap
-    /// because unwritten pages are not resident.
+    /// Appends received bytes to the query buffer. Space for a large argument is reserved all at
+    /// once. That is cheap, because pages use no physical memory until they are written.
     pub(crate) fn extend(&mut self, mut bytes: &[u8]) {
         if let Some(arriving) = &mut self.arriving {
             let head;
@@ -110,8 +109,10 @@ impl Pending {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Moves the partially received argument out of the buffer into its own allocation, if both its
-    /// missing part and the input before it are large.
+    /// Moves a partially received argument from the query buffer to its own allocation.
+    ///
+    /// Does nothing unless the rest of the argument and the preceding part of the request each have
+    /// at least [`LARGE_ARGUMENT`] bytes.
     pub(crate) fn detach_if_large(&mut self) {
         let (parsed, missing) = (self.parser.bytes_parsed(), self.missing());
         if self.arriving.is_some() || parsed.min(missing) < LARGE_ARGUMENT {
@@ -155,8 +156,8 @@ impl Pending {
         written.min(self.buffer.capacity())
     }
 
-    /// Returns by how many bytes [`Self::memory`] will grow until the partially received argument
-    /// is complete, according to its length prefix.
+    /// Returns the additional memory in bytes that the rest of a partially received argument will
+    /// need, according to its length prefix. [`Self::memory`] does not include it yet.
     pub(crate) fn announced(&self) -> usize {
         (self.buffer.len() + self.missing()).saturating_sub(self.buffer_memory())
     }

@@ -17,8 +17,9 @@ use super::transactions::Transaction;
 use crate::data_plane::replication::key_of;
 use crate::data_plane::{ClientId, DataPlane};
 
-/// The state that a client has given up, for example by closing or by `RESET`. The components that
-/// refer to it (wait queues, `WATCH`, Pub/Sub and so on) still have to remove the client.
+/// The blocked command, transaction, subscriptions and similar state that a client no longer needs,
+/// for example after closing or `RESET`. It is kept until the client has been removed from the wait
+/// queues, `WATCH`, Pub/Sub and so on.
 #[derive(Debug)]
 pub(super) struct Registrations {
     pub(super) client: ClientId,

@@ -83,7 +83,8 @@ bitflags! {
 }
 
 impl Flags {
-    /// Client states in which every command needs the full checks (the slow path).
+    /// If a client has any of these flags, all its commands take the slow path, which runs every
+    /// pre-execution check.
     pub(crate) const SLOW_PATH: Self = Self::UNAUTHENTICATED
         .union(Self::ASKING)
         .union(Self::REPLY_OFF)
@@ -93,13 +94,15 @@ impl Flags {
         .union(Self::CLOSING)
         .union(Self::MULTI)
         .union(Self::SUBSCRIBED);
-    /// Client states in which at least some commands need the full checks (the slow path).
+    /// If a client has any of these flags, at least some of its commands take the slow path, which
+    /// runs every pre-execution check.
     pub(crate) const SPECIAL: Self = Self::SLOW_PATH
         .union(Self::TRACKING)
         .union(Self::ACL_RESTRICTED)
         .union(Self::CAPA_REDIRECT);
 
-    /// The flags that show that the client is registered with Pub/Sub, tracking or `MONITOR`.
+    /// The flags of a client that Pub/Sub, `CLIENT TRACKING` or `MONITOR` has in its list of
+    /// clients.
     pub(crate) const REGISTERED: Self = Self::SUBSCRIBED
         .union(Self::TRACKING)
         .union(Self::TRACKS_READS)
@@ -167,7 +170,7 @@ pub(crate) struct Session {
     pub(super) held: Option<Box<HeldOutput>>,
     /// The `CLIENT TRACKING` settings.
     pub(crate) tracking: Option<Box<ClientTracking>>,
-    /// This client's current contribution to the total client memory.
+    /// This client's memory usage as last added to the total for all clients.
     pub(super) counted: ClientUsage,
     /// The time at which the output exceeded its soft limit.
     pub(super) soft_limit_since: Option<Instant>,
@@ -294,8 +297,8 @@ impl Session {
             + self.transaction_memory()
     }
 
-    /// Returns by how many bytes the query buffer will grow until the partially received argument
-    /// is complete.
+    /// Returns the additional bytes that the query buffer needs to hold the rest of a partially
+    /// received argument.
     pub(crate) fn announced(&self) -> usize {
         self.pending
             .as_ref()

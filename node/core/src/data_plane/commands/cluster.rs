@@ -133,8 +133,10 @@ pub(crate) fn forward(
     ask_control(plane, call, request).into()
 }
 
-/// Returns an error if `request` conflicts with a running atomic slot migration. For
-/// `CLUSTER SLOTIMPORT`, also records the beginning or the commit of the import.
+/// Returns an error if `request` conflicts with a running atomic slot migration.
+///
+/// For `CLUSTER SLOTIMPORT BEGIN` and `COMMIT`, also updates the data plane's list of running
+/// imports.
 fn check_migrations(
     request: &ClusterRequest,
     call: &Call<'_>,

@@ -116,8 +116,11 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     Flow::Next.into()
 }
 
-/// Examines about `COUNT` keys from `position` in `slot`, continuing into later slots of the same
-/// owner. Returns the next slot and position, if any, and the matching keys.
+/// Examines about `COUNT` keys, starting at `position` in `slot`. The scan continues into the
+/// following slots while they have the same owner.
+///
+/// Returns `(cursor, keys)`. `cursor` is the slot and position at which to resume, or `None` if the
+/// scan is complete. `keys` are the keys that matched.
 fn scan(
     cx: &SlotContext<'_>,
     call: &Call<'_>,

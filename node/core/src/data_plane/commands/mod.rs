@@ -52,11 +52,11 @@ pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 type NodeHandler = fn(&mut DataPlane, &Call<'_>) -> Flow;
 
-/// Expands one command table entry to its element of [`HANDLERS`].
+/// Generates the element of [`HANDLERS`] for one entry of the command table.
 ///
-/// Keyspace commands (`fn`) and commands that only group subcommands (`container`) have no handler
-/// here. For the others, `into` converts the data plane to the parts of it that the handler takes.
-/// An entry that should have a handler but names none matches no rule, and so fails to compile.
+/// The element is `None` for keyspace commands (`fn`) and for commands that only group subcommands
+/// (`container`). Every other entry must name a handler, or compilation fails. The generated
+/// closure calls that handler with the parts of the data plane that its first parameter asks for.
 macro_rules! handler {
     (fn) => { None };
     (container) => { None };

@@ -73,7 +73,8 @@ fn cancel_bgsave(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// Handles `BGREWRITEAOF`. The rewrite is only scheduled during a background save or a transaction.
+/// Handles `BGREWRITEAOF`. During a background save or a transaction, the rewrite is scheduled for
+/// later instead of being started.
 pub(crate) fn bgrewriteaof(cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     let executing = cx.clients.flags_of(call.client).contains(Flags::MULTI);
     if cx.aof.is_rewriting() {

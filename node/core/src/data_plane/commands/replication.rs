@@ -25,8 +25,8 @@ const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
 
 context! {
-    /// The parts of the data plane that `ROLE`, `SYNC`, `PSYNC` and `FAILOVER` use, except for
-    /// changing this node's role.
+    /// The parts of the data plane that `ROLE`, `SYNC`, `PSYNC` and `FAILOVER` use. Changing this
+    /// node's role needs the whole data plane.
     pub(crate) struct ReplicationContext from DataPlane {
         mut { primary: Primary, handover: Handover, clients: Clients, stats: Stats, outbox: Outbox }
         ref {
@@ -216,13 +216,12 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     register_replica(cx, call, answer)
 }
 
-/// Returns whether this node is a primary, a replica with its link up or down, or in the middle of
-/// a `FAILOVER`. That determines whether it may serve `SYNC` and `PSYNC`.
+/// Returns this node's replication state, which determines whether it may serve `SYNC` and `PSYNC`.
 fn upstream_state(cx: &ReplicationContext<'_>) -> Upstream {
     match &cx.upstream {
         _ if cx.handover.is_active() => Upstream::FailingOver,
-        // A primary that restarted without its data would erase its replicas in a full resync.
-        // Refuse them in the same way as a replica whose link is down.
+        // This primary restarted without its data, so a full resync would erase its replicas' data.
+        // Report a link that is down, so that `SYNC` and `PSYNC` are refused.
         None if cx.lost_data.is_lost() => Upstream::Down,
         None => Upstream::None,
         Some(link) if link.is_up() => Upstream::Up,
@@ -316,8 +315,8 @@ pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if let Err(text) = begin_failover(plane.into(), call) {
         return plane.clients.error(call.client, text);
     }
-    // Apply the write pause before checking whether a replica has already caught up. Otherwise a
-    // write could follow the check.
+    // Pause writes before checking whether a replica has caught up. A write accepted after that
+    // check would be missing on the promoted replica.
     plane.follow_up();
     plane.handover.advance(
         synced_replicas(&plane.primary, &plane.clients),

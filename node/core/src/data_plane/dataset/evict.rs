@@ -13,36 +13,39 @@ use shoal_slots::{Instant, Now};
 /// evicted.
 pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
-/// The delay before the next eviction step if one step was not enough.
+/// The delay between two batches of key evictions while memory usage stays over `maxmemory`.
 const STEP_INTERVAL: Duration = Duration::from_micros(500);
-/// The delay before another eviction step if memory usage is still over the limit after enough keys
-/// were freed. Clients can read their eviction notifications meanwhile, which frees more memory.
+/// The delay before evicting more keys when eviction has freed the planned amount but memory usage
+/// is still over `maxmemory`. The delay lets clients read their eviction notifications, which frees
+/// more memory.
 const NOTIFICATION_GRACE: Duration = Duration::from_millis(100);
-/// The number of keys that one unit of `maxmemory-eviction-tenacity` allows per step. Redis allows
-/// 50 µs per unit, and evicting this many keys takes about that long.
+/// The number of keys evicted in one batch, per unit of `maxmemory-eviction-tenacity`. Redis limits
+/// a batch to 50 µs per unit, and evicting this many keys takes about that long.
 const KEYS_PER_TENACITY_UNIT: f64 = 25.0;
-/// The number of keys that an eviction step may evict even at the lowest tenacity.
+/// The lower bound on the size limit of an eviction batch, in keys. It applies even with
+/// `maxmemory-eviction-tenacity 0`.
 const KEYS_MIN: usize = 16;
 
-/// The result of an eviction step.
+/// The result of one eviction step, which evicts a bounded number of keys.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum EvictResult {
-    /// Usage is within the limit, or this node must not evict now.
+    /// Enough memory was freed, or eviction is currently not needed or not allowed.
     Done,
-    /// Usage is still over the limit, and more keys can be evicted.
+    /// Memory usage is still over `maxmemory`, and more keys can be evicted.
     InProgress,
-    /// Usage is over the limit, and no key can be evicted.
+    /// Memory usage is over `maxmemory`, and no key can be evicted.
     Failed,
 }
 
 /// The state of `maxmemory` eviction.
 #[derive(Debug, Default)]
 pub(crate) struct Evictor {
-    /// Whether usage was over the limit at the last check.
+    /// Whether memory usage was over `maxmemory` at the last check.
     is_over: bool,
     /// The time of the next eviction step.
     at: Option<Instant>,
-    /// The time since which eviction has failed to bring usage within the limit.
+    /// The time at which eviction first failed to bring memory usage below `maxmemory`. Cleared
+    /// when usage is within the limit again.
     over_since: Option<Instant>,
     /// The total duration of the completed periods in which memory usage was over `maxmemory`.
     over_for: Duration,
@@ -63,8 +66,8 @@ impl Evictor {
         self.at = None;
     }
 
-    /// Records whether usage is over the limit, and schedules eviction if `may_evict` is set.
-    /// Returns whether usage has crossed the limit in either direction.
+    /// Records whether memory usage is over `maxmemory`, and returns whether that has changed since
+    /// the last call. If usage is over the limit and `may_evict` is set, also schedules eviction.
     pub(crate) fn note(&mut self, over: bool, may_evict: bool, now: Instant) -> bool {
         if !over {
             self.at = None;
@@ -105,8 +108,10 @@ impl Evictor {
         EvictResult::InProgress
     }
 
-    /// Schedules the next eviction step according to the result of this one. If `result` is `Done`,
-    /// the caller must first compare the memory usage with `maxmemory` again.
+    /// Schedules the next batch of evictions, given the `result` of the last one.
+    ///
+    /// After `Done`, the caller must compare the memory usage with `maxmemory` again before calling
+    /// this. That comparison cancels the timer if no more eviction is needed.
     pub(crate) fn finish_step(&mut self, result: EvictResult, now: Instant) {
         self.at = match result {
             EvictResult::Done => self.at.map(|_| now + NOTIFICATION_GRACE),

@@ -14,11 +14,11 @@ use shoal_slots::{Instant, Now};
 const KEYS_PER_SLOW_CYCLE: usize = 400;
 /// The interval between fast expiry cycles, which run while many of the checked keys have expired.
 const FAST_CYCLE_INTERVAL: Duration = Duration::from_millis(1);
-/// The number of keys that a fast expiry cycle checks at `active-expire-effort 1`. This takes about
-/// 25% of [`FAST_CYCLE_INTERVAL`].
+/// The number of keys that a fast expiry cycle checks at `active-expire-effort 1`. Checking this
+/// many keys every [`FAST_CYCLE_INTERVAL`] uses about 25% of a CPU core.
 const KEYS_PER_FAST_CYCLE: usize = 2500;
-/// The number of keys that each level of `active-expire-effort` adds to a fast expiry cycle. They
-/// cost about 2% of a CPU core.
+/// The number of additional keys that a fast expiry cycle checks per level of
+/// `active-expire-effort`. Each level costs about 2% of a CPU core.
 const KEYS_PER_EFFORT_LEVEL: usize = 200;
 /// Removing an expired field from a large hash costs about as much as checking this many keys for
 /// expiry.
@@ -60,7 +60,7 @@ pub(crate) struct Expiry {
 #[derive(Debug)]
 pub(crate) struct FieldWork {
     budget: usize,
-    /// Number of databases that have field TTLs and were not visited yet.
+    /// The number of databases with hash field TTLs that this expiry cycle has yet to check.
     databases: usize,
     /// A fast cycle follows if more than this percentage of the checked fields had expired.
     stale_percent: usize,
@@ -85,8 +85,8 @@ impl Expiry {
         self.fast_cycle_at = None;
     }
 
-    /// Runs one expiry cycle over the keys. Returns the budget for expiring hash fields, to pass to
-    /// [`Self::expire_fields`].
+    /// Checks a bounded number of keys and deletes those that have expired. Returns a limit on the
+    /// number of hash fields to check next, which the caller passes to [`Self::expire_fields`].
     pub(crate) fn expire_keys(
         &mut self,
         cycle: ExpireCycle,
@@ -117,9 +117,10 @@ impl Expiry {
         }
     }
 
-    /// Deletes some expired hash fields of one database and returns the database's index, or `None`
-    /// if the budget is used up or no database is left. The caller must propagate `effects` in that
-    /// database before the next call.
+    /// Deletes some expired hash fields of one database, and returns that database's index. The
+    /// caller must propagate `effects` in that database before the next call.
+    ///
+    /// Returns `None` when `work` allows no more fields or databases to be checked.
     pub(crate) fn expire_fields(
         &mut self,
         work: &mut FieldWork,
@@ -140,8 +141,9 @@ impl Expiry {
         Some(report.db)
     }
 
-    /// Updates the moving average of the fraction of checked keys that had expired. The cron period
-    /// that just ended has a weight of 5%.
+    /// Updates the expiry statistics at the end of a cron period. `stale_fraction` is a moving
+    /// average of the ratio of expired keys to checked keys, in which this period has a weight of
+    /// 5%.
     pub(crate) fn end_period(&mut self) {
         let current = if self.checked == 0 {
             0.0

@@ -13,9 +13,11 @@ use shoal_slots::{Instant, Now};
 use crate::data_plane::ClientId;
 use crate::data_plane::execution::call::is_word;
 
-/// The minimum length in bytes of a payload or string that is processed in steps.
+/// The size in bytes from which `RESTORE` decodes a payload, and `DUMP` encodes a string,
+/// incrementally.
 pub(crate) const LARGE: usize = 1024 * 1024;
-/// The minimum interval between the starts of two steps. Other clients run in between.
+/// The minimum interval between two steps of an incremental `DUMP` or `RESTORE`, measured from
+/// start to start. Other clients run in between.
 const STEP_INTERVAL: Duration = Duration::from_micros(100);
 /// How long an encoded or decoded payload is kept for its `DUMP` or `RESTORE` command to use.
 const RESULT_TTL: Duration = Duration::from_secs(1);
@@ -35,7 +37,8 @@ enum Work {
 }
 
 impl Work {
-    /// Returns whether the payload of a `RESTORE` or `DUMP` is processed in steps.
+    /// Returns whether the value of a `RESTORE` or `DUMP` is large enough to be processed
+    /// incrementally.
     fn is_large(
         spec: &CommandSpec,
         db: usize,
@@ -52,7 +55,8 @@ impl Work {
         len.is_some_and(|len| len >= LARGE)
     }
 
-    /// Starts processing a payload. Returns `None` if the command is going to fail.
+    /// Starts an incremental `DUMP` or `RESTORE`. Returns `None` if the command is going to fail,
+    /// for example because `RESTORE` lacks `REPLACE` and the key exists.
     fn begin(
         spec: &CommandSpec,
         db: usize,
@@ -73,7 +77,7 @@ impl Work {
         keyspace.begin_restore(args.get(3)?).map(Self::Restore)
     }
 
-    /// Performs one step. Returns whether more steps are needed.
+    /// Encodes or decodes the next part of the value. Returns `true` if more remains.
     fn step(&mut self, keyspace: &Keyspace) -> bool {
         match self {
             Self::Restore(unpacking) => keyspace.advance_restore(unpacking),
@@ -91,21 +95,24 @@ impl Work {
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// The next step is due at this time.
+    /// The value is still being encoded or decoded. The next part is processed at this time.
     Working(Instant),
-    /// The payload is fully processed. The result is dropped at this time if its command has not
-    /// used it, for example because the command was postponed again or rejected.
+    /// The value is fully encoded or decoded, and the result waits for its `DUMP` or `RESTORE`
+    /// command. The result is dropped at this time if it is still unused, for example because the
+    /// command was rejected or postponed again.
     Ready(Instant),
 }
 
-/// The large payload in progress, if any. Only one is processed at a time.
+/// The incremental `DUMP` or `RESTORE` in progress, if any. Only one runs at a time.
 #[derive(Debug, Default)]
 pub(crate) struct LargePayloads(Option<Box<Job>>);
 
 impl LargePayloads {
-    /// Returns whether a `RESTORE` or `DUMP` must wait, because its own large payload or another
-    /// client's is still being processed. Starts processing if needed. Once the client's result is
-    /// ready, hands it to the keyspace for the command to use.
+    /// Returns whether a `RESTORE` or `DUMP` must be postponed because its value is large.
+    ///
+    /// Large values are encoded or decoded incrementally, one at a time. This method starts that
+    /// work if none is running. When the command is retried after the work has finished, this
+    /// method passes the result to the keyspace and returns `false`.
     pub(crate) fn holds_back(
         &mut self,
         client: ClientId,
@@ -136,15 +143,15 @@ impl LargePayloads {
         self.0.is_some()
     }
 
-    /// Returns the time of the next processing step, or the time at which an unused result is
-    /// dropped.
+    /// Returns the time at which to call `advance`, if an incremental `DUMP` or `RESTORE` exists.
     pub(crate) fn due(&self) -> Option<Instant> {
         let (Stage::Working(due) | Stage::Ready(due)) = self.0.as_ref()?.stage;
         Some(due)
     }
 
-    /// Processes the next part of the payload if a step is due. Returns `true` if the waiting
-    /// commands should be retried, because the payload is finished or was dropped.
+    /// Continues the incremental `DUMP` or `RESTORE` if its timer has expired. Returns `true` if
+    /// the work has finished or its unused result was dropped. The caller must then retry the
+    /// postponed commands.
     pub(crate) fn advance(&mut self, keyspace: &mut Keyspace, now: Instant) -> bool {
         let Some(job) = self.0.as_mut() else {
             return false;
@@ -164,8 +171,10 @@ impl LargePayloads {
         }
     }
 
-    /// Drops the job of a disconnected `client`, or any job if `client` is `None` because the
-    /// dataset was replaced. Returns whether postponed commands should be retried.
+    /// Cancels the incremental `DUMP` or `RESTORE` of a disconnected `client`. `None` cancels that
+    /// of any client, for example after the dataset was replaced.
+    ///
+    /// Returns `true` if one was canceled. The caller must then retry the postponed commands.
     pub(crate) fn forget(&mut self, client: Option<ClientId>, keyspace: &mut Keyspace) -> bool {
         let job = self
             .0

@@ -27,12 +27,12 @@ pub(crate) struct MemoryUsage {
     /// The part of `stream` that exceeds `repl-backlog-size`: allocation overhead, and data that
     /// replicas have not read yet.
     pub(crate) surplus: u64,
-    /// The memory that `INFO` attributes to replica connections: `surplus` if there are replicas,
-    /// and otherwise zero.
+    /// The memory that `INFO` attributes to replica connections. This is the replication stream
+    /// data beyond `repl-backlog-size` (`surplus`), or zero if there are no replicas.
     pub(crate) replicas: u64,
     /// Client buffers and other per-client state.
     pub(crate) clients: u64,
-    /// The part of `clients` that holds notifications about evicted keys.
+    /// Client output that consists of notifications about evicted keys. Also included in `clients`.
     pub(crate) eviction_output: u64,
     /// AOF data that has not been written yet.
     pub(crate) aof: u64,
@@ -51,9 +51,10 @@ impl MemoryUsage {
             + self.timing
     }
 
-    /// Returns the bytes that do not count toward `maxmemory`. Counting them would make eviction
-    /// cause more eviction, because each evicted key is propagated as a `DEL` and may be retained
-    /// by a snapshot.
+    /// Returns the bytes that do not count toward `maxmemory`.
+    ///
+    /// Evicting a key can increase these: its `DEL` is buffered for replicas and the AOF, and a
+    /// running snapshot may retain its value. If they counted, eviction would cause more eviction.
     pub(crate) const fn not_counted_for_evict(&self) -> u64 {
         self.surplus + self.aof + self.snapshot + self.eviction_output + self.lazy_free
     }
@@ -63,7 +64,7 @@ impl MemoryUsage {
 #[derive(Debug, Default)]
 pub(crate) struct MemoryTracker {
     stats: MemoryStats,
-    /// The total usage that the components reported when the allocator was last sampled.
+    /// The sum of [`MemoryUsage`] at the time of the last allocator sample, in bytes.
     usage: u64,
     /// The allocated bytes at the first sample, before any data was loaded.
     startup: Option<u64>,
@@ -147,7 +148,7 @@ impl MemoryUsers<'_> {
 }
 
 context! {
-    /// Compares the used memory with `maxmemory`.
+    /// The parts of the data plane needed to compare the used memory with `maxmemory`.
     pub(crate) struct MemoryLimit from DataPlane {
         mut { evictor: Evictor }
         ref {
@@ -169,7 +170,8 @@ impl MemoryLimit<'_> {
         self.evictor.note(over, may_evict, self.outbox.now.instant)
     }
 
-    /// Returns whether keys may be evicted now. A replica needs `replica-ignore-maxmemory no`.
+    /// Returns whether keys may be evicted now. Eviction is disabled during a pause, during
+    /// loading, and on a replica with `replica-ignore-maxmemory yes`.
     pub(super) fn may_evict(&self) -> bool {
         let ignores = self.upstream.is_some() && self.settings.replica_ignore_maxmemory;
         !ignores && !self.pause.is_active() && !LoadState::of(self).is_loading()

@@ -93,8 +93,9 @@ impl DataPlane {
     /// Evicts keys before a command runs, if memory usage is over `maxmemory`. Returns `true` if
     /// the command must fail with `OOM`.
     ///
-    /// A command fails only if no key can be evicted, and it either has the `DENYOOM` flag or would
-    /// be queued in `MULTI`. For `EXEC`, `flags` are those of the whole transaction.
+    /// Commands fail only when no key can be evicted. This affects commands with the `DENYOOM`
+    /// flag, and commands that would be queued in `MULTI`. For `EXEC`, `flags` are those of the
+    /// whole transaction.
     pub(crate) fn is_out_of_memory(
         &mut self,
         client: ClientId,
@@ -119,7 +120,8 @@ impl DataPlane {
 
     /// Evicts a bounded number of keys to get below `maxmemory`.
     pub(crate) fn evict_keys(&mut self) -> EvictResult {
-        // Evict clients over `maxmemory-clients` before any key.
+        // First enforce `maxmemory-clients`. Closing clients may free enough memory that no key has
+        // to be evicted.
         if self.clients.evict(&mut self.outbox) {
             self.check_maxmemory();
         }

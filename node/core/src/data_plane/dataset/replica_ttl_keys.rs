@@ -1,8 +1,8 @@
-//! Expiry of keys that clients of a writable replica have given a TTL.
+//! Expiry of keys whose TTL was set directly on a writable replica.
 //!
-//! A replica relies on its primary to delete expired keys, but the primary does not know these
-//! keys. The replica therefore records them and expires them itself. No keys are recorded with
-//! `replica-read-only yes`, and the record is cleared when the node's role changes.
+//! A replica relies on its primary to delete expired keys, but the primary does not know about
+//! these TTLs. The replica therefore records the keys and expires them itself. No keys are recorded
+//! with `replica-read-only yes`, and the record is cleared when the node's role changes.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -67,7 +67,8 @@ impl ReplicaTtlKeys {
         }
     }
 
-    /// Advances the cursor. Returns `None` at the end of a pass, and then starts over.
+    /// Returns the next key to check for expiry, with its database. Returns `None` after the last
+    /// key, and the following call starts again at the first.
     fn next(&mut self) -> Option<(usize, Vec<u8>)> {
         let after = match self.last.take() {
             Some(last) => (Bound::Excluded(last), Bound::Unbounded),

@@ -48,7 +48,7 @@ impl AclStep {
     }
 }
 
-/// A load or save of the ACL file, with the ticket of the blocked client.
+/// An `ACL LOAD` or `ACL SAVE` in progress. `ticket` identifies the client that waits for it.
 #[derive(Debug)]
 pub(crate) struct AclFile {
     path: String,

@@ -96,8 +96,8 @@ impl Access {
         self.tokens = PasswordGenerator::new(secret);
     }
 
-    /// Creates the users from the `user` directives in `lines`, or from the ACL file at `path`.
-    /// `file` is the result of reading that file.
+    /// Creates the ACL users at startup, either from the `user` directives in `lines` or from the
+    /// ACL file. `path` is the path of that file, and `file` is its contents or the read error.
     pub(crate) fn start(
         &mut self,
         lines: &[Vec<Vec<u8>>],
@@ -150,8 +150,11 @@ impl Access {
         self.user_changed(&changed, ClientId::REPLAY, clients, outbox);
     }
 
-    /// Applies a user's changed rules to the clients authenticated as that user. Returns `true` if
-    /// the caller must close `issuer` after its reply (see [`Self::update_sessions`]).
+    /// Applies an ACL user's changed rules to the clients authenticated as that user.
+    ///
+    /// `issuer` is the client that changed the rules. Returns `true` if they now forbid one of its
+    /// subscriptions. The caller must then close it after its reply (see
+    /// [`Self::update_sessions`]).
     fn user_changed(
         &self,
         changed: &Changed,
@@ -164,11 +167,11 @@ impl Access {
         self.update_sessions(replacement, issuer, clients, outbox)
     }
 
-    /// Gives each session the user that `replacement` returns for it, and closes the sessions that
-    /// lose access to a channel to which they are subscribed.
+    /// Replaces the ACL user of each session for which `replacement` returns one. Closes a session
+    /// if its new user forbids one of its subscriptions.
     ///
-    /// `issuer`, the client that made the change, is never closed here. Returns `true` if it has
-    /// lost access, in which case the caller must close it after its reply.
+    /// `issuer` is the client that changed the users. If it must be closed, this method returns
+    /// `true` instead, and the caller closes it after its reply.
     fn update_sessions<'u>(
         &self,
         replacement: impl Fn(&Session) -> Option<&'u Arc<User>>,
@@ -246,9 +249,10 @@ fn policy(config: &Config) -> Policy {
     }
 }
 
-/// Closes the clients of deleted users, except `issuer`, the client that deleted them. Returns
-/// `true` if `issuer`'s own user was deleted, in which case the caller must close it after its
-/// reply.
+/// Closes the clients of deleted ACL users.
+///
+/// `issuer` is the client that deleted the users. If its own user is among them, this function
+/// returns `true` instead of closing it, and the caller closes it after its reply.
 fn users_removed(
     names: &[Vec<u8>],
     issuer: ClientId,
@@ -284,8 +288,8 @@ fn close_all(
     to_close.contains(&issuer)
 }
 
-/// Returns whether the session belongs to the changed user. A session of a deleted user does not
-/// belong to a new user of the same name.
+/// Returns whether the session is authenticated as the ACL user whose rules have changed. If a user
+/// was deleted and then created again, sessions of the old user do not match.
 fn belongs_to(session: &Session, changed: &Changed) -> bool {
     match &changed.before {
         Some(before) if before.name() != b"default" => Arc::ptr_eq(before, &session.user),

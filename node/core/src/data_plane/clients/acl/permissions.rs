@@ -24,8 +24,10 @@ context! {
 }
 
 impl<'a> Permissions<'a> {
-    /// Returns the user of a client. A script that outlives its caller keeps the user that it
-    /// started with. Commands from the primary or the AOF have no user and are not checked.
+    /// Returns the ACL user whose permissions apply to a client's commands.
+    ///
+    /// If the client disconnected while its script was running, this is the user that started the
+    /// script. Returns `None` for commands from the primary or the AOF, which are not checked.
     pub(crate) fn user_of(&self, client: ClientId) -> Option<&'a Arc<User>> {
         if client.is_replay() {
             return None;

@@ -36,7 +36,8 @@ pub(super) fn user(
     }
 }
 
-/// Writes a selector as three map entries, or four if `databases` is set.
+/// Writes the `commands`, `keys` and `channels` fields of an ACL selector for `ACL GETUSER`. Adds
+/// the `databases` field if `databases` is set.
 fn selector(reply: &mut ReplyWriter<'_>, selector: &Selector, policy: Policy, databases: bool) {
     let commands = selector.describe_commands(policy);
     reply.field("commands").bulk(&commands);

@@ -32,17 +32,18 @@ pub(crate) struct Waiter {
     deadline: Option<Instant>,
     awaited: Awaited,
     even_if_deleted: bool,
-    /// The keys in whose wait queues the command is. Empty while a retry of the command is
-    /// postponed by a pause.
+    /// The keys that the command is blocked on. Empty if the command was woken but a pause has
+    /// postponed its retry.
     keys: Vec<KeyName>,
     /// The memory used by `keys`, in bytes.
     key_bytes: usize,
-    /// The sequence number that orders this command in all its queues.
+    /// The sequence number that determines this command's position in the wait queue of each key.
     number: u64,
 }
 
 impl Waiter {
-    /// Creates a waiter. A retry keeps the deadline of the first attempt.
+    /// Creates the state of a command that is blocking. A command that blocks again after a retry
+    /// keeps its original deadline.
     pub(crate) fn new(request: OwnedRequest, on: &BlockOn, attempt: Attempt, now: Instant) -> Self {
         let deadline = on.timeout.map(|timeout| now + timeout);
         Self {
@@ -86,13 +87,14 @@ impl Attempt {
 #[derive(Debug, Default)]
 struct WaitQueue {
     clients: BTreeMap<u64, ClientId>,
-    /// The number of these clients that must be woken if the key is deleted.
+    /// The number of clients in this queue that must be woken if the key is deleted.
     even_if_deleted: usize,
 }
 
-/// The ready key whose blocked clients are currently being woken. `numbers` holds the sequence
-/// numbers of the clients still to wake. Clients that block on the key in the meantime fall outside
-/// that range.
+/// The progress of waking the clients that are blocked on one key.
+///
+/// `numbers` is the range of sequence numbers still to wake. A client that blocks on the key in the
+/// meantime gets a higher number, so it is not woken in this pass.
 #[derive(Debug)]
 struct Served {
     name: KeyName,
@@ -104,7 +106,8 @@ struct Served {
 enum Wake {
     /// Execute the command again.
     Retry(ClientId),
-    /// Reply with Redis 7.0's error for a deleted stream.
+    /// The stream that the client waits on no longer exists. Reply with the error that Redis 7.0
+    /// sends in this case.
     StreamGone(ClientId),
 }
 
@@ -189,8 +192,8 @@ impl BlockedClients {
         self.served.is_some()
     }
 
-    /// Returns the next blocked client whose key is ready. [`Self::is_serving`] is `true` until
-    /// this returns `None`.
+    /// Returns the next client to wake because a key that it is blocked on has changed. Call this
+    /// until it returns `None`, which also resets [`Self::is_serving`].
     fn next_to_wake(
         &mut self,
         clients: &Clients,
@@ -220,8 +223,9 @@ impl BlockedClients {
                 if as_7_0 && waiter.even_if_deleted && !holds {
                     return Some(Wake::StreamGone(client));
                 }
-                // When emulating Redis 7.0, wake the client even if the key has expired. The
-                // retried command then deletes the key.
+                // An expired key normally wakes only the clients that wait for deletions too. In
+                // Redis 7.0 compatibility mode it also wakes the others, and the retried command
+                // then deletes the key.
                 if waiter.even_if_deleted || (as_7_0 || exists) && holds {
                     return Some(Wake::Retry(client));
                 }

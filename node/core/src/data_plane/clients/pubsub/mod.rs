@@ -69,7 +69,8 @@ pub(crate) struct PubSub {
 pub(crate) struct Delivered {
     /// The number of clients that received the message.
     pub(crate) receivers: i64,
-    /// The bytes sent to the subscribers of the channel, excluding pattern subscribers.
+    /// The total bytes sent to clients that subscribed to the channel by name. Bytes sent to
+    /// pattern subscribers are not counted.
     pub(crate) bytes: u64,
 }
 

@@ -12,8 +12,8 @@ const CODE_MAX: usize = 30;
 pub(crate) struct ErrorCounts {
     all: u64,
     by_code: BTreeMap<String, u64>,
-    /// Whether to skip the next reply. A script that fails with a command's error returns that
-    /// error, which was already counted when the command failed.
+    /// Whether the next error reply was already counted and must not be counted again. This happens
+    /// when a script fails with the error of a command that it called.
     counted: bool,
 }
 
@@ -50,8 +50,8 @@ impl ErrorCounts {
         }
     }
 
-    /// Sets whether the next reply is left out of the error counts. A script that fails with the
-    /// error of one of its commands uses this, because that error was already counted.
+    /// Marks the next error reply as already counted, or clears that mark. When a script fails with
+    /// the error of a command that it called, this prevents counting the error twice.
     pub(crate) const fn set_counted(&mut self, counted: bool) {
         self.counted = counted;
     }

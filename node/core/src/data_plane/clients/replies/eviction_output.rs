@@ -14,8 +14,8 @@ use crate::data_plane::clients::ClientId;
 pub(crate) struct EvictionOutput {
     unread: BTreeMap<ClientId, u64>,
     unread_sum: u64,
-    /// Memory of output buffers that grew for eviction notifications and are now in the buffer
-    /// pool.
+    /// Bytes of idle buffers in the output buffer pool that are excluded from `maxmemory`, because
+    /// those buffers grew to hold eviction notifications.
     kept: u64,
     /// The fraction of new client output that counts as eviction notifications, as
     /// `(numerator, denominator)`. It is less than 1 if a message also covers keys that were not
@@ -29,8 +29,9 @@ impl EvictionOutput {
         self.unread_sum + self.kept
     }
 
-    /// Sets the fraction of new client output that counts as eviction notifications, as
-    /// `(numerator, denominator)`. Returns the previous value.
+    /// Sets the fraction of new client output that consists of notifications about evicted keys,
+    /// and is therefore excluded from `maxmemory`. `share` is `(numerator, denominator)`. Returns
+    /// the previous value.
     pub(crate) const fn set_share(&mut self, share: Option<(u64, u64)>) -> Option<(u64, u64)> {
         core::mem::replace(&mut self.share, share)
     }
@@ -40,9 +41,11 @@ impl EvictionOutput {
         self.share.is_some()
     }
 
-    /// Updates a client's count of unread eviction notification bytes, and returns by how much that
-    /// count has dropped. `grown` is the growth of the client's memory usage, and `output` is the
-    /// current size of its output, both in bytes.
+    /// Updates the number of bytes of eviction notifications that a client has not read yet.
+    /// Returns the decrease in that number.
+    ///
+    /// `grown` is the growth of the client's memory usage, and `output` is the current size of its
+    /// output. Both are in bytes.
     #[inline]
     pub(crate) fn update(&mut self, client: ClientId, grown: u64, output: u64) -> u64 {
         if self.share.is_none() && self.unread.is_empty() {
@@ -61,9 +64,11 @@ impl EvictionOutput {
         before.saturating_sub(unread)
     }
 
-    /// Adds `more` to the bytes of pooled buffers that are excluded from `maxmemory`. Called when a
-    /// client has read its eviction notifications, because the buffer that grew for them may now be
-    /// in the pool. The total is capped at `buffers`, the size of the pool in bytes.
+    /// Excludes `more` additional bytes of the output buffer pool from `maxmemory`, up to the size
+    /// of the pool (`buffers`, in bytes).
+    ///
+    /// Called when a client has read its eviction notifications. The buffer that held them is not
+    /// necessarily freed then: it may return to the pool.
     pub(crate) fn keep(&mut self, more: u64, buffers: u64) {
         self.kept = (self.kept + more).min(buffers);
     }

@@ -21,7 +21,8 @@ pub(crate) struct PendingPushes {
 }
 
 impl PendingPushes {
-    /// Sets the executing client. `session` is `None` if the client has disconnected.
+    /// Records the client whose command is about to run, so that push messages to it are deferred.
+    /// `session` is `None` if the client has disconnected.
     pub(crate) fn begin_command(&mut self, session: Option<&Session>) {
         self.executing = session.map(|session| (session.id, session.version));
     }
@@ -42,7 +43,8 @@ impl PendingPushes {
         }
     }
 
-    /// Defers a push and returns its length in bytes.
+    /// Buffers a push message until the client's current reply is complete. Returns the message's
+    /// length in bytes.
     pub(crate) fn add(
         &mut self,
         client: ClientId,

@@ -21,7 +21,8 @@ pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this cl
 pub(crate) struct ReplyLimits([[usize; 2]; 2]);
 
 impl ReplyLimits {
-    /// Combines the hard limits of `client-output-buffer-limit` with `maxmemory-clients`.
+    /// Computes the reply size limits. Each is the lower of the hard `client-output-buffer-limit`
+    /// and `maxmemory-clients`. The latter does not apply with `CLIENT NO-EVICT on`.
     pub(crate) fn new(output_limits: [BufferLimit; 3], memory_max: Option<u64>) -> Self {
         let bytes = |limit: Option<u64>| {
             limit.map_or(usize::MAX, |it| usize::try_from(it).unwrap_or(usize::MAX))
@@ -33,15 +34,16 @@ impl ReplyLimits {
         }))
     }
 
-    /// Returns the size of the largest reply for a client with these flags, or `usize::MAX`.
+    /// Returns the reply size limit in bytes for a client with these flags, or `usize::MAX` if
+    /// there is no limit.
     #[inline]
     pub(crate) fn of_reply(&self, flags: Flags) -> usize {
         let has = |flag| usize::from(flags.contains(flag));
         self.0[has(Flags::SUBSCRIBED)][has(Flags::NO_EVICT)]
     }
 
-    /// Returns the maximum length in bytes that a client's output buffer may reach, including the
-    /// part that was already sent.
+    /// Returns the limit on the length of a client's output buffer, in bytes. This is the reply
+    /// size limit plus the bytes at the start of the buffer that were already sent.
     #[inline]
     pub(crate) fn of_buffer(&self, session: &Session) -> usize {
         session.sent.saturating_add(self.of_reply(session.flags))
@@ -51,7 +53,8 @@ impl ReplyLimits {
     /// plus twice the size of the dataset.
     ///
     /// The limit is higher than the client's because a script may read a lot of data and return
-    /// only a summary. It is enough for any reply that does not repeat data.
+    /// only a summary. Only a reply that repeats data, such as `MGET` of one key many times, can
+    /// exceed it.
     pub(crate) fn of_script_call(&self, flags: Flags, keyspace: &Keyspace) -> usize {
         match self.of_reply(flags) {
             usize::MAX => usize::MAX,
@@ -61,10 +64,11 @@ impl ReplyLimits {
 }
 
 impl Clients {
-    /// Disconnects a client whose output has exceeded its limit, because the reply that begins at
-    /// offset `start` may have been truncated.
+    /// Disconnects a client if its output exceeds the reply size limit. Its last reply, which
+    /// begins at offset `start`, may then be truncated and must not be sent.
     ///
-    /// A client that has switched replies off stays connected, and the reply is discarded.
+    /// If the client has turned replies off, only that reply is discarded and the client stays
+    /// connected.
     pub(crate) fn enforce_reply_limit(
         &mut self,
         client: ClientId,

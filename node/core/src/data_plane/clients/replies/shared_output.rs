@@ -34,7 +34,8 @@ impl SharedOutput {
         self.chunks.push_back(chunk);
     }
 
-    /// Removes and returns the last chunk, unless it is large.
+    /// Removes and returns the last output chunk if it is shorter than [`LARGE_CHUNK`], so that the
+    /// caller can coalesce it with new output.
     pub(crate) fn pop_short(&mut self) -> Option<Bytes> {
         let chunk = self.chunks.pop_back_if(|chunk| chunk.len() < LARGE_CHUNK)?;
         self.len -= chunk.len();

@@ -28,12 +28,12 @@ const CHANNEL: &[u8] = b"__redis__:invalidate";
 #[derive(Debug)]
 pub(crate) struct ClientTracking {
     mode: Mode,
-    /// The client that receives the invalidations (`REDIRECT`), as its `CLIENT ID` and its internal
-    /// ID.
+    /// The client that receives the invalidations (`REDIRECT`). The `u64` is the number that
+    /// `CLIENT ID` returns for that client.
     redirect: Option<(u64, ClientId)>,
     /// `NOLOOP`: suppress invalidations for the client's own writes.
     no_loop: bool,
-    /// Whether `CLIENT CACHING` overrides the mode for the next command.
+    /// Whether `CLIENT CACHING` was sent, which opts the next command in to or out of tracking.
     caching: bool,
     /// Whether the redirect target has disconnected.
     broken: bool,
@@ -42,9 +42,9 @@ pub(crate) struct ClientTracking {
 /// The set of keys that a client tracks.
 #[derive(Debug)]
 enum Mode {
-    /// All keys that the client reads.
+    /// The default mode: tracks all keys that the client reads.
     Read,
-    /// Keys read by the command after `CLIENT CACHING YES`.
+    /// `OPTIN`: tracks only the keys read by the command that follows `CLIENT CACHING YES`.
     OptIn,
     /// All keys that the client reads, except in the command after `CLIENT CACHING NO`.
     OptOut,
@@ -94,7 +94,8 @@ pub(crate) struct Tracking {
     clients: BTreeSet<ClientId>,
     /// Clients that may be in the table of tracked keys, even if they have disabled tracking.
     readers: BTreeSet<ClientId>,
-    /// Whether a client that may have tracked keys has disconnected since the last cleanup step.
+    /// Whether a tracking client has disconnected since the last cleanup. Its entries may still be
+    /// in the table of tracked keys.
     reader_disconnected: bool,
     /// Whether a scan is in progress that removes disconnected clients from the table of tracked
     /// keys.
@@ -193,8 +194,8 @@ impl Tracking {
 
     /// Runs one step of the scan that removes the tracked keys of disconnected clients.
     pub(crate) fn clean_up_disconnected(&mut self, keyspace: &mut Keyspace) {
-        /// The number of tracking table entries to scan per cron tick. This takes less than a
-        /// millisecond.
+        /// The number of tracking table entries to scan per cron tick. Scanning this many takes
+        /// less than a millisecond.
         const ENTRIES_PER_TICK: usize = 50_000;
         if core::mem::take(&mut self.reader_disconnected) || self.scanning {
             let is_connected = |reader| self.readers.contains(&ClientId::from_u64(reader));
@@ -332,7 +333,7 @@ fn invalidate_readers(
     outbox: &mut Outbox,
 ) {
     let readers = keyspace.untrack_key(name.db, &name.key);
-    // A reader may have disconnected or disabled tracking.
+    // Skip clients that have disconnected or disabled tracking since they read the key.
     for reader in readers.iter().map(ClientId::from_u64) {
         let session = clients.get(reader);
         let Some(tracking) = session.and_then(|session| session.tracking.as_ref()) else {

@@ -66,8 +66,8 @@ impl Admission<'_> {
         self.clients.error(client, text)
     }
 
-    /// Rejects a command with a routing error such as `MOVED`. Unlike in [`Self::reject`], `EXEC`
-    /// returns the error as it is, without wrapping it in `EXECABORT`.
+    /// Rejects a command with a routing error such as `MOVED`. If the command is `EXEC`, the error
+    /// is returned unchanged, whereas [`Self::reject`] would wrap it in `EXECABORT`.
     pub(crate) fn redirect(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
         self.timing.count_rejected(spec);
         if Transaction::is_exec(spec) {

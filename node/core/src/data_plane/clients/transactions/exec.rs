@@ -75,9 +75,9 @@ impl DataPlane {
                 session.transaction = Some(transaction);
                 let in_script = session.blocked == Some(Blocked::Script);
                 session.flags.insert(Flags::EXECUTING);
-                // Propagate the transaction's writes so far, because other clients run while it is
-                // suspended. Skip this if it waits for a script. Other clients cannot run then, so
-                // all writes stay in one `MULTI`/`EXEC` block.
+                // Other clients run while the transaction is suspended, so propagate its earlier
+                // writes now. The exception is a transaction that waits for its own script: no
+                // other client runs then, and all its writes stay in one `MULTI`/`EXEC` block.
                 if !in_script {
                     self.end_unit_of(client, offset);
                 }
@@ -94,8 +94,9 @@ impl DataPlane {
     }
 
     /// Propagates the buffered writes of a transaction or script to the replicas and the AOF as one
-    /// atomic block. `offset` is the replication offset before those writes. If the offset has
-    /// advanced, records the new one for the client's `WAIT`.
+    /// atomic block. A later `WAIT` by the client waits for these writes.
+    ///
+    /// `offset` is the replication offset before the writes, used to detect whether there were any.
     pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
         Propagator::of(self).end_unit();
         if self.primary.offset() > offset {
@@ -116,9 +117,9 @@ impl DataPlane {
             self.clients.error(client, denied.reply_in_transaction());
             return self.clients.count_error_at(client, start);
         }
-        // Route the command again if it runs in a different database than `EXEC` expected, because
-        // `EXEC` then looked for its keys in the wrong database. This happens if the ACL rules
-        // changed after a `SELECT` was queued, and now deny that `SELECT`.
+        // A queued `SELECT` fails if the ACL rules have changed to deny it. This command then runs
+        // in a different database than the one in which `EXEC` looked for its keys. Check again
+        // whether the command must be redirected.
         if db != queued.db
             && let Some(text) = Router::of(self).reroute(client, request, asking)
         {

@@ -59,7 +59,8 @@ pub(crate) struct Transaction {
 /// A command that waits for `EXEC`.
 #[derive(Debug)]
 struct Queued {
-    /// The database in which the command will run if the `SELECT`s before it succeed.
+    /// The database in which the command is expected to run, given the `SELECT` commands queued
+    /// before it.
     db: usize,
     request: OwnedRequest,
 }

@@ -42,7 +42,8 @@ pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         restart: Some(pause_before_start(call)?),
         ..ShutdownRequest::default()
     };
-    // Rewrite the configuration file first. If there is none, that fails and the restart continues.
+    // Rewrite the configuration file before restarting. The restart proceeds even if the rewrite
+    // fails because the node has no configuration file.
     let ticket = plane.outbox.new_ticket();
     plane.outbox.push(DataEvent::RewriteConfig { ticket });
     shut_down(plane, call.client, request).into()

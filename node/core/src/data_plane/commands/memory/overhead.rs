@@ -57,8 +57,8 @@ impl Overhead {
         self.used - self.total
     }
 
-    /// Returns how many more bytes are in use than at startup. Returns 1 instead of 0, so that the
-    /// result can be a divisor.
+    /// Returns the growth of memory usage since startup, in bytes. The result is at least 1, so
+    /// that it can be used as a divisor.
     const fn net(&self) -> u64 {
         let net = self.used - self.startup;
         if net == 0 { 1 } else { net }

@@ -23,8 +23,8 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::settings::Settings;
 
-/// The delay between two time slices of a long-running script. A slice itself takes several times
-/// as long.
+/// The delay between two time slices of a long-running script, during which the event loop runs. It
+/// is several times shorter than a time slice.
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
 /// Session flags that a script may change, and that are restored when it ends.
 const RESTORED_FLAGS: Flags = Flags::READONLY.union(Flags::ASKING);
@@ -33,7 +33,8 @@ const RESTORED_FLAGS: Flags = Flags::READONLY.union(Flags::ASKING);
 const MOVED_THREADS: &[u8] =
     b"-ERR Script aborted because the server moved to another thread while it was running\r\n";
 
-/// The context of a running script, including the state to restore when it ends.
+/// The data plane's state for a running script, including the caller's flags and database, which
+/// are restored when the script ends.
 #[derive(Debug)]
 pub(crate) struct Suspended {
     pub(super) state: State,
@@ -198,8 +199,9 @@ impl Scripting {
         running.map(|running| running.last_checked + BETWEEN_SLICES)
     }
 
-    /// Updates the running time of the script. Returns `true` when it first exceeds
-    /// `busy-reply-threshold`; postponed commands must then be retried to get their `BUSY` error.
+    /// Checks whether the running script has exceeded `busy-reply-threshold`, and returns `true`
+    /// the first time it has. The caller must then retry the postponed commands of other clients,
+    /// so that they fail with `BUSY`.
     fn update_running_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
         let now = outbox.now.instant;
         let Some(running) = &mut self.running else {
@@ -225,7 +227,8 @@ impl Scripting {
         true
     }
 
-    /// Returns how a running script affects a command, or `None` if the command may proceed.
+    /// Returns whether a command must be postponed or rejected because a script is running. Returns
+    /// `None` if the command may proceed.
     pub(crate) fn is_busy_for(&self, spec: &CommandSpec, loading: bool) -> Option<Busy> {
         let running = self.running.as_ref()?;
         if loading && !spec.flags.contains(CommandFlags::LOADING) {

@@ -29,9 +29,9 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let sha = known.unwrap_or_else(|| sha1_hex(text));
     let scripts = &mut plane.scripts.scripts;
     let loaded = if call.client.is_replay() {
-        // Never evict a script that came from the primary or the AOF. Before version 7, Redis sends
-        // a script's text once and then propagates only `EVALSHA`. Those calls would fail after an
-        // eviction, and their writes would be lost.
+        // Keep a script from the primary or the AOF in the script cache permanently. Before version
+        // 7, Redis sends a script's text once and then propagates only `EVALSHA`. If the script
+        // were evicted, those calls would fail and their writes would be lost.
         scripts.load(sha, text)
     } else {
         let evicted = scripts.load_evictable(sha, text);

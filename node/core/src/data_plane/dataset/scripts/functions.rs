@@ -21,8 +21,11 @@ const TICKS_MAX: u32 = 500;
 /// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
 const PROPAGATED_RDB_VERSION: u16 = 10;
 
-/// The result of `FUNCTION LOAD`, `DELETE`, `FLUSH` or `RESTORE`: a library name to reply with,
-/// `None` for `OK`, or the text of an error reply including its code.
+/// The result of `FUNCTION LOAD`, `DELETE`, `FLUSH` or `RESTORE`:
+///
+/// - `Ok(Some(name))`: reply with this library name.
+/// - `Ok(None)`: reply `OK`.
+/// - `Err(text)`: reply with this error, which includes its error code.
 type Changed = Result<Option<Vec<u8>>, Vec<u8>>;
 
 /// Executes a `FUNCTION` subcommand that changes the libraries. Propagates it to the replicas and

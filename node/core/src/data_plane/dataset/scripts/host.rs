@@ -72,7 +72,8 @@ pub(crate) struct State {
     pub(crate) restrictions: Restrictions,
     /// The database that the script has selected.
     pub(crate) db: usize,
-    /// Whether the script has called a write command, after which it must not be interrupted.
+    /// Whether the script has called a write command. Later writes skip checks such as `maxmemory`,
+    /// so that the script does not fail halfway through its changes.
     wrote: bool,
     /// The number of ticks (100,000 Lua instructions each) that the script has run so far.
     ticks: u32,
@@ -330,9 +331,11 @@ impl<'a> Host<'a> {
         self.suspend_if_blocked(blocked, call.version);
     }
 
-    /// Makes the script wait if the command that it just called needs a result from the control
-    /// plane or the driver. Such a command has blocked the calling client, so this also restores
-    /// the client's previous blocked state (`before`).
+    /// Suspends the script if the command that it just called is waiting for the control plane or
+    /// the driver.
+    ///
+    /// Such a command blocks the calling client, but here the script must wait instead. The
+    /// client's blocked state is therefore reset to `before`, its state before the command.
     fn suspend_if_blocked(&mut self, before: Option<Blocked>, version: Version) {
         let client = self.state.client;
         let session = self.plane.clients.get(client);
@@ -411,8 +414,8 @@ impl ScriptHost for Host<'_> {
         if let Some(nanos) = self.plane.timing.read() {
             return Duration::from_nanos(nanos);
         }
-        // The driver has supplied no clock, so use the time at which the script was last suspended.
-        // It advances only between time slices.
+        // The driver has supplied no clock. Fall back to the event loop's time when the script was
+        // last suspended, which stays constant while the script executes.
         let running = self.plane.scripts.running.as_ref();
         Duration::from_micros(running.map_or(0, |running| running.last_checked.as_micros()))
     }

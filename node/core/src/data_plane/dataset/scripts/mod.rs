@@ -51,8 +51,8 @@ pub(crate) struct Scripting {
     current_sha: Option<Sha>,
     running: Option<Running>,
     suspended: Option<(ParkedExecution, busy::Suspended)>,
-    /// Set while the script waits for a command's result from the control plane or the driver: the
-    /// ticket of that request, and the RESP version for its reply.
+    /// Set while the script waits for the control plane or the driver to complete a command that it
+    /// called. Holds the request's ID and the RESP version in which to encode the reply.
     awaited: Option<(Ticket, Version)>,
     /// The database in which a script from the primary or the AOF starts.
     replay_db: usize,
@@ -106,8 +106,8 @@ pub(crate) struct Running {
     pub(crate) wrote: bool,
     /// Whether the script came from the AOF or a replication link, which makes it unkillable.
     pub(crate) from_replication: bool,
-    /// The caller's ACL user, kept in case the caller disconnects. Filled in when the script is
-    /// first suspended, and `None` for a script from the primary or the AOF.
+    /// The ACL user of the client that started the script, kept in case that client disconnects. It
+    /// is set when the script is first suspended. A script from the primary or the AOF has no user.
     user: Option<Arc<User>>,
 }
 
@@ -153,10 +153,10 @@ impl Running {
 }
 
 impl Scripting {
-    /// Returns the microseconds to add to the time that the running script sees.
+    /// Returns the microseconds that `TIME` adds to the script's start time when a script calls it.
     ///
-    /// Time is normally frozen during a script, so that all its commands see the same time. It
-    /// advances again once the script exceeds `busy-reply-threshold`, because the script may be
+    /// This is normally zero, so that all commands of a script see the same time. Once the script
+    /// exceeds `busy-reply-threshold`, it is the script's running time, because the script may be
     /// waiting in a loop for the time to change.
     pub(crate) fn waited_micros(&self) -> u64 {
         let slow = self.running.as_ref().filter(|running| running.is_slow);
@@ -191,7 +191,8 @@ impl Scripting {
         self.running.as_ref().map(Running::busy_text)
     }
 
-    /// Clears the cached SHA1 before the next request.
+    /// Clears the cached SHA1 of the current request's script, so that the next request does not
+    /// use it.
     pub(crate) const fn clear_current_sha(&mut self) {
         self.current_sha = None;
     }

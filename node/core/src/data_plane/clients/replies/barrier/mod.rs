@@ -37,12 +37,12 @@ impl Position {
 /// How far the AOF has been written and synced, which determines the replies that may be sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
-    /// The position that must be durable before a reply produced now may be sent.
+    /// The AOF position that must be durable before a reply produced now may be sent.
     pub(crate) required: Position,
-    /// The position that will be durable when the disk operations now running complete. All later
-    /// positions become durable together, in the next fsync.
+    /// The AOF position that will be durable when the running disk operations complete. All writes
+    /// after it will be covered by one later fsync.
     pub(crate) in_flight: Position,
-    /// The position up to which writes are durable.
+    /// The AOF position up to which writes are durable.
     pub(crate) reached: Position,
 }
 
@@ -50,21 +50,23 @@ pub(crate) struct Progress {
 #[derive(Debug, Default)]
 pub(crate) struct Barrier {
     enabled: bool,
-    /// Whether the barrier is enabled, or was disabled but still withholds earlier output.
+    /// Whether replies are withheld until the AOF is synced. After `enabled` is cleared, this stays
+    /// `true` until all withheld output has been released.
     active: bool,
-    /// The durable position as last reported ([`Progress::reached`]).
+    /// The AOF position up to which writes are durable, as last reported in [`Progress::reached`].
     reached: Position,
-    /// Clients with new output for which the AOF position to wait for has not been recorded yet.
+    /// Clients that have produced output since the last `advance_barrier` call. That call records
+    /// the AOF position that their output must wait for.
     submitted: Vec<ClientId>,
     /// Clients with output that is waiting for the AOF to be synced.
     holding: Vec<ClientId>,
 }
 
 impl Barrier {
-    /// Returns `true` if client output may be sent only once the barrier releases it.
+    /// Returns `true` if client output is withheld until the AOF is synced.
     ///
-    /// The barrier records offsets into each session's own output buffer, so while it is active,
-    /// output must not be moved to reference-counted chunks.
+    /// While this is `true`, output must stay in each session's own buffer, because withheld ranges
+    /// are recorded as offsets into that buffer. It must not move to `SharedOutput`.
     #[inline]
     pub(crate) const fn is_active(&self) -> bool {
         self.active
@@ -97,7 +99,8 @@ struct Mark {
 /// Records which parts of one client's output buffer are waiting for the AOF to be synced.
 #[derive(Debug, Default)]
 pub(crate) struct HeldOutput {
-    /// The offset up to which the output may be sent.
+    /// The offset in the output buffer up to which bytes may be sent, because the writes that they
+    /// may reveal are durable.
     released: usize,
     marks: VecDeque<Mark>,
     /// Whether the client is already listed in [`Barrier::submitted`], so that it is not added
@@ -109,8 +112,8 @@ pub(crate) struct HeldOutput {
 }
 
 impl HeldOutput {
-    /// Withholds the output up to offset `end` until `progress.required` is durable. Releases it at
-    /// once if that is already the case and no earlier output is waiting.
+    /// Withholds the output up to offset `end` until the AOF is synced up to `progress.required`.
+    /// The output may be sent at once if that sync is complete and no earlier output is waiting.
     fn mark(&mut self, end: usize, progress: Progress) {
         let (position, is_full) = (progress.required, self.marks.len() == MARKS_MAX);
         match self.marks.back_mut() {
@@ -118,9 +121,9 @@ impl HeldOutput {
                 self.released = end;
             }
             Some(last) if end <= last.end || last.position.covers(position) => last.end = end,
-            // Merge the new output into the last range of withheld output. Avoid that if the
-            // running fsync is about to release the last range, which would then have to wait for
-            // the next fsync. If there is no room for another range, merge regardless.
+            // Merge the new output into the last withheld range if that range must wait for the
+            // next fsync anyway. A range that the running fsync covers is kept separate, because
+            // merging would delay it. A full list of ranges forces the merge.
             Some(last) if is_full || !progress.in_flight.covers(last.position) => {
                 *last = Mark { end, position };
             }
@@ -138,7 +141,8 @@ impl HeldOutput {
         self.marks.len() < before
     }
 
-    /// Resets the offsets after the whole output buffer has been sent.
+    /// Resets the offset of sendable output to zero. Called when the whole output buffer has been
+    /// sent.
     pub(crate) const fn restart(&mut self) {
         self.released = 0;
     }
