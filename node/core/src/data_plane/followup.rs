@@ -18,8 +18,8 @@ impl DataPlane {
         self.pause.release(&mut self.clients, &self.outbox);
     }
 
-    /// Handles, in order, the requests that components have queued for each other ([`Followup`]).
-    /// Then recomputes the conditions under which commands need the full checks.
+    /// Handles the queued [`Followup`] requests of the data plane's components, in order. Then
+    /// recomputes the `SlowPath` flags, which the requests may have affected.
     pub(crate) fn follow_up(&mut self) {
         while let Some(followup) = self.outbox.next_followup() {
             match followup {

@@ -110,8 +110,8 @@ const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because 
 enum Inline {
     Off,
     Running,
-    /// The I/O thread must run no further commands, because it has deferred work that the data
-    /// thread has to do first.
+    /// The I/O thread has left a command or a blocked client for the data thread to handle. It must
+    /// run no further commands, because they would overtake that work.
     Stopped,
 }
 
@@ -232,8 +232,8 @@ pub struct DataPlane {
     shutdown: shutdown::Shutdown,
     snapshots: snapshots::Snapshots,
     loading: loading::Loading,
-    /// Whether sending data to a replica has freed buffer space, which may make a timer due
-    /// earlier.
+    /// Whether `poll_timeout` may now return an earlier time. Set after output is written to a
+    /// replica, because a snapshot or paused writes may be waiting for that buffer space.
     timeout_changed: bool,
     memory: MemoryTracker,
     evictor: evict::Evictor,
@@ -449,13 +449,14 @@ impl DataPlane {
             && !self.aof.holds_output()
     }
 
-    /// Executes client input directly on an I/O thread, which is faster than waking the data thread
-    /// for it.
+    /// Executes client input directly on an I/O thread, which is faster than waking the data
+    /// thread.
     ///
-    /// Only commands on keys that need no special checks are run. Any other command is deferred to
-    /// the data thread together with all input after it, including that of other clients. The
-    /// caller may send the replies only if [`Self::may_reply_inline`] returns `true`; otherwise it
-    /// calls [`Self::announce_output`].
+    /// Only commands on keys that need no special checks run here. The first other command is
+    /// deferred to the data thread. So is all input after it, including that of other clients.
+    ///
+    /// Afterward, the caller may send the replies if [`Self::may_reply_inline`] returns `true`. If
+    /// not, the caller must call [`Self::announce_output`].
     ///
     /// Returns `true` if the data thread must call [`Self::catch_up`] and then drain the `poll_*`
     /// methods.
@@ -484,10 +485,10 @@ impl DataPlane {
                 .is_some_and(|next| due.is_none_or(|due| next < due))
     }
 
-    /// Returns `true` if an I/O thread may take and send client output now.
+    /// Returns `true` if an I/O thread may send replies to clients now.
     ///
-    /// Returns `false` while a write has not reached the AOF or a replica's socket. Any reply could
-    /// acknowledge or reveal that write.
+    /// Returns `false` while a write command has yet to reach the AOF or a replica's socket. Any
+    /// reply sent in that time could acknowledge or reveal the write too early.
     #[must_use]
     pub fn may_reply_inline(&self) -> bool {
         self.deferred < PendingWork::Propagate && self.primary.writable().next().is_none()
@@ -506,8 +507,9 @@ impl DataPlane {
         self.clients.flags_of(client).contains(Flags::REPLICA)
     }
 
-    /// Queues a [`DataEvent::Output`], so that the data thread sends replies that an I/O thread
-    /// produced but may not send itself. Returns `false` if the client has no output.
+    /// Hands the sending of a client's replies over to the data thread, by queuing a
+    /// [`DataEvent::Output`]. An I/O thread calls this when it may not send the replies itself.
+    /// Returns `false` if the client has no output.
     pub fn announce_output(&mut self, client: ClientId) -> bool {
         let is_left = !self.output(client).is_empty();
         if is_left {
@@ -517,8 +519,10 @@ impl DataPlane {
         is_left
     }
 
-    /// Performs the work that an I/O thread left for the data thread in
-    /// [`Self::handle_inputs_inline`]. Any other input that arrives first also performs it.
+    /// Performs the work that an I/O thread deferred in [`Self::handle_inputs_inline`], such as
+    /// running the remaining commands and writing the AOF.
+    ///
+    /// If the data thread handles another input first, that call performs the deferred work.
     pub fn catch_up(&mut self, now: Now) {
         self.deferred = PendingWork::None;
         self.run_timed_call(now, |_| {});
@@ -536,7 +540,8 @@ impl DataPlane {
     /// Returns the next bytes to write to a client. More may follow, so call this again after
     /// [`Self::output_written`].
     pub fn output(&self, client: ClientId) -> &[u8] {
-        // A replica's stream is read directly from the backlog, after any pending replies.
+        // For a replica, pending replies come first. The replication stream follows, and is read
+        // directly from the replication backlog.
         let output = self.clients.output(client);
         output.unwrap_or_else(|| self.primary.output(key_of(client)))
     }

@@ -16,9 +16,9 @@ use super::replication::handover::Target;
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
 
-/// A request for work that the requesting component cannot do itself, because it has no access to
-/// the rest of the data plane. `DataPlane::follow_up` handles these in order after the component
-/// returns.
+/// A request from one component of the data plane for work that involves other components, which it
+/// cannot access. `DataPlane::follow_up` handles the requests in order, after the requesting
+/// component has returned.
 #[derive(Debug)]
 pub(crate) enum Followup {
     /// Send `reply` to the client that is waiting for the request with this `ticket`.
@@ -28,7 +28,7 @@ pub(crate) enum Followup {
     },
     /// Close the client after its reply is sent.
     CloseAfterReply(ClientId),
-    /// Retry the commands that were postponed.
+    /// Retry the client commands that were postponed, for example by a pause or a key migration.
     ReleaseHeld,
     /// Perform the migration work that is due.
     AdvanceMigrations,
@@ -103,8 +103,8 @@ impl Outbox {
         }
     }
 
-    /// Advances the current time by the duration of a `DEBUG SLEEP`, which the driver performs only
-    /// later.
+    /// Advances the data plane's clock by the duration of a `DEBUG SLEEP`. The actual sleep happens
+    /// later, in the I/O driver.
     pub(crate) fn pass_time(&mut self, slept: Duration) {
         let micros = u64::try_from(slept.as_micros()).unwrap_or(u64::MAX);
         self.now.instant += slept;
@@ -129,7 +129,7 @@ impl Outbox {
         self.to_control.push_back(message);
     }
 
-    /// Queues work for the data plane to perform after the current component returns.
+    /// Queues a request that `DataPlane::follow_up` handles after the caller has returned.
     pub(crate) fn then(&mut self, followup: Followup) {
         self.followups.push_back(followup);
     }
@@ -148,7 +148,8 @@ impl Outbox {
         self.followups.pop_front()
     }
 
-    /// Queues a disk operation. [`Self::purpose_of`] returns `purpose` when it completes.
+    /// Queues a disk operation for the I/O driver. `purpose` identifies the requester, and is
+    /// retrieved with [`Self::purpose_of`] when the result arrives.
     pub(crate) fn submit_disk_op(
         &mut self,
         lane: Lane,

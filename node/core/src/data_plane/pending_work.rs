@@ -1,11 +1,12 @@
 //! The work that completes each call into the data plane, such as serving unblocked clients and
 //! writing the AOF.
 //!
-//! The data thread performs every [`Step`] before its call returns. An I/O thread that executes
-//! commands itself (inline execution) performs none. It only records what is outstanding as
-//! [`PendingWork`], and the data thread performs it later. Both use the list of steps in this file,
-//! so a new step must define how to detect that it has work, and whether it must run before replies
-//! or before later commands.
+//! Each kind of work is a [`Step`]. The data thread performs every step before its call returns. An
+//! I/O thread that executes commands (inline execution) performs no steps. It records the
+//! outstanding work as [`PendingWork`], for the data thread to perform later.
+//!
+//! A new step must define how to detect that it has work. It must also state whether replies or
+//! later commands have to wait for it.
 
 use shoal_slots::Now;
 
@@ -33,8 +34,8 @@ enum Step {
     Broadcasts,
     /// Enforces `maxmemory-clients`.
     ClientEviction,
-    /// Releases the replies that were waiting for an AOF sync. This precedes writing the AOF, so
-    /// that those clients can send more writes in time for the next sync.
+    /// Releases the replies that were waiting for an AOF fsync. This step runs before the `Aof`
+    /// step, so that the released clients can send more writes in time for the next fsync.
     Barrier,
     /// Writes the AOF buffer.
     Aof,
@@ -69,11 +70,11 @@ impl Step {
             Self::AbandonedTransaction => plane.stream.is_open() && !plane.scripts.is_suspended(),
             Self::Replicas => plane.stream.has_grown(),
             Self::Broadcasts => plane.tracking.has_broadcasts(),
-            // This step never has work left over, because even an I/O thread enforces
-            // `maxmemory-clients` after each client's input.
+            // Client eviction is never deferred. I/O threads also enforce `maxmemory-clients` after
+            // each client's input.
             Self::ClientEviction => false,
-            // An I/O thread never leaves work for this step. Withheld replies become ready only
-            // when the AOF is synced, which only the data thread does.
+            // Releasing withheld replies is never deferred. They become ready only after an AOF
+            // fsync, and only the data thread handles fsyncs.
             Self::Barrier => false,
             Self::Aof => plane.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
@@ -81,8 +82,8 @@ impl Step {
         }
     }
 
-    /// Performs the step if there is work for it, and then cleans up after any clients that it has
-    /// changed or closed.
+    /// Performs this step if it has work to do. Then updates the state kept for any clients that
+    /// the step has changed or closed.
     #[inline]
     fn run(self, plane: &mut DataPlane) {
         match self {
@@ -131,13 +132,13 @@ impl Step {
 pub(crate) enum PendingWork {
     #[default]
     None,
-    /// Memory must be freed. Neither replies nor later commands have to wait for that.
+    /// Memory must be freed. Replies can be sent and later commands can run before this is done.
     CleanUp,
     /// Writes must be propagated, for example to replicas and the AOF. Replies have to wait for
     /// that.
     Propagate,
-    /// Commands must be executed, for example those of unblocked clients. Both replies and later
-    /// commands have to wait for that.
+    /// Commands are waiting to run, for example those of unblocked clients. Until they have run, no
+    /// reply may be sent and no later command may run.
     Execute,
 }
 
@@ -178,8 +179,8 @@ impl DataPlane {
     fn finish_call(&mut self) {
         self.deferred = PendingWork::None;
         self.reconcile_clients();
-        // This loop condition ignores clients that are blocked on a key that has become ready. They
-        // cannot be served while a script is suspended, so the loop would never end.
+        // Do not include `Step::ReadyKeys` in this loop condition. Clients that are blocked on a
+        // ready key cannot be served while a script is suspended, so the loop would never end.
         let has_commands_to_resume =
             |plane: &Self| plane.outbox.has_followups() || plane.clients.has_resumed();
         loop {
@@ -192,7 +193,8 @@ impl DataPlane {
             for step in Step::PROPAGATE {
                 step.run(self);
             }
-            // A replica's progress or a completed AOF sync may have unblocked clients.
+            // The propagation steps may have unblocked clients that were waiting for a replica or
+            // an AOF fsync. If so, loop again to run their commands.
             if !has_commands_to_resume(self) {
                 break;
             }

@@ -27,8 +27,8 @@ use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::refuse_replica;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
-/// A replica may not send commands with these flags on its replication connection. That connection
-/// is exempt from client pauses, so it must not access keys.
+/// The flags of commands that may read or write keys. A replica may not send such commands on its
+/// replication connection, because that connection is exempt from client pauses.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
 impl DataPlane {
@@ -240,9 +240,10 @@ impl DataPlane {
         flow
     }
 
-    /// Completes a command that ran through the full checks, whose reply begins at offset `start`.
-    /// Updates statistics, applies `CLIENT REPLY` and enforces output limits. Returns whether the
-    /// client was closed.
+    /// Completes a command that took the slow path: updates statistics, applies `CLIENT REPLY` and
+    /// enforces output limits. Returns whether the client was closed.
+    ///
+    /// `start` is the offset of the command's reply in the client's output buffer.
     pub(crate) fn finish_command(&mut self, client: ClientId, start: usize) -> bool {
         self.stats.commands += 1;
         // After `DEBUG SLEEP`, advance the current time by the duration of the sleep. The driver

@@ -75,8 +75,9 @@ impl Holds<'_> {
         }
     }
 
-    /// Returns whether a `RESTORE` or `DUMP` must wait while a large payload, its own or another
-    /// client's, is decoded or encoded in steps.
+    /// Returns whether a `RESTORE` or `DUMP` must wait for a large payload to be processed. Large
+    /// payloads are decoded or encoded in small steps, one payload at a time. The command may wait
+    /// for its own payload or for another client's.
     #[inline(always)]
     pub(super) fn awaits_payload(
         &mut self,
@@ -94,8 +95,8 @@ impl Holds<'_> {
         let was_busy = payloads.due().is_some();
         let waits = payloads.holds_back(client, db, spec, args, self.keyspace, now);
         if was_busy && payloads.due().is_none() {
-            // Only one large payload is processed at a time, and this one is done. Retry the
-            // waiting clients so that the next can start.
+            // The large payload in progress has just been completed. Retry the postponed commands,
+            // because another `RESTORE` or `DUMP` may be waiting for its turn.
             self.outbox.then(Followup::ReleaseHeld);
         }
         waits

@@ -20,9 +20,9 @@ use crate::data_plane::{ClientId, DataPlane, Inline};
 /// The result of one iteration of the input loop, with the number of bytes consumed.
 #[derive(Clone, Copy)]
 enum Step {
-    /// More requests may follow.
+    /// This many bytes of input were consumed, and more requests may follow.
     Continue(usize),
-    /// No more requests can be executed now.
+    /// This many bytes of input were consumed, and no more requests can be executed now.
     End(usize),
 }
 
@@ -46,8 +46,8 @@ impl Step {
 /// could exhaust memory.
 const OUTPUT_CHECK_INTERVAL: usize = 64 * 1024;
 
-/// The size in bytes at which a client's output buffer is set aside for sending and a new one is
-/// started. This avoids repeatedly reallocating a growing buffer.
+/// Once a client's output buffer holds this many bytes, it is queued for sending and later replies
+/// go to a new buffer. This avoids repeatedly reallocating one growing buffer.
 const OUTPUT_FREEZE_LEN: usize = 512 * 1024;
 
 impl DataPlane {
@@ -80,8 +80,8 @@ impl DataPlane {
                 let done = self.run(client, bytes, &mut parser);
                 let rest = bytes.get(done..).unwrap_or_default();
                 let session = self.clients.get_mut(client);
-                // Keep the parser only if the client stays open. After a protocol error it is stuck
-                // in the middle of a request, and must not be reused.
+                // Drop the parser if the client is closing. After a protocol error, the parser is
+                // stuck in the middle of a request and must not be reused.
                 if let Some(session) = session.filter(|session| !session.is_closing()) {
                     if rest.is_empty() {
                         self.parser = parser;
@@ -100,9 +100,9 @@ impl DataPlane {
         inputs.note(now.instant, kept.max(bytes.len()));
         self.clients.submit_output(client);
         self.clients.count_memory_of(client);
-        // Enforce `maxmemory-clients` before the next client's input is processed. Skip this if an
-        // I/O thread has deferred commands to the data thread. Those commands must run before any
-        // client is evicted, as they would without I/O threads.
+        // Enforce `maxmemory-clients` before the next client's input is processed. The exception is
+        // an I/O thread that has deferred commands to the data thread. Evicting now could drop
+        // those commands, which would have run without I/O threads.
         if self.inline != Inline::Stopped {
             self.clients.evict(&mut self.outbox);
         }
@@ -118,7 +118,8 @@ impl DataPlane {
             self.clients.resume_later(client);
             return;
         }
-        // A postponed blocking command or a suspended `EXEC` must run before the buffered input.
+        // Finish the client's interrupted command before parsing more of its input. That is either
+        // a postponed blocking command or a suspended `EXEC`.
         if let Some(waiter) = session.waiter.take() {
             self.retry(client, waiter);
         } else if session.flags.contains(Flags::EXECUTING) {
@@ -205,8 +206,10 @@ impl DataPlane {
     }
 
     /// Parses a batch of pipelined requests from the start of `input`, prefetches their keys and
-    /// executes them. A request that cannot be parsed as part of a batch ends the batch, and is
-    /// then handled on its own.
+    /// executes them.
+    ///
+    /// The batch ends before any request that needs the regular parser, such as an incomplete one.
+    /// `run_next` handles that request.
     fn run_batch(
         &mut self,
         client: ClientId,
@@ -222,8 +225,8 @@ impl DataPlane {
         let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.output.len()));
         batch.find(parser, input, db, &self.names, &self.keyspace);
         if self.hot_keys.is_sample_due(executed + batch.len() as u64) {
-            // `HOTKEYS` will sample one of these requests. End the batch before it, so that it is
-            // executed and measured on its own.
+            // `HOTKEYS` is due to sample one request of this batch. Cut the batch off before that
+            // request, so that its cost can be measured separately.
             batch.shorten(self.hot_keys.distance(executed));
         }
         let check_interval = OUTPUT_CHECK_INTERVAL.min(self.timing.large_reply().saturating_sub(1));
@@ -272,8 +275,10 @@ impl DataPlane {
         self.run_next(client, rest, &[], parser).after(done)
     }
 
-    /// Parses and executes the first request in `input`. `detached` holds its large arguments that
-    /// were received into separate allocations, with their argument indices.
+    /// Parses and executes the first request in `input`.
+    ///
+    /// Large arguments may have been received into their own buffers instead of `input`. `detached`
+    /// holds each of those with its argument index.
     fn run_next(
         &mut self,
         client: ClientId,

@@ -62,8 +62,8 @@ impl Request<'_> {
     }
 }
 
-/// The command table entry and hashed key of a request, looked up ahead of execution. Only such
-/// requests can take the fast path, which skips most checks.
+/// A request's command table entry and key hash, looked up before execution. A request needs this
+/// to take the fast path, which skips most checks.
 #[derive(Clone, Copy)]
 pub(crate) struct Resolved {
     spec: &'static CommandSpec,
@@ -73,16 +73,16 @@ pub(crate) struct Resolved {
 }
 
 impl Resolved {
-    /// Looks up the command of a request and hashes its key. Returns `None` unless it is a command
-    /// on keys that never blocks.
+    /// Looks up the command of a request and hashes its key. Returns `None` if the command cannot
+    /// take the fast path, which is only for nonblocking commands on keys.
     ///
     /// The result depends only on the request, so a whole pipeline can be resolved before it runs
     /// (`prefetch.rs`).
     #[inline(always)]
     pub(crate) fn of(args: Args<'_>, names: &Names, keyspace: &Keyspace) -> Option<Self> {
         if !names.are_default() {
-            // With `rename-command`, the name may denote a different command, so leave the lookup
-            // to the full checks in `checks.rs`.
+            // With `rename-command`, a name may refer to a different command. Only the slow path
+            // (`checks.rs`) resolves renamed commands.
             return None;
         }
         let spec = lookup(args.first()?)?;
@@ -92,8 +92,8 @@ impl Resolved {
         if spec.flags.contains(CommandFlags::BLOCKING)
             || attributes(spec).contains(Attributes::RETURNS_PAYLOAD)
         {
-            // Blocking commands and `DUMP` may have to wait, which only the full checks in
-            // `checks.rs` support.
+            // Blocking commands and `DUMP` may have to wait. Only the slow path (`checks.rs`) can
+            // make a command wait.
             return None;
         }
         let key = only_key(spec).and_then(|index| args.get(index));
@@ -104,8 +104,10 @@ impl Resolved {
         })
     }
 
-    /// Returns the slot of the command's keys if this node can serve it without a redirection or a
-    /// migration check. `replica_reads` is set for a read by a client that has sent `READONLY`.
+    /// Returns the slot of the command's keys, for the fast path. Returns `None` if the command
+    /// needs full cluster routing, for example because the slot is migrating or on another node.
+    ///
+    /// `replica_reads` is whether this is a read by a client that has sent `READONLY`.
     #[inline]
     fn plain_slot(self, view: &ClusterView, args: Args<'_>, replica_reads: bool) -> Option<Slot> {
         let Some(key) = self.key else {
@@ -152,9 +154,8 @@ impl DataPlane {
         resolved: Option<Resolved>,
     ) -> Flow {
         self.reconcile_clients();
-        // The fast path is ruled out for a large request, because only the slow path can process a
-        // large `RESTORE` in steps. On an I/O thread, it is also ruled out for commands without
-        // keys.
+        // Large requests always take the slow path, which can process a large `RESTORE` in steps.
+        // An I/O thread also leaves commands without keys to the slow path.
         let may_use_fast_path = |resolved: &Resolved| {
             let may_run = match self.inline {
                 Inline::Off => true,
@@ -169,8 +170,8 @@ impl DataPlane {
         done.unwrap_or_else(|| match self.inline {
             Inline::Off => self.execute_slow(client, request),
             Inline::Running | Inline::Stopped => {
-                // This command needs the full checks, which an I/O thread does not run. Leave it
-                // for the data thread, which executes it in `catch_up`.
+                // This command needs the slow path, which only the data thread runs. Leave the
+                // command in the client's input, for `catch_up` to execute.
                 self.inline = Inline::Stopped;
                 self.clients.resume_later(client);
                 Flow::Hold
@@ -195,9 +196,9 @@ impl DataPlane {
         let reads = spec.flags.contains(CommandFlags::READONLY);
         if caller.intersects(Flags::SPECIAL) {
             let db = session.db;
-            // A client with `CLIENT TRACKING` may use the fast path only for reads in the default
-            // tracking mode. A write may need an invalidation after its reply, and the `OPTIN` and
-            // `OPTOUT` modes must clear `CLIENT CACHING` after each command.
+            // With `CLIENT TRACKING` on, only reads in the default tracking mode may take the fast
+            // path. The fast path omits two steps: sending an invalidation after the reply to a
+            // write, and clearing `CLIENT CACHING` in the `OPTIN` and `OPTOUT` modes.
             let tracks = caller.contains(Flags::TRACKING)
                 && !(reads && caller.contains(Flags::TRACKS_READS));
             if caller.intersects(Flags::SLOW_PATH)

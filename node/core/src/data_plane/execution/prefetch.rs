@@ -22,12 +22,14 @@ pub(crate) struct Batch {
     keys: Vec<PrefetchHint>,
 }
 
-/// The longest client input, in bytes, that takes part in prefetching keys across clients. A longer
-/// input contains either a large value, or a pipeline that is prefetched on its own.
+/// When several clients' keys are prefetched together, inputs longer than this many bytes are
+/// skipped. A longer input holds either a large value or a pipeline, and pipelines are prefetched
+/// separately.
 const SINGLE_LEN_MAX: usize = 256;
 
 impl Batch {
-    /// Returns the requests and their commands. `input` must be the same as for [`Batch::find`].
+    /// Returns each parsed request with its command table entry. `input` must be the buffer that
+    /// [`Batch::find`] parsed.
     #[inline]
     pub(crate) fn iter<'a>(
         &'a self,
@@ -97,7 +99,8 @@ impl Batch {
         for input in inputs.iter().filter(short) {
             let bytes = buffer.get(input.range.clone()).unwrap_or_default();
             let session = clients.get(input.client);
-            // Skip bytes that continue a partial request.
+            // Skip a client with earlier input still pending, because its new bytes may start in
+            // the middle of a request.
             let Some(session) = session.filter(|session| session.pending.is_none()) else {
                 continue;
             };

@@ -60,8 +60,8 @@ impl<'a> Router<'a> {
         let keys = spec.keys(args).map(|position| position.key);
         self.route_keys(session, keys.clone(), || {
             if session.flags.contains(Flags::MULTI) && self.settings.databases > 1 {
-                // Treat all keys as present while the command is only being queued. As in Valkey,
-                // only `EXEC` checks which keys of a migrating or importing slot are on this node.
+                // Inside `MULTI` the command is only queued, so assume that its keys exist on this
+                // node. As in Valkey, `EXEC` does the real check for a migrating or importing slot.
                 self.route_with(&request, spans_databases(spec), keys, |_| true)
             } else {
                 self.route_in(session.db, spec, &request, keys)
@@ -69,9 +69,10 @@ impl<'a> Router<'a> {
         })
     }
 
-    /// Returns the slot of `keys`, or an error reply such as `MOVED`. Calls `decide` to compute the
-    /// route, except in the common case: all keys are in one slot, which this node owns and is not
-    /// migrating.
+    /// Returns the slot of `keys`, or an error reply such as `MOVED`.
+    ///
+    /// Usually all keys are in one slot that this node owns and is not migrating. `decide` computes
+    /// the route, and is called only in the other cases.
     fn route_keys<'k, 'v>(
         self,
         session: &Session,
@@ -120,8 +121,9 @@ impl<'a> Router<'a> {
         {
             return route(self.view, request, keys.take(1), present);
         }
-        // A command such as `MOVE` accesses two databases. While its slot is migrating or
-        // importing, the key may have been migrated in only one of them, so reply `TRYAGAIN`.
+        // Reply `TRYAGAIN` to a command that accesses two databases, such as `MOVE`, while its slot
+        // is migrating or importing. The key of one database may already be on the target node
+        // while the key of the other is still on the source.
         let uses_two_databases = spans_databases && self.settings.databases > 1;
         let slot = keys.map(Slot::of_key).next().filter(|_| uses_two_databases);
         match (&decision, slot) {
@@ -138,8 +140,8 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// Returns the slot of `keys`, which this node has already accepted. Returns `None` if there
-    /// are no keys, or if `cluster-allow-cross-slot-keys` let them span several slots.
+    /// Returns the common slot of `keys`, for a request that has passed routing. Returns `None` if
+    /// there are no keys or they span several slots (`cluster-allow-cross-slot-keys`).
     pub(crate) fn slot_of_all<'k>(
         self,
         keys: impl Iterator<Item = &'k [u8]> + Clone,
@@ -160,9 +162,11 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// Adjusts `route` if `keys` are in a slot that an atomic slot migration is importing. Only the
-    /// source node's connection may access such a slot. Other clients are redirected, even after
+    /// Restricts access to a slot that this node is importing in an atomic slot migration. Only the
+    /// source node's connection may access the slot. Other clients get `MOVED`, even after
     /// `ASKING`.
+    ///
+    /// Returns `route` unchanged if `keys` are not in such a slot.
     pub(crate) fn guard_imports<'k>(
         self,
         client: ClientId,
@@ -181,9 +185,11 @@ impl<'a> Router<'a> {
             |node: &ViewNode| node.role == Role::Primary && (node.failing || node.suspected);
         match (&route, view.owner(slot)) {
             (Route::Local, Some(node)) if !is_source => Route::Moved { slot, node },
-            // Accept keys from the source node even if the cluster state is down. A node that has
-            // just joined is in that state for a few seconds, which is when a rebalance sends it
-            // slots. Still refuse if any primary is unreachable, because this node may then be in a
+            // Accept migrated keys from the source node even while the cluster state is down. A
+            // newly joined node is in that state for a few seconds, and a rebalance may already
+            // send it slots.
+            //
+            // The exception is an unreachable primary, which suggests that this node is in a
             // minority partition.
             (Route::Down(_), Some(_)) if is_source && !view.nodes().iter().any(is_unreachable) => {
                 Route::Local
@@ -208,9 +214,9 @@ impl<'a> Router<'a> {
                     .map(move |key| self.keyspace.contains(db, key, now))
             })
         };
-        // Report the keys to `route_with` as either all present or all missing. Its callback
-        // receives only a key name, and the same name can exist in one database but not in another.
-        // If only some keys are present, the resulting `ASK` is wrong, so reply `TRYAGAIN` instead.
+        // `route_with` checks for keys by name only, but a transaction can use the same name in
+        // several databases. So check the keys here, and report all of them as missing if any is.
+        // That produces `ASK`, which is replaced with `TRYAGAIN` if some keys do exist.
         let all_present = LazyCell::new(|| presence().all(|present| present));
         let spans = transaction.commands().any(|it| spans_databases(it.spec));
         match self.route_with(&request, spans, transaction.keys(), |_| *all_present) {

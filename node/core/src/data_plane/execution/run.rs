@@ -17,8 +17,8 @@ impl DataPlane {
     /// Runs the handler of a command on keys, and propagates its effects to the replicas and the
     /// AOF.
     ///
-    /// If the reply is an error or exceeded the client's output limit, returns the offset at which
-    /// it starts in the output buffer.
+    /// Normally returns `None`. If the reply is an error or exceeds the client's output limit,
+    /// returns the reply's start offset in the output buffer.
     #[inline]
     pub(crate) fn run_on_keyspace(
         &mut self,
@@ -198,8 +198,9 @@ impl DataPlane {
     }
 }
 
-/// Returns whether ACL rules allow a command to read keys that are not among its arguments, as
-/// `SORT` does with `BY` and `GET` patterns. Returns `true` for commands that never do so.
+/// Returns whether the ACL rules let `user` read any key in this command. This matters for commands
+/// that read keys not named in their arguments, such as `SORT` with `BY` or `GET` patterns. For all
+/// other commands, returns `true`.
 #[inline]
 pub(crate) fn reads_all_keys(
     user: &User,

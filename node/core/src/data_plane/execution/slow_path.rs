@@ -47,8 +47,8 @@ bitflags! {
 }
 
 impl SlowPath {
-    /// The conditions under which even read-only commands need the full checks. Other commands need
-    /// them under any condition.
+    /// The conditions that force read-only commands onto the slow path. All other commands take the
+    /// slow path whenever any `SlowPath` flag is set.
     pub(crate) const READS: Self = Self::PAUSED
         .union(Self::LOADING)
         .union(Self::ASYNC_LOADING)
@@ -86,9 +86,9 @@ impl DataPlane {
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
-        // Stop the keyspace from deleting expired keys on a replica, during a pause, and while the
-        // AOF is loading. No deletion may be propagated during a pause, and the AOF already
-        // contains the deletions.
+        // `set_replica(true)` stops the keyspace from deleting expired keys. Two cases besides a
+        // replica need that. During a pause, no deletion may be propagated. While the AOF is
+        // loading, the file already contains the deletions.
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading());
         self.keyspace.set_migrating(self.migrations.wants_touched());

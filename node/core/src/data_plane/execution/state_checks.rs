@@ -34,7 +34,8 @@ context! {
 }
 
 impl StateChecks<'_> {
-    /// Returns the error reply if the state of the node forbids a command with these `flags`.
+    /// Returns an error reply, such as `LOADING` or `READONLY`, if this node cannot run the command
+    /// in its current state. `caller` holds the client's flags, and `flags` the command's.
     pub(super) fn of_command(
         self,
         caller: Flags,

@@ -96,9 +96,11 @@ impl LostData {
         self.recovery.is_some()
     }
 
-    /// Records the offset in a replica's `PSYNC` while this primary has no data. Returns the
-    /// replica's node ID if it is the one to promote. The caller then accepts its partial resync
-    /// and instructs it to start a failover.
+    /// Handles a `PSYNC` that arrives after this primary has restarted without its data, and
+    /// records the replica's offset.
+    ///
+    /// Returns the replica's node ID if this replica is chosen for promotion. The caller must then
+    /// accept the partial resync and instruct the replica to start a failover.
     pub(crate) fn handle_psync(
         &mut self,
         replica: ReplicaKey,
@@ -134,8 +136,8 @@ impl LostData {
         offer.id
     }
 
-    /// Handles the timeouts of the search for a replica that can take over. Gives up, so that this
-    /// node starts empty, if no replica has the data.
+    /// Advances the search for a replica that still has this primary's lost data and can take over.
+    /// If there is no such replica, the search ends and this node serves an empty dataset.
     pub(crate) fn poll(
         &mut self,
         view: &ClusterView,
@@ -158,15 +160,17 @@ impl LostData {
             Stage::Electing(until) if until <= now => {
                 recovery.stage = Stage::Collecting(now);
                 recovery.offers.clear();
-                // The chosen replica did not win its election in time. Take a new replication ID,
-                // so that the replica cannot keep replicating from this empty node.
+                // The chosen replica did not win its election in time. This empty node had adopted
+                // the replica's replication ID. Take a new ID, so that the replica cannot keep
+                // replicating from here.
                 return primary.adopt_without_replid();
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
                 Some(ReplicaOffer { id: None, .. }) => {
-                    // Trigger an automatic failover by no longer responding on the cluster bus. The
-                    // replica that has the data cannot be promoted directly, because it does not
-                    // support `CLUSTER FAILOVER FORCE REPLICAID`.
+                    // The replica that has the data does not support
+                    // `CLUSTER FAILOVER FORCE REPLICAID`. Stop responding on the cluster bus
+                    // instead, so that the cluster marks this node as failed and runs an automatic
+                    // failover.
                     recovery.stage = Stage::Silent;
                     outbox.send_to_control(ToControl::Starting);
                     let text = "Not responding on the cluster bus, to trigger a failover. If no \
@@ -203,9 +207,9 @@ impl LostData {
 }
 
 impl Recovery {
-    /// Returns the replica to promote: the one with the highest offset among those that support
-    /// `CLUSTER FAILOVER FORCE REPLICAID`, or among the others if none does. Replicas without data
-    /// are ignored.
+    /// Returns the best replica to promote, ignoring replicas without data. Replicas that support
+    /// `CLUSTER FAILOVER FORCE REPLICAID` are preferred. Among equals, the highest replication
+    /// offset wins.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
             let offset = offer.history?.offset;

@@ -34,9 +34,9 @@ impl DataPlane {
             return Err(ApplyError::unknown("ERR DB index is out of range"));
         }
         for executed in [false, true] {
-            // `feed_monitors` reports each command to `MONITOR` clients either before or after its
-            // execution, depending on the command. Calling it for both phases shows the command
-            // exactly once.
+            // Show the command to `MONITOR` clients. `feed_monitors` shows some commands only when
+            // `executed` is `false` and the rest only when it is `true`. Calling it with both
+            // values shows each command exactly once.
             self.feed_monitors(CommandSource::Primary(db), executed, spec, args);
         }
         let attributes = attributes(spec);

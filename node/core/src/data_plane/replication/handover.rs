@@ -101,8 +101,11 @@ impl Handover {
         outbox.then(Followup::HoldWrites(true));
     }
 
-    /// Starts swapping roles if the target is among the `synced` (fully caught-up) replicas.
-    /// Otherwise aborts or forces the failover once its timeout has passed.
+    /// Advances a `FAILOVER` that is waiting for a replica to catch up. `synced` lists the replicas
+    /// that have caught up.
+    ///
+    /// Starts the role swap if the target is among them. If the timeout passes first, the failover
+    /// is aborted or, with `FORCE`, started anyway.
     pub(crate) fn advance(
         &mut self,
         synced: impl IntoIterator<Item = Target>,

@@ -86,9 +86,9 @@ impl DataPlane {
             && let Some(upstream) = &mut self.upstream
             && let Some(command) = received.next_command(&mut upstream.link, self.outbox.now)
         {
-            // Do not pause for a snapshot in the middle of a transaction. A command continues a
-            // transaction if the replication offset has not changed, because the offset advances
-            // only when the transaction ends.
+            // A snapshot may pause the replication stream, but not in the middle of a transaction.
+            // The replication offset advances only at the end of a transaction. An unchanged offset
+            // therefore means that this command continues one.
             let offset = Some(upstream.offset());
             if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
                 BacklogLimiter::of(self).enforce_hard_limit();
@@ -174,8 +174,8 @@ impl ReplicaEventHandler for DataPlane {
             reason,
             DisconnectReason::Stream(_) | DisconnectReason::NotApplicable
         ) {
-            // This replica's dataset has diverged from its primary's. Take a new replication ID, so
-            // that its own replicas do a full resync too.
+            // This replica's dataset has diverged from its primary's, so it needs a full resync.
+            // Take a new replication ID, which forces this node's own replicas to do one too.
             self.primary.adopt_without_replid();
         }
         if let Some(upstream) = &mut self.upstream {

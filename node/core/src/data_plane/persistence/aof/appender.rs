@@ -41,8 +41,8 @@ use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// The buffer size in bytes above which client writes are paused.
 const BUFFERED_MAX: usize = 64 * 1024 * 1024;
-/// The number of bytes that a replica buffers while the AOF cannot be written. Above this limit it
-/// discards the buffer, and later rewrites the AOF.
+/// The maximum number of bytes that a replica buffers while AOF writes are failing. Above this
+/// limit, the replica discards the buffer and later repairs the AOF with a rewrite.
 const UNWRITABLE_MAX: usize = 16 * 1024 * 1024;
 /// The maximum age of an unsynced change with `appendfsync everysec`.
 const UNSYNCED_MAX: Duration = Duration::from_secs(2);
@@ -232,7 +232,8 @@ impl Appender {
             return;
         }
         let suspended = self.syncs_are_suspended(context.snapshot);
-        // Sync first, because with `always` no new write starts until earlier ones are synced.
+        // Start the fsync before the next write. With `appendfsync always`, that write has to wait
+        // until the earlier writes are synced.
         if !suspended && self.output.wants_sync() && self.is_sync_due(outbox.now) {
             self.sync(outbox);
         }
@@ -342,9 +343,9 @@ impl Appender {
     fn is_sync_late(&mut self, context: AofContext, now: Now) -> bool {
         let monitored = self.fsync == AppendFsync::Everysec
             && !self.syncs_are_suspended(context.snapshot)
-            // A late fsync pauses writes, which would not help after a disk error or on a replica.
-            // After an error, writes are refused anyway, and a replica cannot pause its primary's
-            // writes.
+            // The caller pauses client writes when an fsync is late. That is pointless after a disk
+            // error, when writes are refused anyway. It is also pointless on a replica, which
+            // cannot pause its primary.
             && self.error().is_none()
             && !context.replica;
         if !monitored || self.output.file().is_none() {
@@ -363,8 +364,10 @@ impl Appender {
         self.fsync == AppendFsync::Always && self.is_appending()
     }
 
-    /// Returns how far the AOF has been appended and synced. The reply barrier uses this to decide
-    /// which withheld replies can be sent. `snapshot` is whether a snapshot is running.
+    /// Returns the AOF positions that determine which client replies can be sent. With
+    /// `appendfsync always`, replies are withheld until earlier writes are durable.
+    ///
+    /// `snapshot` is whether a snapshot is running, which matters for `no-appendfsync-on-rewrite`.
     pub(super) fn progress(&self, snapshot: bool) -> Progress {
         let appended = self.output.appended();
         let reached = match self.fsync {
@@ -383,9 +386,10 @@ impl Appender {
         self.waiting_clients = clients;
     }
 
-    /// Handles the result of a write to `file`. Returns `false` if the write failed and will be
-    /// retried. The caller must then fail any AOF rewrite that is waiting for this file to be
-    /// complete.
+    /// Handles the result of a write to the AOF file `file`.
+    ///
+    /// Returns `false` if the write failed and will be retried. If an AOF rewrite is waiting for
+    /// this file to be complete, the caller must then fail that rewrite.
     pub(super) fn written(
         &mut self,
         file: FileKey,
@@ -460,8 +464,10 @@ impl Appender {
         }
     }
 
-    /// Handles the result of an fsync of `file`. Returns `false` if the fsync failed and will be
-    /// retried. An AOF rewrite that is waiting for this file to be durable must then fail.
+    /// Handles the result of an fsync of the AOF file `file`.
+    ///
+    /// Returns `false` if the fsync failed and will be retried. If an AOF rewrite is waiting for
+    /// this file to be durable, the caller must then fail that rewrite.
     pub(super) fn synced(
         &mut self,
         file: FileKey,
@@ -577,8 +583,8 @@ impl Appender {
         self.synced_at = now.instant;
     }
 
-    /// Enables the AOF in the `Waiting` state, which lasts until a rewrite has created a base file.
-    /// Clears earlier I/O errors.
+    /// Enables the AOF and clears earlier I/O errors. The AOF stays in the `Waiting` state until a
+    /// rewrite has created its base file.
     pub(super) fn wait_for_base(&mut self, outbox: &mut Outbox) {
         self.state = State::Waiting;
         if self.sync_error.take().is_some() {
@@ -596,17 +602,18 @@ impl Appender {
     pub(super) fn discard(&mut self) -> Option<FileKey> {
         let (file, _) = self.output.end()?;
         self.output.note_detached_synced(self.output.submitted());
-        // Move the error from `write_error` to `discard_error`. While `write_error` is set, no
-        // rewrite can start, even though a rewrite would use a new file.
+        // Clear `write_error`, because it would block the rewrite that repairs the AOF in a new
+        // file. Keep the error in `discard_error` instead.
         if let Some(error) = self.write_error.take() {
             self.discard_error = Some(error);
         }
         Some(file.key)
     }
 
-    /// Gives up on a file that cannot be written: discards the buffer, truncates the file after its
-    /// last complete write, and closes it. Nothing is reported as durable until a rewrite has
-    /// created a new base file.
+    /// Stops using an AOF file that cannot be written. Discards the buffered commands, truncates
+    /// the file after its last complete write, and closes it.
+    ///
+    /// From then on, no write counts as durable until a rewrite has created a new base file.
     pub(super) fn abandon_file(&mut self, outbox: &mut Outbox) {
         self.state = State::Waiting;
         self.sync_error = None;
@@ -614,8 +621,8 @@ impl Appender {
         let Some((file, len)) = self.discard().zip(len) else {
             return;
         };
-        // Use the disk queue for AOF writes, so that these operations run after any retried write
-        // that is still in progress.
+        // A retry of the failed write may still be running in the `Lane::Append` queue. Use the
+        // same queue, so that the file is truncated and closed only after that retry.
         for operation in [
             DiskOperation::SetLen { file, len },
             DiskOperation::Close { file },
@@ -656,8 +663,8 @@ impl Appender {
         self.shutting_down
     }
 
-    /// Requests the next write or fsync before a shutdown. Returns `true` once the AOF is fully
-    /// synced, or cannot be written.
+    /// Starts the next write or fsync that the AOF needs before a shutdown. Returns `true` when
+    /// there is nothing left to wait for: the AOF is fully synced, or it cannot be written.
     pub(super) fn finish(&mut self, context: AofContext, outbox: &mut Outbox) -> bool {
         self.flush(context, outbox);
         if self.output.file().is_none() || !self.output.has_unsynced_bytes() {

@@ -43,7 +43,7 @@ impl Step {
 pub(super) enum Continuation {
     /// Continues the AOF rewrite. The value is the phase that queued the operations.
     Rewrite(Phase),
-    /// No further action. The operations removed obsolete AOF files from the manifest.
+    /// Does nothing. Used after deleting obsolete AOF files, which needs no further action.
     HistoryRemoved,
     /// Continues startup after moving a single-file AOF from before Redis 7.0 into the AOF
     /// directory.
@@ -98,9 +98,11 @@ impl Chain {
         }
     }
 
-    /// Handles the result of a disk operation, unless `generation` shows that it was canceled. If
-    /// the operation failed or was the last of its sequence, returns the action to take next and
-    /// whether the whole sequence succeeded.
+    /// Handles the result of one disk operation in a sequence. Ignores the result if `generation`
+    /// is outdated, which means that the sequence was canceled.
+    ///
+    /// A sequence ends with its last operation or its first failure. At that point, returns the
+    /// action to take next and whether the sequence succeeded.
     pub(super) fn handle_result(
         &mut self,
         generation: u64,

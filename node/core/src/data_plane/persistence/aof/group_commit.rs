@@ -12,7 +12,7 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
-/// Group commit delays an fsync by at most the average fsync duration divided by this number.
+/// Limits how long an fsync waits for more clients: at most `average fsync time / DELAY_DIVISOR`.
 const DELAY_DIVISOR: u32 = 4;
 /// The approximate number of fsyncs in the moving average, which smooths out latency spikes.
 const AVERAGE_WINDOW: u32 = 8;
@@ -21,8 +21,8 @@ const AVERAGE_WINDOW: u32 = 8;
 const FAST_FSYNC: Duration = Duration::from_millis(1);
 /// The longest time that an fsync is delayed to wait for more clients.
 const WAIT_MAX: Duration = Duration::from_millis(1);
-/// The largest backoff exponent. After `n` consecutive delays in which the expected clients did not
-/// write, the next 2^`n` fsyncs start without a delay.
+/// The upper limit of `n` in the group commit backoff. Group commit delays an fsync to wait for
+/// more clients. If that wait times out `n` times in a row, the next 2^`n` fsyncs are not delayed.
 const BACKOFF_EXPONENT_MAX: u32 = 6;
 
 /// Decides whether to delay the next fsync, so that it also covers the writes of more clients.
@@ -32,7 +32,7 @@ pub(super) struct GroupCommit {
     average: Option<Duration>,
     /// The time until which the next fsync is delayed, if it is.
     until: Option<Instant>,
-    /// The delayed fsync starts early once this many clients are waiting for it.
+    /// The number of waiting clients at which the delayed fsync starts without further delay.
     expected: usize,
     /// The number of consecutive fsync delays that expired before the expected clients had written.
     timeouts: u32,
@@ -57,11 +57,11 @@ impl GroupCommit {
         self.average.is_some_and(|average| average < FAST_FSYNC)
     }
 
-    /// Delays the next fsync briefly after one has completed, so that the clients that now get
-    /// their replies can write again in time for it.
+    /// Handles a completed fsync by briefly delaying the next one. During the delay, the clients
+    /// that have just received their replies can send more writes for the next fsync to cover.
     ///
-    /// `clients` is the number of clients that wait for the completed fsync or for the next one.
-    /// The delay ends early once that many are waiting again.
+    /// `clients` counts the clients that were waiting for either of the two fsyncs. The delay ends
+    /// early once that many clients are waiting again.
     pub(super) fn sync_ended(&mut self, now: Instant, clients: usize) {
         if self.is_fast() {
             return;

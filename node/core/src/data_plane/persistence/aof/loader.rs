@@ -54,8 +54,10 @@ impl From<AofLoadError> for AofOutcome {
 }
 
 impl AofLoadError {
-    /// Returns a detailed log line and the fatal error message. `old` is whether the file is a
-    /// single-file AOF from before Redis 7.0.
+    /// Formats the error as two messages: a detailed line for the server log, and the fatal error
+    /// message.
+    ///
+    /// `old` is whether `file` is a single-file AOF from before Redis 7.0.
     pub(super) fn describe(self, file: &str, old: bool) -> (String, String) {
         match self {
             Self::Corrupt(error) => (
@@ -160,8 +162,8 @@ pub(crate) struct AofLoader {
     /// The selected database.
     db: usize,
     transaction: Transaction,
-    /// The number of commands parsed, plus the number of keys in the file's RDB data once that data
-    /// is fully loaded.
+    /// The number of commands and RDB keys loaded from this file. The keys are added all at once,
+    /// at the end of the RDB data.
     done: u64,
 }
 
@@ -214,8 +216,10 @@ impl AofLoader {
         }
     }
 
-    /// Parses the input as commands if its format is still unknown. Also called at the end of a
-    /// file that is too short to detect its format.
+    /// Starts parsing the file as a sequence of commands rather than RDB data. Does nothing if a
+    /// parser has already been chosen.
+    ///
+    /// Also called at the end of a file, in case the file was too short to detect its format.
     pub(crate) fn begin_commands(&mut self) {
         if let Stage::Start(start) = &self.stage {
             let mut reader = AofReader::new(self.limits());

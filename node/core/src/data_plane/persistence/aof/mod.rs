@@ -58,8 +58,8 @@ pub(crate) enum AofPurpose {
         /// The AOF position up to which this fsync makes the data durable.
         target: u64,
     },
-    /// One operation in a sequence that changes the set of AOF files (see [`chain`]). The number is
-    /// used to ignore the result if the sequence has been canceled meanwhile.
+    /// One operation in a sequence that changes the set of AOF files (see [`chain`]). The `u64` is
+    /// a generation number, which identifies late results from a canceled sequence.
     Step(u64),
     /// An operation that finds, checks or repairs the AOF files before they are loaded.
     Start(StartStep),
@@ -249,8 +249,10 @@ impl Aof {
         self.appender.holds_output()
     }
 
-    /// Returns how far the AOF has been appended and synced. The reply barrier uses this to decide
-    /// which withheld replies can be sent. `snapshot` is whether a snapshot is running.
+    /// Returns the AOF positions that determine which client replies can be sent. With
+    /// `appendfsync always`, replies are withheld until earlier writes are durable.
+    ///
+    /// `snapshot` is whether a snapshot is running, which matters for `no-appendfsync-on-rewrite`.
     pub(crate) fn progress(&self, snapshot: bool) -> barrier::Progress {
         self.appender.progress(snapshot)
     }
@@ -288,8 +290,10 @@ impl Aof {
         self.appender.wants_flush()
     }
 
-    /// Retries a failed write, flushes the buffer, and starts a scheduled or automatic rewrite. No
-    /// rewrite starts while `loading`, because the dataset is incomplete.
+    /// Runs the AOF's periodic tasks: retrying a failed write, flushing the buffer, and starting a
+    /// scheduled or automatic rewrite.
+    ///
+    /// No rewrite starts while `loading` is set, because the dataset is incomplete.
     pub(crate) fn cron(&mut self, loading: bool, context: AofContext, outbox: &mut Outbox) {
         self.appender.retry(outbox);
         self.appender.flush(context, outbox);
@@ -356,8 +360,9 @@ impl Aof {
         }
     }
 
-    /// Handles the result of one operation in a sequence that changes the AOF files ([`chain`]). If
-    /// the sequence has ended, continues the rewrite or the startup that queued it.
+    /// Handles the result of a disk operation that changes the set of AOF files. Such operations
+    /// run in sequences ([`chain`]). When a sequence ends, the rewrite or startup that queued it
+    /// continues.
     fn step_done(&mut self, chain: u64, result: DiskResult, outbox: &mut Outbox) {
         if let Some((then, done)) = self.files.chain().handle_result(chain, result, outbox) {
             let (appender, files) = (&mut self.appender, &mut self.files);
@@ -604,8 +609,9 @@ impl Aof {
         IgnoredFile::probe(&self.files, snapshot, outbox);
     }
 
-    /// Logs a message if [`Self::check_ignored_files`] has found a data file that startup ignored.
-    /// `empty` is whether this node is a primary without keys.
+    /// Logs a message if a data file exists but was not loaded because of the `appendonly` setting.
+    /// `result` is the result of a disk operation from [`Self::check_ignored_files`]. `empty` is
+    /// whether this node is a primary without keys.
     pub(crate) fn report_ignored_file(
         &self,
         what: IgnoredFile,

@@ -116,8 +116,8 @@ impl Output {
         self.syncing
     }
 
-    /// Returns the AOF position that the running fsync will make durable. Without a running fsync,
-    /// returns the position at which the running write ends.
+    /// Returns the AOF position that the disk operation in progress will reach, or `None` if the
+    /// disk is idle. If both an fsync and a write are running, returns the position of the fsync.
     pub(super) const fn in_flight(&self) -> Option<u64> {
         match (self.syncing, &self.writing) {
             (Some(target), _) => Some(target),
@@ -258,9 +258,11 @@ impl Output {
         self.file.replace(File { key, len })
     }
 
-    /// Stops appending to the current file and empties the buffer. Returns the file and the bytes
-    /// that the caller still has to write to it. No bytes are returned if the file ends with the
-    /// partial data of a failed write, because appending to that would corrupt it.
+    /// Stops appending to the current file. Returns that file and the unwritten bytes, which the
+    /// caller must write to it.
+    ///
+    /// If a failed write has left partial data in the file, the unwritten bytes are dropped
+    /// instead. Appending them would corrupt the file.
     pub(super) fn end(&mut self) -> Option<(File, Bytes)> {
         let file = self.file.take()?;
         let buffer = core::mem::take(&mut self.buffer);

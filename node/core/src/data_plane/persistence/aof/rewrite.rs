@@ -1,10 +1,12 @@
 //! AOF rewrite: replaces the existing files with a point-in-time snapshot, the new base file.
 //!
-//! A rewrite first creates an empty incremental file. The snapshot then starts at the *cut point*.
-//! Later commands are buffered until the old incremental file is synced up to the cut point and the
-//! manifest lists the new one. The finished snapshot becomes the base file, and the earlier files
-//! become history files. After a failure at any step, the manifest on disk still covers all data
-//! and appending continues.
+//! 1. An empty incremental file is created.
+//! 2. The snapshot starts. This moment is the *cut point*, and later commands are buffered.
+//! 3. The old incremental file is written and synced up to the cut point.
+//! 4. The new incremental file is added to the manifest, and receives the buffered commands.
+//! 5. The finished snapshot becomes the base file. The earlier files become history files.
+//!
+//! After a failure at any step, the manifest on disk still covers all data and appending continues.
 
 use core::time::Duration;
 
@@ -23,11 +25,11 @@ use crate::disk::{DiskOperation, FileKey, Lane};
 /// The number of consecutive failures after which rewrites back off.
 const FAILURES_BEFORE_BACKOFF: u32 = 3;
 const BACKOFF_MINUTES_MAX: u64 = 60;
-/// The minimum delay between rewrite attempts after a replica has discarded its AOF buffer because
-/// of write errors.
+/// The minimum delay between attempts to repair a replica's AOF with a rewrite. The AOF needs
+/// repair after write errors have forced the replica to discard buffered commands.
 const RECOVERY_DELAY_MIN: Duration = Duration::from_secs(5);
-/// Spaces out the rewrite attempts of a replica that has discarded its AOF buffer. The delay before
-/// the next attempt is at least this many times the duration of the previous one.
+/// After a failed rewrite to repair a replica's AOF, the next attempt waits at least this many
+/// times as long as the failed one took.
 const RECOVERY_DELAY_FACTOR: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -64,8 +66,8 @@ pub(super) struct Rewrite {
     total: u64,
     failures: u32,
     backoff: Backoff,
-    /// The earliest time for the next rewrite attempt, if commands were discarded after a write
-    /// error.
+    /// The earliest time for the next rewrite that repairs the AOF. The AOF needs repair after a
+    /// write error has forced buffered commands to be discarded.
     recovery_retry_at: Instant,
     /// The newly created incremental file, until commands start being appended to it.
     next: Option<FileKey>,
@@ -96,7 +98,8 @@ impl Rewrite {
         self.failures = 0;
     }
 
-    /// Starts a scheduled rewrite, or an automatic one if `growth` (in percent) is present.
+    /// Starts an AOF rewrite if one is scheduled or the AOF has grown too much. `growth` is the
+    /// AOF's growth in percent, or `None` if it does not call for an automatic rewrite.
     pub(super) fn begin_if_due(
         &mut self,
         growth: Option<u64>,
@@ -105,8 +108,8 @@ impl Rewrite {
         outbox: &mut Outbox,
     ) {
         if appender.has_discarded() {
-            // The AOF is out of date until a rewrite succeeds. Use a short retry delay, because the
-            // normal backoff after failures can last up to an hour.
+            // Commands were discarded after a write error, and only a rewrite can repair the AOF.
+            // Retry after a short delay, because the normal backoff can last up to an hour.
             if self.recovery_retry_at <= outbox.now.instant {
                 self.begin(appender, files, outbox);
             }
@@ -234,8 +237,8 @@ impl Rewrite {
         }
     }
 
-    /// Adds the new incremental file to the manifest, once all commands that precede the snapshot
-    /// are durable in the old incremental file.
+    /// Adds the new incremental file to the manifest. Does nothing until the old incremental file
+    /// durably holds every command that ran before the rewrite's snapshot started.
     pub(super) fn poll_cut_point(
         &mut self,
         appender: &mut Appender,
@@ -250,7 +253,8 @@ impl Rewrite {
         }
     }
 
-    /// Fails the rewrite if an I/O error prevents completing the old incremental file.
+    /// Handles a failed AOF write or fsync. Fails the rewrite if it is still switching from the old
+    /// incremental file to the new one, because the old file must be complete for that.
     pub(super) fn fail_if_old_file_incomplete(
         &mut self,
         appender: &mut Appender,
@@ -383,7 +387,8 @@ impl Rewrite {
             outbox.submit_disk_op(Lane::Log, close, DiskPurpose::Cleanup);
         }
         if matches!(self.phase, Phase::Listing | Phase::Finishing) {
-            // The new manifest may have reached the disk, so its file names must not be reused.
+            // The abandoned rewrite's manifest may already be on disk. Reserve its sequence
+            // numbers, so that no later file gets a name that it lists.
             let mut manifest = files.manifest().clone();
             manifest.reserve_seqs_of(&self.manifest);
             files.set_manifest(manifest);
@@ -445,8 +450,11 @@ struct Backoff {
 }
 
 impl Backoff {
-    /// Returns whether a rewrite must wait after `failures` consecutive failures. If this call
-    /// starts a new backoff period, returns its length in minutes as `Err`.
+    /// Checks whether the next rewrite must wait after `failures` consecutive failures. Returns:
+    ///
+    /// - `Ok(false)` if the rewrite may start.
+    /// - `Ok(true)` if a backoff period is still running.
+    /// - `Err(minutes)` if this call has started a backoff period of that length.
     fn check(&mut self, failures: u32, now: Instant) -> Result<bool, u64> {
         if failures < FAILURES_BEFORE_BACKOFF {
             *self = Self::default();

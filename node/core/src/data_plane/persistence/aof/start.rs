@@ -73,8 +73,8 @@ pub(super) struct AofLoad {
     files: Vec<(String, u64)>,
     /// The index of the file being loaded.
     at: usize,
-    /// Set if the last file is incomplete: the offset to truncate it at, and how long it took to
-    /// load.
+    /// If the last AOF file ends in an incomplete command or transaction, holds the offset at which
+    /// to truncate the file and the time that loading it took.
     torn: Option<(TruncatedAof, Duration)>,
     /// The number of commands that failed to replay.
     unapplied: u64,
@@ -152,7 +152,8 @@ impl AofLoad {
         let path = files.path(&files.names().manifest());
         let manifest = match result {
             Ok(DiskDone::Read { bytes }) => {
-                // Operators may write the manifest in an editor when they restore files.
+                // Accept text encodings such as UTF-16 and CRLF line ends, because an operator who
+                // restores a backup may have written the manifest in an editor.
                 let text = read_text(&bytes).unwrap_or(Cow::Borrowed(&bytes));
                 Manifest::parse(&text).map_err(|error| {
                     log_manifest_error(&path, &error, outbox);
@@ -204,8 +205,8 @@ impl AofLoad {
         }
     }
 
-    /// Requests the length of the file at index `at` in the manifest, which also checks that it
-    /// exists. After the last file, starts loading the first one.
+    /// Requests the length of the manifest's file at index `at`. The request also checks that the
+    /// file exists. If `at` is past the last file, starts loading the files instead.
     fn measure(&mut self, at: usize, files: &Files, outbox: &mut Outbox) -> Outcome {
         let Some(file) = files.manifest().files().nth(at) else {
             return Ok(self.load(0, files, outbox));
@@ -229,8 +230,8 @@ impl AofLoad {
         let file = files.manifest().files().nth(at);
         let name = file.map(|file| file.name.clone()).unwrap_or_default();
         match result {
-            // An incremental file may be empty, but a valid RDB file never is. An empty base file
-            // therefore means that data was lost.
+            // An empty RDB base file means that data was lost, because a valid RDB file is never
+            // empty. An incremental file, in contrast, may be empty.
             Ok(DiskDone::Length { len: 0 }) if at == 0 && name.ends_with(".base.rdb") => {
                 outbox.log(
                     LogLevel::Warning,
@@ -387,7 +388,8 @@ impl AofLoad {
     }
 }
 
-/// Submits a disk operation to the queue that runs AOF fsyncs and file changes in order.
+/// Submits a disk operation for loading the AOF. It runs in order with AOF fsyncs and changes to
+/// the set of AOF files, because all of them use the `Lane::Log` queue.
 fn submit(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Aof(AofPurpose::Start(step));
     outbox.submit_disk_op(Lane::Log, operation, purpose);

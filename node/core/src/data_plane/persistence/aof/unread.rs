@@ -42,8 +42,11 @@ impl IgnoredFile {
         submit(DiskOperation::Length { path }, Self::LegacyAof);
     }
 
-    /// Logs that this file was not loaded, if it exists and has data. If the node is a primary
-    /// without keys (`empty`), the message is a warning that explains how to load the file.
+    /// Logs that startup ignored this data file. Does nothing if the file is missing or has no
+    /// data.
+    ///
+    /// `empty` is whether this node is a primary without keys. If so, the message is a warning that
+    /// explains how to load the file.
     pub(super) fn report(
         self,
         result: &DiskResult,
@@ -100,8 +103,8 @@ fn has_data(start: &[u8]) -> bool {
             Ok(Some(Item::Eof(_))) => return false,
             Ok(Some(Item::Entry { .. } | Item::Function(_))) => return true,
             Ok(Some(_)) => {}
-            // The reader reached neither a key nor the end, so the file starts with a large value,
-            // is corrupt, or has another format. Assume that it has data.
+            // Assume that a nonempty file has data if neither a key nor the EOF marker could be
+            // parsed. The file may start with a large value, be corrupt, or have another format.
             Ok(None) | Err(_) => return !start.is_empty(),
         }
     }

@@ -63,8 +63,9 @@ struct Mark {
 #[derive(Debug, Default)]
 pub(super) struct SyncedOffsetTracker {
     synced: ReplOffset,
-    /// The (AOF position, replication offset) pairs that are not durable yet. Only two are kept:
-    /// the last one that the running fsync covers, and the latest one.
+    /// Pairs of an AOF position and its replication offset, for data that is not durable yet. At
+    /// most two pairs are kept: the newest one that the running fsync covers, and the newest one
+    /// overall.
     marks: VecDeque<Mark>,
 }
 

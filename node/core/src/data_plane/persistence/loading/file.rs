@@ -111,8 +111,8 @@ impl LoadOutcome {
     }
 }
 
-/// The place of a file among the files of a multi-part AOF, so that `INFO` can report the progress
-/// of the whole load.
+/// Relates one file of a multi-part AOF to the whole AOF, so that `INFO` can report the loading
+/// progress across all files.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LoadedPart {
     /// When loading of the first file began, or `None` if this is the only file.
@@ -230,7 +230,7 @@ impl FileLoad {
         }
     }
 
-    /// Returns the total size of the load, in bytes.
+    /// Returns the number of bytes to load. For a multi-part AOF, this includes all of its files.
     pub(super) const fn total(&self) -> u64 {
         self.part.total
     }
@@ -309,8 +309,11 @@ impl FileLoad {
         })
     }
 
-    /// Takes the parser back after a load step. Returns it to the caller if the whole file has been
-    /// parsed. `more` is whether the parser still has buffered input.
+    /// Completes a load step. `content` is the file's parser, and `more` is whether it has buffered
+    /// input left.
+    ///
+    /// Returns the parser if the whole file has been parsed. Until then, keeps the parser for the
+    /// next step and returns `None`.
     pub(super) fn loaded(
         &mut self,
         content: Content,

@@ -1,10 +1,13 @@
-//! Receives the snapshot of a full resync, according to `repl-diskless-load`.
+//! Receives the RDB snapshot of a full resync on a replica.
 //!
-//! A small snapshot is loaded in one step, between two commands. A larger one is parsed as it
-//! arrives, either into the live keyspace if that is empty (`on-empty-db`) or into a temporary
-//! keyspace that replaces it at the end (`swapdb`). With `disabled`, the snapshot is first stored
-//! in a file, so that memory never holds two large datasets. An invalid snapshot leaves the old
-//! data, its RDB file and its replication history unchanged.
+//! A small snapshot is loaded in one step, between two commands. For a larger one,
+//! `repl-diskless-load` selects the method:
+//!
+//! - `on-empty-db`: parse it as it arrives, directly into the live keyspace if that is empty.
+//! - `swapdb`: parse it as it arrives, into a temporary keyspace that then replaces the live one.
+//! - `disabled`: store it in a file first, so that memory never holds two large datasets.
+//!
+//! An invalid snapshot leaves the old data, its RDB file and its replication history unchanged.
 
 use bytes::Bytes;
 use shoal_config::DisklessLoad;
@@ -107,9 +110,9 @@ pub(crate) enum ResyncStep {
     Wait,
     /// Discard the old dataset and its replication history.
     DiscardDataset,
-    /// Check that these function libraries load, and then call
-    /// [`IncomingSnapshot::functions_accepted`]. The number is the byte offset in the snapshot to
-    /// report if one fails.
+    /// Check that these function libraries can be loaded, and then call
+    /// [`IncomingSnapshot::functions_accepted`]. The `u64` is the snapshot's byte offset for the
+    /// error message, in case a library fails to load.
     ValidateFunctions(Vec<Bytes>, u64),
     /// Discard the old dataset and load this file.
     LoadFile(String),
@@ -134,8 +137,8 @@ pub(crate) struct IncomingSnapshot {
 /// How the bytes of the incoming snapshot are processed: buffered, parsed, or stored in a file.
 #[derive(Debug)]
 enum Destination {
-    /// The bytes are only buffered, until the RDB header has arrived and it is known whether the
-    /// snapshot is small enough to load all at once.
+    /// The bytes are kept in memory until the loading method is chosen. The choice requires the RDB
+    /// header, and depends on whether the snapshot is small enough to load in one step.
     Buffered,
     /// The bytes are parsed as they arrive (diskless load).
     Parsed(Box<Parsed>),
@@ -169,13 +172,15 @@ struct Stored {
     failure: Option<String>,
 }
 
-/// The way in which a snapshot is validated while it is written to disk. The old RDB file, dataset
-/// and replication history are discarded only if it is valid.
+/// How the primary's snapshot is checked for corruption while it is written to disk. The replica
+/// keeps its old RDB file, dataset and replication history until this check has passed.
 #[derive(Debug)]
 enum Validation {
-    /// The snapshot is still small, so its bytes are kept in order to load them all at once.
+    /// The bytes received so far. If the whole snapshot fits in `SMALL_SNAPSHOT_MAX`, it is
+    /// validated by loading it in one step.
     Small(Chunks),
-    /// A large snapshot is parsed without keeping its keys.
+    /// The snapshot is too large to load in one step. It is parsed only to detect errors, and the
+    /// parsed keys are discarded.
     Validator(Box<Validator>),
     /// The snapshot was small and has been loaded into a new keyspace, which replaces the dataset
     /// once the temporary file has been renamed.

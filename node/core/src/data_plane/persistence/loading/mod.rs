@@ -57,8 +57,8 @@ impl Loading {
         self.awaits_role = awaits_role;
     }
 
-    /// Records that the control plane has reported whether this node is a primary or a replica.
-    /// Returns whether startup was waiting for that in order to load the data.
+    /// Records that this node's role (primary or replica) is now known. Returns `true` if loading
+    /// the dataset at startup was waiting for the role, and can begin now.
     pub(crate) const fn role_known(&mut self) -> bool {
         core::mem::replace(&mut self.awaits_role, false)
     }
@@ -138,9 +138,11 @@ impl Loading {
         self.file.as_mut()?.next_chunk(saving)
     }
 
-    /// Takes back the parser that [`Self::next_chunk`] lent out. Returns the file if its load has
-    /// finished or failed. `more` is the result of parsing the chunk: `Ok(true)` if the parser
-    /// still has buffered input.
+    /// Completes the load step that [`Self::next_chunk`] began. Returns the file if loading it has
+    /// finished or failed.
+    ///
+    /// `content` is the file's parser, which the caller gives back. `more` is the parser's result
+    /// for the chunk, and is `Ok(true)` if the parser has buffered input left.
     pub(crate) fn chunk_loaded(
         &mut self,
         content: Content,
@@ -189,8 +191,8 @@ impl Loading {
 }
 
 context! {
-    /// A borrowed view of the data plane components that can load a dataset, used to check whether
-    /// any of them is doing so.
+    /// Checks whether a dataset is being loaded from an RDB file, the AOF or the primary. Borrows
+    /// the data plane fields that it needs.
     pub(crate) struct LoadState from DataPlane, Scheduler<'_>, MemoryLimit<'_> {
         ref { loading: Loading, aof: Aof, upstream: Option<Box<PrimaryLink>> }
     }

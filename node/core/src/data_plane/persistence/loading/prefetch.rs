@@ -22,9 +22,11 @@ pub(super) struct ReadItem {
 pub(super) struct Prefetched(Vec<ReadItem>);
 
 impl Prefetched {
-    /// Parses up to `max` items, and prefetches the hash table memory that inserting them will
-    /// touch. Returns whether more input may remain. After a parse error, the items that precede
-    /// the error stay in the batch.
+    /// Parses up to `max` RDB items into the batch, and prefetches the hash table memory for their
+    /// keys. Returns whether more input may remain.
+    ///
+    /// # Errors
+    /// Returns the first parse error. The items parsed before it stay in the batch.
     pub(super) fn read(
         &mut self,
         reader: &mut Reader,

@@ -15,7 +15,7 @@ use crate::data_plane::{Outbox, Settings};
 /// The policy for a loaded key that already exists.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Duplicates {
-    /// Fail the load.
+    /// A duplicate key is an error that fails the load.
     Refused,
     /// Replace the existing key (`DEBUG RELOAD … MERGE`).
     Replace,
@@ -216,8 +216,8 @@ pub(crate) struct RdbLoader {
 }
 
 impl RdbLoader {
-    /// Loads about `budget` keys from the buffered input, and any function libraries found on the
-    /// way. Returns whether unparsed input remains.
+    /// Loads about `budget` keys from the buffered RDB data, together with any function libraries
+    /// in that part of the data. Returns whether unparsed input remains.
     pub(crate) fn load(
         &mut self,
         keyspace: &mut Keyspace,
@@ -247,8 +247,8 @@ impl RdbLoader {
         self.reader.feed(bytes);
     }
 
-    /// Loads at most about `budget` keys, or parts of large values, from the buffered input.
-    /// Returns `false` if more input is needed or the end was reached.
+    /// Loads up to about `budget` items from the buffered RDB data. An item is a key or one part of
+    /// a large value. Returns `false` once the buffered data is used up or the RDB has ended.
     pub(crate) fn advance(
         &mut self,
         keyspace: &mut Keyspace,
@@ -448,7 +448,7 @@ impl RdbLoader {
     }
 
     fn log(&mut self, level: LogLevel, text: String) {
-        // Limit the log messages, because a file could cause one for every key.
+        // Limit the number of log messages, because a file could produce a message for each key.
         const LINES_MAX: usize = 100;
         if self.metadata.lines.len() < LINES_MAX {
             self.metadata.lines.push((level, text));

@@ -57,9 +57,12 @@ impl DataPlane {
         Ok(true)
     }
 
-    /// Executes one command from the AOF. Returns an error, which aborts the load, if the command
-    /// is unknown or is a write command that cannot be executed from the AOF. Other failures are
-    /// only logged.
+    /// Executes one command from the AOF. Most failures are logged and then handled according to
+    /// `propagation-error-behavior`.
+    ///
+    /// # Errors
+    /// Returns an error, which aborts the load, for an unknown command or for a write command that
+    /// cannot be executed from the AOF.
     fn replay(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), AofLoadError> {
         let commands = self.stats.commands;
         let essential = match self.names.resolve(args) {

@@ -27,8 +27,8 @@ context! {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
             replica_ttl_keys: ReplicaTtlKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
-            // The fields below are needed to create a `Scheduler`, which cancels any background
-            // save of the old dataset.
+            // A full resync cancels any background save of the old dataset. It needs the fields
+            // below to build the snapshot `Scheduler` that does so.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
             effects: Effects, clients: Clients, outbox: Outbox,
         }
@@ -93,8 +93,8 @@ impl FullResync<'_> {
         handled
     }
 
-    /// Processes the received snapshot bytes until it has to wait for the network, the disk or a
-    /// timer.
+    /// Loads or stores the snapshot bytes received from the primary. Returns when further progress
+    /// needs more bytes, a disk result or a timer.
     pub(crate) fn advance(&mut self) {
         while let Some(link) = &mut self.upstream
             && let Some(incoming) = &mut link.incoming
@@ -230,10 +230,11 @@ impl FullResync<'_> {
         };
         link.link
             .snapshot_loaded(self.outbox.now, loader.metadata.stream_db);
-        // Adopt the primary's replication ID. Use a random ID instead if the primary's is unknown
-        // (legacy `SYNC`), or if keys were skipped so that the dataset differs from the primary's.
-        // The random ID prevents a partial resync with the primary's stream, both for sub-replicas
-        // and for this node after a restart.
+        // Adopt the primary's replication ID, except in two cases: the ID is unknown (legacy
+        // `SYNC`), or keys were skipped so that this dataset differs from the primary's.
+        //
+        // In those cases, take a random ID. Neither this node after a restart nor its own replicas
+        // can then do a partial resync with the primary's stream.
         let history = match link.link.history() {
             Some(history) if !link.has_skipped_keys => history,
             known => History {
@@ -243,9 +244,9 @@ impl FullResync<'_> {
         };
         self.primary.adopt(history);
         if self.settings.cluster_enabled {
-            // Report the completed resync to the control plane, followed by the primary's migrating
-            // and importing slots. Only Valkey lists those slots in the RDB file. Other primaries
-            // send them in the replication stream.
+            // Notify the control plane that the full resync is complete. Then pass on the migrating
+            // and importing slots that a Valkey primary lists in its RDB file. Other primaries send
+            // those slots in the replication stream instead.
             self.outbox.send_to_control(ToControl::Copied);
             for args in open_slots(&core::mem::take(&mut loader.metadata.open_slots)) {
                 self.outbox.send_to_control(ToControl::SlotChange { args });

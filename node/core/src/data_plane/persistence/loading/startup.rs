@@ -143,8 +143,8 @@ impl DataPlane {
             .as_ref()
             .and_then(|loader| Some((loader.metadata.history()?, loader.metadata.stream_db?)));
         if let Some((history, stream_db)) = history {
-            // Restore the replication ID and offset from the RDB file. They allow a partial resync
-            // both for this node's replicas and from its primary.
+            // Restore the replication ID and offset from the RDB file. This node can then request a
+            // partial resync from its primary, and grant one to its own replicas.
             let is_replica = self.is_replica();
             self.primary.restore(self.outbox.now, history, is_replica);
             if let Some(upstream) = self.upstream.take() {

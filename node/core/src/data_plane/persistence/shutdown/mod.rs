@@ -68,7 +68,7 @@ pub(crate) enum ShutdownStep {
     /// Write and sync the AOF. With `force`, the process exits even if the AOF does not contain the
     /// whole dataset.
     FinishAof { force: bool },
-    /// The AOF is complete: save the final snapshot, if one is needed.
+    /// Save the final RDB snapshot, if one is needed. This step follows `FinishAof`.
     SaveSnapshot,
     /// Exit the process.
     Exit(ShutdownRequest),
@@ -142,8 +142,7 @@ impl Shutdown {
     /// Returns the next shutdown step. The step is `Wait` until the replicas have caught up, a
     /// replica has been promoted, or the deadline has passed.
     ///
-    /// `may_fail_over` is whether a replica may be instructed to fail over now. After the deadline,
-    /// this argument is ignored.
+    /// If `may_fail_over` is `false`, no replica is instructed to fail over before the deadline.
     pub(crate) fn poll(
         &mut self,
         primary: &Primary,
@@ -193,9 +192,11 @@ impl Shutdown {
         }
     }
 
-    /// Starts the final save, beginning with the AOF, and logs the replicas that have not caught
-    /// up. `addresses` holds the address of each entry of `primary.replicas()`, and is empty if
-    /// this node is a replica.
+    /// Starts the final save, whose first step is to sync the AOF. Also logs each replica that has
+    /// not caught up.
+    ///
+    /// `addresses` lists the replicas' addresses in the order of `primary.replicas()`. It is empty
+    /// if this node is itself a replica.
     pub(crate) fn begin_saving(
         &mut self,
         primary: &Primary,
@@ -286,8 +287,8 @@ impl Shutdown {
         // the meantime.
         if let Stage::FailingOver(until) = &mut active.stage {
             if !core::mem::replace(&mut active.aborted, true) {
-                // Extend the deadline. The replica started its election timeout later than this
-                // node did, so it could still win after the original deadline.
+                // Wait longer for the election. The replica's election timer started later than
+                // this node's timer, so the replica could still win after the original deadline.
                 *until += ELECTION_MAX;
             }
             return Some(ShutdownStep::Wait);
@@ -310,9 +311,10 @@ fn failover_candidates(primary: &Primary) -> impl Iterator<Item = (NodeId, Repli
     })
 }
 
-/// Returns whether a replica has been sent its whole snapshot but has not acknowledged it yet. The
-/// shutdown waits for such a replica to become a failover candidate, because the replica may
-/// already report its link as up.
+/// Returns whether a replica is about to become a failover candidate: it has been sent its whole
+/// snapshot, but has not acknowledged it yet.
+///
+/// The shutdown waits for such a replica, because its `INFO` may already show the link as up.
 fn expects_candidate(primary: &Primary) -> bool {
     primary.replicas().any(|info| {
         info.stage == ReplicaStage::WaitingForAck && !info.snapshot_only && info.node_id.is_some()

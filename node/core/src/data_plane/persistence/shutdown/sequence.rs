@@ -14,7 +14,8 @@ impl DataPlane {
             return;
         }
         if self.is_loading() {
-            // A partly loaded dataset must not replace the file that it is loaded from.
+            // Do not save during a load. The partly loaded dataset would overwrite the complete
+            // file.
             request.save = Some(false);
         }
         let saves = (request.save).unwrap_or(!self.settings.saving.points.is_empty());
@@ -39,9 +40,9 @@ impl DataPlane {
 
     /// Advances the shutdown after an acknowledgment, a role change or a timeout.
     pub(crate) fn poll_shutdown(&mut self) {
-        // Do not start a failover while a manual one is running, or while a script is suspended
-        // partway. The script's writes would enter the replication stream after the failover
-        // command.
+        // Do not start a failover while a manual failover is running. Also wait for a suspended
+        // script, because the failover command must be last in the replication stream and the
+        // script's writes would follow it.
         let may_fail_over = !self.pause.for_failover() && !self.scripts.is_suspended();
         let (is_replica, outbox) = (self.is_replica(), &mut self.outbox);
         let step = self

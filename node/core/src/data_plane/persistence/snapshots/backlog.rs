@@ -26,17 +26,17 @@ use crate::data_plane::{
     ClientId, Clients, DataPlane, Flags, LogLevel, Outbox, Settings, SlowPath,
 };
 
-/// The lower bound, in bytes, of the limit on old values buffered for a snapshot. Writes are paused
-/// while that limit is exceeded.
+/// Writes may always buffer this many bytes of old values for a snapshot before they are paused. A
+/// large dataset gets a higher limit (see `DATASET_DIVISOR`).
 const LIMIT_MIN: usize = 16 * 1024 * 1024;
-/// The limit on old values buffered for a snapshot is the dataset size divided by this number, but
-/// at least [`LIMIT_MIN`].
+/// Writes are paused once the old values buffered for a snapshot exceed
+/// `dataset size / DATASET_DIVISOR` bytes, or [`LIMIT_MIN`] if that is larger.
 const DATASET_DIVISOR: usize = 16;
-/// The number of bytes that a disk or replica must accept within [`STALL_TIMEOUT`] while writes are
-/// paused for its snapshot. Otherwise it counts as stalled.
+/// The minimum progress, in bytes, of a disk or replica that is receiving a snapshot while writes
+/// are paused. A receiver that accepts less within [`STALL_TIMEOUT`] counts as stalled.
 ///
-/// Writes resume only once the buffered data is this many bytes below the limit. That keeps the
-/// pause long enough to detect a very slow receiver too.
+/// To end the pause, the buffered data must also fall this many bytes below its limit. The pause
+/// therefore lasts long enough to detect a very slow receiver.
 const PROGRESS_MIN: usize = 1024 * 1024;
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -45,13 +45,13 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(super) struct Backlog {
     limit: usize,
-    /// The bytes of old values that write commands have queued for the disk or the replicas. Reset
-    /// whenever the snapshot's own scan of the keyspace queues data.
+    /// The number of bytes of old values that write commands have added to the snapshot's output
+    /// queue. It is reset to 0 whenever the snapshot's keyspace scan adds to that queue.
     from_writes: usize,
     /// The size of the buffered old values at the previous check.
     previous: usize,
-    /// The largest growth of the buffered old values between two checks. It is subtracted before
-    /// deciding whether to abort the snapshot, so that one huge value cannot cause an abort.
+    /// The largest increase in buffered bytes between two consecutive checks. The check that aborts
+    /// a snapshot ignores this many bytes, so that a write to one huge value cannot cause an abort.
     largest_step: usize,
 }
 
@@ -65,16 +65,19 @@ impl Backlog {
         }
     }
 
-    /// Resets the count of old values queued by write commands, because the snapshot's scan of the
-    /// keyspace has just queued data. The scan runs only while the output queue is short, so few of
-    /// those values can still be waiting.
+    /// Resets the count of bytes that write commands have added to the snapshot's output queue.
+    /// Called when the snapshot's keyspace scan has added data. The scan runs only while the queue
+    /// is short, so most of the counted bytes have left the queue by then.
     pub(super) const fn scan_advanced(&mut self) {
         self.from_writes = 0;
     }
 
-    /// Records that `len` bytes of old values are buffered, and returns whether the snapshot must
-    /// be aborted. The threshold is twice the limit at which writes are paused. `overflows` is the
-    /// number of consecutive earlier aborts, each of which doubles the threshold again.
+    /// Returns whether the snapshot must be aborted, given that `len` bytes of old values are
+    /// buffered for it.
+    ///
+    /// Writes are paused at `self.limit`, and the snapshot is aborted at twice that. `overflows` is
+    /// the number of consecutive snapshots aborted before this one. Each of them doubles the abort
+    /// threshold.
     fn overflows(&mut self, len: usize, overflows: u32) -> bool {
         let step = len.saturating_sub(core::mem::replace(&mut self.previous, len));
         self.largest_step = self.largest_step.max(step);
@@ -83,12 +86,12 @@ impl Backlog {
     }
 }
 
-/// The state of pausing writes for a snapshot whose disk or replica cannot keep up. It is kept from
-/// one snapshot to the next.
+/// Tracks the write pause that applies while a disk or replica cannot keep up with a snapshot. This
+/// state outlives a single snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
-    /// The progress of the disk or replica while writes are paused for it. `None` if they are not
-    /// paused.
+    /// While writes are paused, the last measured progress of the disk or replica that receives the
+    /// snapshot. `None` if writes are not paused for a snapshot.
     wait: Option<Wait>,
     /// The number of consecutive snapshots that were aborted because a transaction or script
     /// buffered too many old values. Each abort doubles the allowed amount, so that a recurring
@@ -106,9 +109,8 @@ impl Throttle {
     }
 }
 
-/// The last progress of the disk or replica for which writes are paused, used to detect a stall.
-/// `consumed` is the number of bytes it had accepted by then, and `deadline` is when it must have
-/// accepted more.
+/// Detects a stalled disk or replica while writes are paused for a snapshot. The receiver had
+/// accepted `consumed` bytes at its last recorded progress, and must accept more by `deadline`.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     consumed: u64,
@@ -116,9 +118,10 @@ struct Wait {
 }
 
 impl DataPlane {
-    /// Pauses writes if they have buffered too many old values for the running snapshot.
+    /// Pauses client writes if too many old values are buffered for the running snapshot.
     ///
-    /// Must not be called within a transaction, because a pause changes how keys expire.
+    /// Must not be called within a transaction. Expired keys are not deleted during a pause, so
+    /// expiry would behave differently in the rest of the transaction.
     #[inline]
     pub(crate) fn throttle_for_snapshot(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT)
@@ -192,9 +195,8 @@ impl<'a> BacklogGauge<'a> {
         let queued = job.queued(self.primary).min(job.backlog.from_writes);
         let flushed = self.keyspace.snapshot_flushed_memory();
         let serialized = self.keyspace.snapshot_memory() - flushed;
-        // Count hash tables that were flushed during the snapshot only as far as they push memory
-        // usage over `maxmemory`. The snapshot keeps them alive after `FLUSHALL`, but that takes no
-        // more memory than before the flush.
+        // After `FLUSHALL`, the snapshot keeps the old hash tables alive. They need no more memory
+        // than before the flush, so count only the part of them that exceeds `maxmemory`.
         let displaced = match usize::try_from(self.settings.maxmemory) {
             Ok(max @ 1..) if flushed > 0 => {
                 let used = self.keyspace.memory_used() + flushed;
@@ -219,8 +221,8 @@ impl<'a> BacklogGauge<'a> {
 }
 
 context! {
-    /// A borrowed view of the data plane that limits how many bytes of old values are buffered for
-    /// the running snapshot.
+    /// Limits the memory used by old values that writes have saved for the running snapshot.
+    /// Borrows the data plane fields that it needs.
     pub(crate) struct BacklogLimiter from DataPlane {
         mut {
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, clients: Clients,
@@ -231,8 +233,9 @@ context! {
 }
 
 impl BacklogLimiter<'_> {
-    /// Aborts the snapshot if writes have buffered far too many old values for it. Never pauses
-    /// writes, so it is safe to call within a transaction.
+    /// Aborts the running snapshot if the old values buffered for it exceed the hard limit, which
+    /// is at least twice the limit for pausing writes. This function never pauses writes, so it is
+    /// safe to call within a transaction.
     #[inline]
     pub(crate) fn enforce_hard_limit(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT) {
@@ -240,9 +243,11 @@ impl BacklogLimiter<'_> {
         }
     }
 
-    /// Passes the old values that writes have serialized on to the disk or the replicas. Returns
-    /// whether so much is still buffered that writes must be paused. Aborts the snapshot instead if
-    /// the amount is far above that limit.
+    /// Returns whether writes must be paused because too many old values are buffered for the
+    /// snapshot.
+    ///
+    /// First moves the serialized old values to the output queue of the disk or the replicas. If
+    /// the buffered amount exceeds the hard limit, aborts the snapshot and returns `false`.
     fn exceeds_backlog_limit(&mut self) -> bool {
         let Some(job) = self.snapshots.job.as_mut().filter(|job| job.writing) else {
             return false;
@@ -280,9 +285,10 @@ impl BacklogLimiter<'_> {
         });
     }
 
-    /// Gives up on a receiver that has stopped accepting snapshot data. In a diskless full resync,
-    /// disconnects the slowest replica so that the others can finish. Otherwise aborts the
-    /// snapshot.
+    /// Handles a disk or replica that has stopped accepting snapshot data:
+    ///
+    /// - In a diskless full resync, disconnects the slowest replica so that the others can finish.
+    /// - If the snapshot is written to a file, aborts the snapshot.
     fn drop_stalled_consumer(&mut self) {
         self.snapshots.throttle.overflows = 0;
         let diskless = BacklogGauge::of(self)
@@ -350,9 +356,10 @@ impl BacklogLimiter<'_> {
 }
 
 impl Scheduler<'_> {
-    /// Cleans up an aborted snapshot, and then reports its failure or retries it. Does nothing
-    /// while a script is suspended or a dataset is loading, because this may start the next
-    /// snapshot, which would capture a partial state.
+    /// Cleans up an aborted snapshot, and then either reports its failure or retries it.
+    ///
+    /// The cleanup may start another snapshot. It is therefore postponed while a script is
+    /// suspended or a dataset is loading, when a snapshot would capture incomplete data.
     pub(crate) fn end_aborted_snapshot(&mut self) {
         if !BacklogGauge::of(self).is_aborted_and_idle()
             || self.scripts.is_suspended()

@@ -23,7 +23,7 @@ pub(crate) enum SnapshotStep {
     Written(usize),
     /// An incremental fsync.
     IncrementalSync,
-    /// The final fsync.
+    /// The fsync after the last write to the snapshot file.
     Synced,
     Closed,
     Renamed,

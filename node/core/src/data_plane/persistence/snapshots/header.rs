@@ -14,8 +14,8 @@ pub(crate) struct Header<'a> {
     pub(crate) now: Now,
     /// The memory used by the keyspace, in bytes.
     pub(crate) memory: usize,
-    /// The RDB encoding (Redis or Valkey) in which to write hash field TTLs, unless a replica
-    /// requires the other one. `None` if no hash field has a TTL.
+    /// The default RDB variant (Redis or Valkey) for writing hash field TTLs, or `None` if no hash
+    /// field has a TTL. A replica that requires a specific variant overrides this default.
     pub(crate) timed_fields: Option<Family>,
     /// The replication ID and offset of the data, if a partial resync could resume from there.
     pub(crate) history: Option<History>,
@@ -50,8 +50,8 @@ impl Header<'_> {
         aux("used-mem", &self.memory.to_string());
         let history = match purpose {
             Purpose::Sync(sync) | Purpose::SyncByFile(sync) => Some(sync.history),
-            // This save runs before `FLUSHALL` is added to the replication stream. The current
-            // offset would not match the empty dataset, so store none.
+            // Store no replication offset in the save that follows `FLUSHALL`. The command is not
+            // in the replication stream yet, so the current offset still describes the old dataset.
             Purpose::Flush => None,
             _ => self.history,
         };
@@ -70,8 +70,8 @@ impl Header<'_> {
         writer
     }
 
-    /// Returns a writer for an AOF base file that consists of commands instead of RDB data. It has
-    /// already written the timestamp (if `with_time`) and the function libraries.
+    /// Starts an AOF base file in command format instead of RDB format. The returned writer already
+    /// contains the function libraries, preceded by a timestamp if `with_time` is set.
     pub(crate) fn commands(&self, with_time: bool) -> CommandWriter {
         let mut writer = CommandWriter::new();
         if with_time {

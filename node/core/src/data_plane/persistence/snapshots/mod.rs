@@ -80,7 +80,8 @@ pub(crate) struct ReloadOptions {
 }
 
 impl Purpose {
-    /// Returns whether Redis would run this snapshot in an RDB child process.
+    /// Returns whether this snapshot counts as a background save: `BGSAVE`, a save point or a full
+    /// resync. Redis runs these in an RDB child process.
     const fn is_background(self) -> bool {
         matches!(self, Self::Background | Self::SyncByFile(_) | Self::Sync(_))
     }
@@ -98,7 +99,8 @@ impl Purpose {
         }
     }
 
-    /// Returns the RDB encoding (Redis or Valkey) that the replicas require, if any.
+    /// For a full resync, returns the RDB variant (Redis or Valkey) that the replicas require.
+    /// Returns `None` if they have no requirement, or for any other snapshot.
     fn reader(self) -> Option<Family> {
         let (Self::Sync(sync) | Self::SyncByFile(sync)) = self else {
             return None;
@@ -128,7 +130,8 @@ pub(crate) struct SnapshotResult {
     pub(crate) purpose: Purpose,
     /// Whether the snapshot succeeded.
     pub(crate) done: bool,
-    /// The number of previously unsaved changes that the RDB file now contains.
+    /// The number of dataset changes that this snapshot has saved to the RDB file. The caller
+    /// subtracts it from the count of unsaved changes.
     pub(crate) saved: u64,
 }
 
@@ -166,7 +169,7 @@ struct Job {
     /// The complete RDB data of a snapshot for a replica that asked for no keys
     /// (`REPLCONF RDB-FILTER-ONLY`). Empty for other snapshots.
     without_keys: Vec<u8>,
-    /// The number of keys for which the `rdb-key-save-delay` has already been added to `pace`.
+    /// The number of serialized keys for which the `rdb-key-save-delay` wait is already scheduled.
     paced: u64,
     pace: Pace,
     /// The peak memory overhead, in bytes.
@@ -174,8 +177,8 @@ struct Job {
     file: Option<SnapshotFile>,
     /// The total number of bytes queued for the disk or the replicas.
     total_queued: u64,
-    /// The number of bytes that were waiting for the disk or the slowest replica when it was last
-    /// measured.
+    /// The size in bytes of the snapshot's output queue at the last measurement. The queue holds
+    /// the data that the disk or the slowest replica has not accepted yet.
     queued_memory: usize,
     backlog: Backlog,
     /// Whether the snapshot was aborted, because writes buffered too many old values or the disk
@@ -223,19 +226,20 @@ impl Job {
     }
 }
 
-/// Tracks commands that are delayed because they would modify a large value not yet in the
-/// snapshot.
+/// Tracks write commands that wait until the running snapshot has saved a large value.
 ///
-/// Such a command would first have to serialize the whole old value. Instead it waits while the
-/// snapshot writes the value in parts and other clients are served. The value is serialized in one
-/// step if the wait exceeds [`WRITE_DELAY_MAX`], or if the write cannot wait (undeclared keys in a
-/// script, expiry, or the primary's stream).
+/// A write to an unsaved value must first serialize the old value, which would block all clients if
+/// the value is large. The command therefore waits while the snapshot saves the value in parts. The
+/// value is still serialized all at once in two cases:
+///
+/// - The wait exceeds [`WRITE_DELAY_MAX`].
+/// - The write cannot wait: an undeclared key in a script, an expiry, or the primary's stream.
 #[derive(Debug, Default)]
 struct DelayedWrites {
     /// When the first of the waiting commands was delayed.
     since: Option<Instant>,
-    /// The snapshot's count of saved large values at the time when a command was last delayed. The
-    /// delayed commands are retried as soon as that count changes.
+    /// The number of large values that the snapshot had saved when a command was last delayed. Once
+    /// the snapshot has saved more than this, the delayed commands are retried.
     written: u64,
     /// Whether a command has waited longer than [`WRITE_DELAY_MAX`] for a large value to be saved.
     /// After that, this snapshot delays no more commands.
@@ -328,8 +332,9 @@ impl Snapshots {
         self.job.as_ref().map_or(0, |job| job.memory_peak)
     }
 
-    /// Returns how many of the `changes` to the dataset to report as unsaved. Changes covered by a
-    /// running save that `FLUSHALL` triggered are reported as already saved.
+    /// Returns the number of unsaved changes to report, given `changes` since the last completed
+    /// save. While the save that follows `FLUSHALL` is running, the changes that it covers already
+    /// count as saved.
     pub(crate) fn unsaved(&self, changes: u64) -> u64 {
         let flushed = self.job.as_ref();
         let flushed = flushed.filter(|job| job.purpose == Purpose::Flush);
@@ -375,7 +380,8 @@ impl Snapshots {
         self.unschedule()
     }
 
-    /// Queues a snapshot if another is running or queued. Returns `false` if it can start now.
+    /// Queues a snapshot and returns `true` if another snapshot is running or queued. Returns
+    /// `false` if the caller can start the snapshot now.
     pub(crate) fn enqueue_if_busy(&mut self, purpose: Purpose) -> bool {
         let busy = self.is_busy();
         if busy {
@@ -392,7 +398,7 @@ impl Snapshots {
         self.queue.pop_front()
     }
 
-    /// Removes the background snapshots from the queue.
+    /// Cancels the background saves and full resync snapshots that are queued but have not started.
     pub(crate) fn clear_queue(&mut self) {
         self.queue.retain(|waits| !waits.is_background());
     }
@@ -471,8 +477,8 @@ impl Snapshots {
         let now = outbox.now;
         self.due(primary, saving)
             .filter(|due| *due <= now.instant)?;
-        // Measure the memory overhead before advancing the snapshot. The overhead peaks now, while
-        // the keyspace still holds the old values that write commands have saved.
+        // Record the snapshot's peak memory overhead before serializing more keys. The overhead is
+        // highest now, because the keyspace still holds the old values saved by write commands.
         let memory = self.memory(keyspace);
         let job = self.job.as_mut()?;
         job.memory_peak = job.memory_peak.max(memory);
@@ -505,8 +511,8 @@ impl Snapshots {
         self.end(true, outbox)
     }
 
-    /// Records how long the last `DataPlane::handle_timeout` call took, as measured by the I/O
-    /// driver. This adjusts how much of a snapshot is serialized per call.
+    /// Adjusts how many bytes each snapshot step serializes. `time` is the duration of the last
+    /// `DataPlane::handle_timeout` call, as measured by the I/O driver.
     pub(crate) fn call_took(&mut self, time: Duration) {
         self.step_size.took(time);
     }
@@ -585,9 +591,9 @@ impl Snapshots {
         Some(job.purpose)
     }
 
-    /// Returns whether the running snapshot serves only a full resync, so that it can be canceled
-    /// when its replicas disconnect. A disk-based one also serves as a save if save points are
-    /// configured.
+    /// Returns whether the running snapshot is needed only by replicas, and so can be canceled when
+    /// they disconnect. That is true of a diskless full resync. It is true of a disk-based one only
+    /// if no save points are configured, because its file doubles as a regular save.
     pub(crate) fn is_only_for_replicas(&self, saving: &PersistenceSettings) -> bool {
         let purpose = self.job.as_ref().map(|job| job.purpose);
         match purpose {
@@ -616,8 +622,8 @@ impl Snapshots {
         self.delayed.written = keyspace.snapshot_large_values_written();
     }
 
-    /// Retries the commands that are waiting for the snapshot to save a large value. This happens
-    /// once the snapshot has saved another large value, or after [`WRITE_DELAY_MAX`].
+    /// Retries the write commands that wait for the snapshot to save a large value. Does nothing
+    /// until the snapshot has saved one more large value or [`WRITE_DELAY_MAX`] has passed.
     pub(crate) fn poll_held(&mut self, keyspace: &Keyspace, outbox: &mut Outbox) {
         let Some(since) = self.delayed.since else {
             return;

@@ -26,8 +26,8 @@ impl Pace {
         Self { next: now }
     }
 
-    /// Returns the time at which work may continue. If the configured `delay` is now 0, that is
-    /// immediately.
+    /// Returns the time at which the next key may be saved or loaded. `delay` is the current value
+    /// of `rdb-key-save-delay` or `key-load-delay`. If it is 0, there is no wait.
     pub(crate) const fn next(self, delay: i64) -> Instant {
         match delay {
             0 => Instant::ORIGIN,
@@ -48,10 +48,11 @@ impl Pace {
     }
 }
 
-/// The adaptive number of snapshot bytes serialized per call, which bounds client latency.
+/// Limits how many bytes of a snapshot are serialized in one step, because clients wait meanwhile.
 ///
-/// The cost per byte depends on the machine and the data (small, compressible values cost most), so
-/// the size is adjusted from the call durations that the I/O driver reports.
+/// The limit adapts to the step durations that the I/O driver measures. A fixed limit would not do,
+/// because the time per byte depends on the machine and the data. Small, compressible values take
+/// the longest.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StepSize {
     bytes: usize,
@@ -77,8 +78,8 @@ impl StepSize {
         self.bytes
     }
 
-    /// Adjusts the step size, given how long the last data plane call took. Ignores calls that
-    /// serialized nothing.
+    /// Adjusts the number of bytes serialized per snapshot step. `time` is the duration of the last
+    /// call into the data plane. It is ignored if that call ran no snapshot step.
     pub(super) fn took(&mut self, time: Duration) {
         if !core::mem::take(&mut self.taken) {
             return;

@@ -126,8 +126,8 @@ impl Scheduler<'_> {
         *self.dirty = self.dirty.saturating_sub(saved);
         match purpose {
             Purpose::Background | Purpose::Flush => {}
-            // For `DEBUG RELOAD` and shutdown, return without starting the next snapshot. The
-            // `Followup` that continues them starts it when appropriate.
+            // Return early for `DEBUG RELOAD` and shutdown, so that the next queued snapshot does
+            // not start yet. The handler of the `Followup` decides when to start it.
             Purpose::Reload(ticket, options) if done => {
                 return self.outbox.then(Followup::ReloadSnapshot(ticket, options));
             }
@@ -161,8 +161,8 @@ impl Scheduler<'_> {
         self.begin_next_job();
     }
 
-    /// Deletes the RDB file of a full resync and logs `text`. Does nothing unless
-    /// `rdb-del-sync-files` is set, there are no save points, and the AOF is disabled.
+    /// Deletes the RDB file of a full resync and logs `text`, but only if `rdb-del-sync-files` is
+    /// set and persistence is off (no save points and no AOF).
     pub(crate) fn remove_sync_file(&mut self, path: String, lane: Lane, text: &str) {
         let saving = &self.settings.saving;
         if saving.delete_sync_files && saving.points.is_empty() && !self.config.appendonly() {
@@ -173,8 +173,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Starts the next waiting snapshot. The order of priority is a queued save, an AOF rewrite,
-    /// and a full resync.
+    /// Starts the next waiting snapshot. Queued saves come first, then an AOF rewrite, and then a
+    /// full resync.
     pub(crate) fn begin_next_job(&mut self) {
         if self.scripts.is_suspended() {
             return;
@@ -188,11 +188,11 @@ impl Scheduler<'_> {
         self.begin_sync_if_wanted();
     }
 
-    /// Starts the snapshots that are due, including those postponed while a script was suspended.
+    /// Starts any snapshot that is queued, or that a save point or `BGSAVE SCHEDULE` requires.
     ///
-    /// No snapshot may start while a long-running script is suspended partway, or the script's
-    /// first writes would be applied twice. The snapshot would contain them, and the AOF and the
-    /// replicas would receive them again when the script ends.
+    /// Does nothing while a long-running script is suspended partway. A snapshot would contain the
+    /// script's writes so far. The AOF and the replicas would receive those writes again when the
+    /// script ends, and apply them twice.
     pub(crate) fn begin_due_snapshots(&mut self) {
         if self.scripts.is_suspended() || self.stream.is_open() {
             return;
@@ -280,8 +280,8 @@ impl Scheduler<'_> {
         if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(self.outbox);
-            // If this rewrite has just enabled the AOF, start recording writes for propagation now,
-            // so that the AOF does not miss the next write.
+            // The first rewrite after `appendonly yes` is the point at which appending begins. Make
+            // commands record their writes from now on, so that the AOF misses none.
             self.effects.enabled |= self.aof.is_appending();
         }
     }

@@ -23,8 +23,8 @@ const LINE_MAX: usize = 16 * 1024;
 pub(super) enum Pending {
     /// A handshake command: `AUTH`, `SELECT` or `CLUSTER SLOTIMPORT BEGIN`.
     Handshake,
-    /// `RESTORE` of this key. The second field is set if only one kind of server (Redis or Valkey)
-    /// can read the payload's format.
+    /// A `RESTORE` of this key. `Family` is the payload's format (Redis or Valkey), or `None` if
+    /// both servers can read the payload.
     Key(Vec<u8>, Option<Family>),
     /// A command that transfers part of a large value.
     Piece,
@@ -124,14 +124,15 @@ impl Client {
         self.tail.extend_from_slice(b"\r\n");
     }
 
-    /// Returns whether more commands should be queued: less than [`WRITE_LEN_MAX`] bytes are
-    /// waiting here, and less than [`UNWRITTEN_MAX`] bytes are waiting in the I/O driver.
+    /// Returns whether the caller should queue more commands. This client must hold only a partly
+    /// filled write of less than [`WRITE_LEN_MAX`] bytes, and the I/O driver must hold less than
+    /// [`UNWRITTEN_MAX`] unwritten bytes.
     pub(super) fn has_room(&self) -> bool {
         self.unwritten < UNWRITTEN_MAX && self.queue.is_empty() && self.tail.len() < WRITE_LEN_MAX
     }
 
-    /// Takes the next bytes to write to the socket, unless the I/O driver already has
-    /// [`UNWRITTEN_MAX`] unwritten bytes.
+    /// Takes the next bytes to write to the socket. Returns `None` if there are none, or if the I/O
+    /// driver still has [`UNWRITTEN_MAX`] bytes to write.
     pub(super) fn next_piece(&mut self) -> Option<Bytes> {
         if self.unwritten >= UNWRITTEN_MAX {
             return None;

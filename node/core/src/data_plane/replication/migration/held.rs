@@ -8,9 +8,11 @@ use shoal_slots::{Slot, SlotSet};
 
 use crate::data_plane::execution::MAY_WRITE;
 
-/// The keys that are locked against writes while they are being migrated, each with the number of
-/// migrations that lock it. A key is locked in all databases, because commands such as `COPY … DB`
-/// involve two.
+/// The keys that are locked against writes while they are being migrated. Each key maps to the
+/// number of migrations that lock it.
+///
+/// A lock applies to the key's name in every database, because a command such as `COPY … DB` can
+/// write to a database other than the selected one.
 #[derive(Debug, Default)]
 pub(super) struct HeldKeys {
     keys: BTreeMap<Vec<u8>, usize>,

@@ -30,8 +30,8 @@ struct Import {
     slots: SlotSet,
     /// Whether the control plane was asked to abort the import.
     aborted: bool,
-    /// Whether `CLUSTER SLOTIMPORT COMMIT` reached the control plane's queue before the import was
-    /// aborted. If so, this node may already own the slots and must not delete their keys.
+    /// Whether `CLUSTER SLOTIMPORT COMMIT` was passed to the control plane before any abort. If so,
+    /// this node may already own the slots, so a later abort must not delete their keys.
     committing: bool,
 }
 
@@ -167,9 +167,10 @@ impl Imports {
         self.failed.remove(&client);
     }
 
-    /// Asks the control plane to roll back the imports for which `select` returns `true`. An import
-    /// whose `COMMIT` was already sent to the control plane still commits, because messages are
-    /// handled in order. A later `COMMIT` is refused.
+    /// Asks the control plane to roll back the imports for which `select` returns `true`.
+    ///
+    /// The control plane handles messages in order. If it receives an import's `COMMIT` before this
+    /// request, the import still commits. A `COMMIT` after this request is refused.
     fn abort(&mut self, select: impl Fn(&Import) -> bool, reason: &str, outbox: &mut Outbox) {
         for (name, import) in &mut self.running {
             if !import.aborted && select(import) {

@@ -112,8 +112,10 @@ impl KeyMigration {
     }
 
     /// Handles an event on the connection to the target. Returns `true` if the caller should
-    /// reconnect, because the connection closed before the target replied to any key. That is
-    /// typical of a stale cached connection, and is retried only once.
+    /// reconnect.
+    ///
+    /// A `MIGRATE` reconnects at most once, and only if the connection closed before the target
+    /// replied to any key. That usually means that a cached connection had gone stale.
     pub(super) fn handle_link(&mut self, now: Instant, input: LinkInput<'_>) -> bool {
         match input {
             LinkInput::Connected => self.connected(now, None),

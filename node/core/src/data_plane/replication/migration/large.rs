@@ -37,8 +37,8 @@ enum Stage {
     /// Waiting for the reply to the last command, which replaces the temporary TTL with the key's
     /// real one.
     Closing,
-    /// Deleting the incomplete key on the target, before ending with `outcome`. `del_sent` is
-    /// whether the `DEL` has been queued.
+    /// The transfer is being aborted. It ends with `outcome` once a `DEL` has removed the
+    /// incomplete key from the target. `del_sent` is whether that `DEL` has been queued.
     Aborting { outcome: Outcome, del_sent: bool },
 }
 

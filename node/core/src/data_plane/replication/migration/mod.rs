@@ -241,7 +241,8 @@ impl Migrations {
         self.imports.abort_all(reason, outbox);
     }
 
-    /// Fails all outgoing migrations after this node is demoted. No more keys are deleted.
+    /// Fails all outgoing migrations, because this node has become a replica. Keys that the target
+    /// has already stored are not deleted locally.
     pub(crate) fn abandon(&mut self, text: &str, outbox: &mut Outbox) {
         for export in self.slots.values_mut() {
             export.end(outbox.now, "failed", "This node is no longer a primary");
@@ -258,9 +259,10 @@ impl Migrations {
         self.keys.values_mut().find_map(KeyMigration::take_migrated)
     }
 
-    /// Sends pending output and completes finished migrations. `may_pause` is whether an outgoing
-    /// slot migration may now pause writes to its slots, which is not allowed while a script is
-    /// suspended partway.
+    /// Sends each migration's pending data to its target, and completes finished migrations.
+    ///
+    /// `may_pause` is whether an outgoing slot migration may pause writes to its slots now. It must
+    /// be `false` while a script is suspended partway.
     pub(crate) fn advance(&mut self, keyspace: &Keyspace, may_pause: bool, outbox: &mut Outbox) {
         for (&link, migration) in &mut self.keys {
             loop {
@@ -350,8 +352,10 @@ impl Migrations {
         }
     }
 
-    /// Replies to a waiting `CLUSTER MIGRATESLOTS`: with an error as soon as one of its targets
-    /// refuses, or with `OK` once every target has accepted or has taken too long to answer.
+    /// Replies to the clients that are waiting in `CLUSTER MIGRATESLOTS`.
+    ///
+    /// The reply is an error as soon as one target node refuses. The reply is `OK` once no target
+    /// is left to wait for. A target that takes too long to answer is no longer waited for.
     fn answer_requesters(&mut self, outbox: &mut Outbox) {
         let links: Vec<DataLinkId> = self.slots.keys().copied().collect();
         for link in links {

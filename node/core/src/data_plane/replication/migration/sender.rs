@@ -10,7 +10,8 @@ use super::client::{Client, Pending, Reply};
 use super::large::LargeValueTransfer;
 use super::request::Credentials;
 
-/// An RDB-encoded empty string. Restoring it with an expiry time in the past deletes a key.
+/// An RDB-encoded empty string. To delete a key on the target, the sender restores this value with
+/// an expiry time in the past.
 const EMPTY: [u8; 2] = [0, 0];
 const PAYLOAD_VERSION: u16 = 10;
 /// Fragments of the error messages with which Redis and Valkey reject each other's `DUMP` payload
@@ -68,8 +69,8 @@ pub(super) struct Sender {
     /// it is finished.
     large: Option<LargeValueTransfer>,
     was_answered: bool,
-    /// The payload format (Redis or Valkey) to use for hashes with field TTLs. Set once the target
-    /// has rejected a format. Until then, this node's default format is used.
+    /// The `DUMP` format (Redis or Valkey) to use for hashes with field TTLs. `None` selects this
+    /// node's default. If the target rejects one format, this is set to the other.
     family: Option<Family>,
     /// The payload format (Redis or Valkey) that the target rejected most recently.
     refused: Option<Family>,
@@ -166,8 +167,9 @@ impl Sender {
         }
     }
 
-    /// Consumes replies from `input` until one needs the caller's attention, and returns its
-    /// meaning.
+    /// Reads the target's replies from `input`, and returns the first one that the caller must
+    /// handle. Intermediate replies within a handshake or a large value's transfer are handled
+    /// here.
     pub(super) fn read_reply(&mut self, input: &mut &[u8]) -> Option<Response> {
         while !input.is_empty() {
             let Some((pending, answer)) = self.client.read_reply(input) else {
@@ -197,9 +199,11 @@ impl Sender {
         None
     }
 
-    /// Classifies a `RESTORE` error. If the target cannot read the payload's format (Redis or
-    /// Valkey), switches to the other format. If the target has rejected both, the key counts as
-    /// refused.
+    /// Converts the target's error reply to `RESTORE` into an `Outcome`.
+    ///
+    /// If the target cannot read the payload's format (Redis or Valkey), switches to the other
+    /// format and returns `FormatRejected`. Returns `Refused` for any other error, or once both
+    /// formats have been rejected.
     fn key_refused(&mut self, family: Option<Family>, mut text: Vec<u8>) -> Outcome {
         let message = String::from_utf8_lossy(&text);
         let unreadable = UNREADABLE.iter().any(|args| message.contains(args));
@@ -241,7 +245,8 @@ impl Sender {
         self.large.is_none() && self.client.is_written()
     }
 
-    /// Returns whether anything can be sent now. `keys` is whether the caller has more keys.
+    /// Returns whether a command can be sent to the target now. `keys` is whether the caller has
+    /// keys left to send.
     pub(super) fn has_work(&self, keys: bool) -> bool {
         self.client.has_room()
             && self
