@@ -1,9 +1,11 @@
 //! The messages between the data plane and the control plane, which share no other state.
 //!
-//! There is one FIFO queue in each direction, and `CLUSTER` commands rely on that order. For
-//! `CLUSTER SETSLOT`, the control plane sends the new [`ToData::View`] before the
-//! [`ToData::AdminReply`], so the client receives `OK` only when the data plane routes by the new
-//! slot map. Messages own their data, so that they can cross threads.
+//! There is one FIFO queue in each direction. Messages own their data, so that they can cross
+//! threads.
+//!
+//! `CLUSTER` commands rely on the FIFO order. For `CLUSTER SETSLOT`, the control plane sends the
+//! new slot map ([`ToData::View`]) before the reply ([`ToData::AdminReply`]). The data plane
+//! therefore already routes by the new map when the client receives `OK`.
 
 use std::sync::Arc;
 
@@ -23,7 +25,8 @@ pub struct Ticket(pub u64);
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ToData {
-    /// An immutable snapshot of the nodes and the slot map, which takes effect immediately.
+    /// Replace the data plane's copy of the node list and the slot map with this immutable
+    /// snapshot, effective immediately.
     View(Arc<ClusterView>),
     /// Become a primary after an election or reset: close the link to the primary and accept writes
     /// under a new replication ID. The old ID stays valid up to the current offset.
@@ -48,25 +51,31 @@ pub enum ToData {
     /// The manual failover has ended. Run the paused commands in their arrival order.
     ResumeWrites,
     /// Send [`ToControl::Replication`] as soon as this replica reaches the given replication
-    /// offset, without waiting for a cron tick. A manual failover depends on that report, and
-    /// writes on the primary stay paused until it completes.
+    /// offset, without waiting for a cron tick.
+    ///
+    /// In a manual failover, the primary pauses writes until the replica has caught up and taken
+    /// over. Reporting the offset promptly shortens that pause.
     AwaitOffset(ReplOffset),
     /// Delete the keys of these slots, which belong to another shard, and replicate the deletion.
     DropSlots(Box<SlotSet>),
     /// An atomic slot migration to this node (`CLUSTER SLOTIMPORT`) was rejected, committed or
-    /// undone. Any resulting [`ToData::View`] and [`ToData::DropSlots`] precede this message.
+    /// undone. The control plane sends any resulting slot map update ([`ToData::View`]) and key
+    /// deletion ([`ToData::DropSlots`]) before this message.
     ImportEnded {
         /// The name of the migration.
         name: String,
-        /// The reason for the failure, if the import had begun and was undone.
+        /// The reason why a running import was undone. `None` if the import succeeded, or was
+        /// rejected before it began.
         failure: Option<String>,
     },
-    /// Report which slots contain keys, by replying with [`ToControl::Loaded`]. Sent after this
-    /// node is promoted. Its data comes from the old primary, which may have held keys in slots
-    /// that it did not own.
+    /// Reply with [`ToControl::Loaded`], listing the slots that contain keys.
+    ///
+    /// Sent after this node is promoted, because it may have replicated keys in slots that the old
+    /// primary did not own.
     NameSlots,
-    /// The migrating state of some slots may not be synced to nodes.conf yet. Request that sync
-    /// with [`ToControl::SaveMoves`] before moving any of their keys.
+    /// Some slots are marked as migrating, but nodes.conf may not record that durably yet. Before
+    /// moving a key of such a slot, the data plane must request an fsync with
+    /// [`ToControl::SaveMoves`].
     MovesUnsaved,
     /// The response to [`ToControl::SaveMoves`]: nodes.conf is synced, and includes every slot that
     /// was migrating at the time of that request.
@@ -86,16 +95,17 @@ pub enum ToData {
     #[deprecated = "the control plane sends `TellSlotChange` instead"]
     #[expect(deprecated, reason = "kept for compatibility")]
     TellReplicas(Box<AdminRequest>),
-    /// Replicate this `CLUSTER SETSLOT`, which has been validated but not executed. Once the
-    /// replicas have received it, submit it to the control plane again.
+    /// Send this `CLUSTER SETSLOT` to the replicas. The control plane has validated the command but
+    /// not executed it. Once the replicas have acknowledged it, send it back to the control plane
+    /// for execution.
     TellSlotChange {
         /// The ticket of the blocked client.
         ticket: Ticket,
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// Replicate these `CLUSTER SETSLOT` commands, each given as its list of arguments. They
-    /// restore the migrating and importing state of slots on replicas where it is missing or wrong.
+    /// Send these `CLUSTER SETSLOT` commands to the replicas, to correct their record of which
+    /// slots are migrating or importing. Each command is a list of arguments.
     OpenSlots(Vec<Vec<Bytes>>),
     /// The memory used by cluster bus links, including their send buffers, in bytes.
     BusBuffers(u64),
@@ -129,7 +139,7 @@ pub enum ToControl {
     Admin(AdminRequest),
     /// Writes are paused in response to [`ToData::PauseWrites`].
     PausedAt {
-        /// The final replication offset.
+        /// The replication offset, which stays fixed while writes are paused.
         offset: ReplOffset,
     },
     /// Take over from the primary, which is shutting down and has chosen this replica as its
@@ -152,12 +162,12 @@ pub enum ToControl {
         /// Whether to send the message only to the nodes of this shard (`SPUBLISH`).
         shard: bool,
     },
-    /// The dataset is loading at startup. This node must not appear alive to its peers until it
-    /// sends [`ToControl::Loaded`], because a replica may have the data and could take over
-    /// meanwhile.
+    /// This node is starting up and loading its dataset. The control plane must keep the node from
+    /// appearing alive to its peers until [`ToControl::Loaded`] arrives. That lets a replica that
+    /// already has the data take over in the meantime.
     Starting,
-    /// Whether this primary has lost the keys of its slots, by restarting without its data. While
-    /// `true`, it serves no clients, and a replica may take over.
+    /// Whether this primary restarted without its data, and so lost the keys of its slots. While
+    /// this is `true`, the primary serves no clients, and a replica may take over.
     DataLost(bool),
     /// Reports which slots contain keys. Sent after loading at startup, and in response to
     /// [`ToData::NameSlots`].
@@ -165,8 +175,8 @@ pub enum ToControl {
         /// Slots with at least one key.
         slots: Box<SlotSet>,
     },
-    /// This replica has received a `CLUSTER SETSLOT` from its primary, which is about to execute
-    /// it.
+    /// This replica has received a `CLUSTER SETSLOT` from its primary. A primary replicates the
+    /// command before executing it.
     SlotChange {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
@@ -177,25 +187,27 @@ pub enum ToControl {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// Sync nodes.conf and reply with [`ToData::MovesSaved`].
+    /// Write nodes.conf durably, so that it records which slots are migrating, and reply with
+    /// [`ToData::MovesSaved`].
     ///
-    /// Sent before a key of a migrating slot is moved to the target, or created there. If a power
-    /// failure then lost the slot's migrating state, this node would report that key as missing
-    /// instead of redirecting the client.
+    /// The data plane sends this before a key of a migrating slot is moved to the target node or
+    /// created there. Without the fsync, this node could forget the migration in a power failure.
+    /// It would then report the key as missing instead of redirecting the client to the target.
     SaveMoves,
-    /// Undo an atomic slot migration to this node (`CLUSTER SLOTIMPORT`), because some of its keys
-    /// or its connection were lost. Ignored if the import has already ended.
+    /// Undo an atomic slot migration to this node (`CLUSTER SLOTIMPORT`). Sent when some imported
+    /// keys or the connection from the source node were lost. Ignored if the import has already
+    /// ended.
     AbortImport {
         /// The name of the migration.
         name: String,
         /// The reason, as `CLUSTER GETSLOTMIGRATIONS` reports it.
         reason: String,
     },
-    /// This replica has completed a full resync. The primary will send its migrating and importing
-    /// slots next.
+    /// This replica has completed a full resync. The primary's migrating and importing slots are
+    /// reported afterward, as `SlotChange` messages.
     Copied,
-    /// The data plane is responsive. Sent on each cron tick. If none arrives for a whole node
-    /// timeout, the control plane stops responding on the cluster bus.
+    /// Shows that the data plane is responsive. Sent on each cron tick. If no heartbeat arrives for
+    /// `cluster-node-timeout`, the control plane stops responding on the cluster bus.
     Heartbeat,
     /// Asks for proof that the replication link leads to this replica's primary. The control plane
     /// pings the primary on the bus and replies with [`ToData::PrimaryConfirmed`] if it answers.
@@ -235,10 +247,11 @@ pub enum PrimaryLinkStatus {
         /// The time at which data was last received.
         last_io: Instant,
     },
-    /// The link is not connected or still in the handshake, or the primary's snapshot is being
-    /// loaded.
+    /// The link is not receiving the replication stream. This includes the handshake and the
+    /// loading of the primary's snapshot.
     Down {
-        /// The time at which the link went down, or `None` if it has never been up in this role.
+        /// The time at which the link went down, or `None` if it has not been up since this node
+        /// became a replica.
         since: Option<Instant>,
         /// Whether this replica's dataset may be a copy of the primary's. `false` before the first
         /// sync, and while a full resync replaces the data.

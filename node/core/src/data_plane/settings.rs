@@ -84,9 +84,9 @@ impl Settings {
         let cluster_enabled = config.cluster_enabled();
         let mut limits = Limits::default();
         limits.bulk_len_max = config.proto_max_bulk_len();
-        // Disable the parser's own size limit, because it would also count arguments that are
-        // already parsed. `client-query-buffer-limit` applies only to unparsed input, and parsed
-        // arguments count toward the client's memory instead.
+        // Disable the parser's size limit, which counts both parsed arguments and unparsed input.
+        // `client-query-buffer-limit` must apply to unparsed input only. Parsed arguments count
+        // toward the client's memory usage instead.
         limits.query_buffer_max = usize::MAX;
         let clients_memory_max =
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
@@ -263,8 +263,9 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
         password,
     });
     settings.timeout = config.repl_timeout();
-    // Announce a version to the primary. Without one, Valkey 9 sends an older RDB format, or no
-    // snapshot at all if some value cannot be represented in that format.
+    // Report a Valkey version to the primary. A Valkey 9 primary falls back to an older RDB format
+    // for a replica without a version, and sends no snapshot at all if that format cannot represent
+    // some value.
     settings.announce_version =
         Some(super::replication::slot_changes::ANNOUNCED_VERSION.to_owned());
     settings

@@ -27,9 +27,10 @@ pub use memory::MemoryDisk;
 /// concurrently.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Lane {
-    /// Operations that run immediately on the data plane's thread, without queueing. Used for small
-    /// writes, which only reach the page cache, and for fast fsyncs that all clients wait for
-    /// anyway.
+    /// Runs the operation immediately on the data plane's thread, without queueing.
+    ///
+    /// Small writes use this lane because they only reach the page cache. Fast fsyncs use it when
+    /// all clients must wait for the fsync anyway.
     Now,
     /// The queue for AOF fsyncs, and for changes to the set of AOF files.
     Log,

@@ -33,11 +33,12 @@ pub(crate) struct PrimaryLink {
     pub(crate) link: Replica,
     /// The snapshot being received during a full resync.
     pub(crate) incoming: Option<Box<IncomingSnapshot>>,
-    /// The replication offset at which the control plane must be sent a status report, if it has
-    /// asked for one.
+    /// The replication offset that the control plane is waiting for, if any. This replica sends the
+    /// control plane a status report as soon as it reaches that offset.
     awaited: Option<ReplOffset>,
-    /// The ID of the request that asks the control plane to verify the primary's identity over the
-    /// cluster bus. `None` if this connection has not needed that.
+    /// The ticket of the `ConfirmPrimary` request, which asks the control plane to verify the
+    /// primary's identity over the cluster bus. `None` if no such request was sent for this
+    /// connection.
     confirmation: Option<Ticket>,
     /// Whether the I/O driver was asked to stop reading from the primary, because too much input is
     /// buffered.
@@ -47,8 +48,7 @@ pub(crate) struct PrimaryLink {
     sync_times: Option<(Now, Now)>,
     /// The local and remote addresses.
     addresses: PeerInfo,
-    /// The client ID under which the primary appears in `CLIENT LIST`, and when it was assigned,
-    /// which is when the link first came up.
+    /// The primary's client ID in `CLIENT LIST`, and the time at which the link first came up.
     client_id: Option<(u64, Now)>,
     /// Whether the last full resync skipped keys of unsupported types. The dataset is then
     /// incomplete, so this replica must not be promoted by an election.
@@ -117,8 +117,10 @@ impl PrimaryLink {
         self.link.poll_event()
     }
 
-    /// Sends the pending bytes to the primary. If the handshake could not verify the primary's
-    /// identity, also asks the control plane to verify it over the cluster bus.
+    /// Passes the link's outgoing bytes to the I/O driver.
+    ///
+    /// If the handshake could not verify the primary's node ID, also asks the control plane to
+    /// verify that ID over the cluster bus.
     pub(crate) fn send(&mut self, outbox: &mut Outbox) {
         while let Some(bytes) = self.link.poll_transmit() {
             outbox.push(DataEvent::PrimaryLinkWrite(bytes));
@@ -166,7 +168,8 @@ impl PrimaryLink {
     /// Closes the connection and logs the reason.
     pub(crate) fn disconnect(&mut self, reason: &DisconnectReason, outbox: &mut Outbox) {
         if let Some(text) = describe(reason) {
-            // For these two reasons, `failure` already holds a more specific error. Keep it.
+            // After a failed snapshot load or a failed command, `self.failure` already holds a more
+            // specific message than `text`, so do not overwrite it.
             if !matches!(
                 reason,
                 DisconnectReason::LoadFailed | DisconnectReason::NotApplicable
@@ -198,7 +201,8 @@ impl PrimaryLink {
         }
     }
 
-    /// Returns whether the link is up but the primary has no ID for `CLIENT LIST` yet.
+    /// Returns whether the primary must now be assigned a client ID for `CLIENT LIST`. The ID is
+    /// assigned when the link first comes up.
     pub(crate) fn needs_client_id(&self) -> bool {
         self.is_up() && self.client_id.is_none()
     }
@@ -222,8 +226,10 @@ impl PrimaryLink {
         self.awaited = Some(offset);
     }
 
-    /// Returns a warning if the two nodes' clocks differ. `created` is the snapshot's `ctime` in
-    /// Unix seconds, the only value in the protocol that reveals the primary's clock.
+    /// Returns a warning if this node's clock appears to differ from the primary's.
+    ///
+    /// `created` is the `ctime` field of the primary's snapshot, in Unix seconds. The replication
+    /// protocol carries no other reading of the primary's clock.
     pub(crate) fn compare_clocks(&self, created: i64) -> Option<String> {
         const TOLERATED_SECS: i64 = 30;
         const ADVICE: &str = "A replica uses its own clock to hide expired keys, so synchronize \
@@ -292,8 +298,8 @@ impl PrimaryLink {
         self.link.offset()
     }
 
-    /// Returns `true` the first time that it is called after the applied offset has reached the one
-    /// passed to [`Self::await_offset`].
+    /// Returns whether this replica has reached the offset passed to [`Self::await_offset`].
+    /// Returns `true` only once per awaited offset.
     pub(crate) fn reached_awaited_offset(&mut self) -> bool {
         let offset = self.offset();
         self.awaited.take_if(|awaited| *awaited <= offset).is_some()
@@ -338,7 +344,8 @@ impl PrimaryLink {
         self.link.down_since().map(|since| now.instant.since(since))
     }
 
-    /// Returns the snapshot's announced length (0 if unknown) and received length, in bytes.
+    /// Returns the total size of the incoming snapshot and the number of bytes received so far. The
+    /// total is 0 if it is unknown.
     pub(crate) fn sync_progress(&self) -> (u64, u64) {
         self.incoming
             .as_ref()

@@ -13,8 +13,8 @@ use crate::data_plane::{
 };
 
 impl DataPlane {
-    /// Handles the effects of a client's command: propagates its writes and the keys that expired
-    /// during it, and notifies the clients that watch or track the modified keys.
+    /// Propagates a client command's writes, and the deletions of keys that expired during the
+    /// command. Also notifies the clients that watch or track the modified keys.
     pub(crate) fn propagate_effects(
         &mut self,
         client: ClientId,
@@ -31,8 +31,9 @@ impl DataPlane {
         }
         if self.effects.flushed_all {
             Scheduler::of(self).save_flushed();
-            // Recompute whether commands must check for a running snapshot. The flush canceled any
-            // background save, which may have let a waiting snapshot for replicas start.
+            // `FLUSHALL` canceled any background save, so a snapshot that replicas were waiting for
+            // may have started instead. Update the flag that makes commands check for a running
+            // snapshot.
             self.update_slow_path();
         }
         if self.effects.enabled && (changed || !self.effects.expired.is_empty()) {
@@ -51,7 +52,8 @@ impl DataPlane {
         self.effects.clear();
     }
 
-    /// Propagates the effects of expiry or eviction.
+    /// Propagates the deletions made by background expiry or eviction, and sends the resulting
+    /// notifications to clients.
     pub(crate) fn propagate_background_effects(&mut self) {
         if !self.effects.events.is_empty() {
             let events = core::mem::take(&mut self.effects.events);
@@ -69,7 +71,8 @@ impl DataPlane {
 }
 
 context! {
-    /// A borrowed view of the data plane that propagates commands to the replicas and the AOF.
+    /// Propagates commands to the replicas and the AOF. Borrows the `DataPlane` fields needed for
+    /// that.
     pub(crate) struct Propagator from DataPlane {
         mut { stream: Stream, primary: Primary, aof: Aof, slot_stats: SlotStats }
         ref {
@@ -80,8 +83,8 @@ context! {
 }
 
 impl<'a> Propagator<'a> {
-    /// Returns whether writes must be propagated, because the AOF is enabled or this primary has a
-    /// replication backlog or a replica.
+    /// Returns whether writes must be propagated. They must be if the AOF is enabled, or if this
+    /// node is a primary with a replication backlog or a replica.
     pub(crate) fn is_recorded(&self) -> bool {
         self.aof.is_appending() || (self.upstream.is_none() && self.primary.has_backlog())
     }

@@ -20,8 +20,8 @@ impl DataPlane {
                 self.clients.announce(client_of(key), &mut self.outbox);
             }
         }
-        // Pause client writes while a replica lags so much that it would otherwise be disconnected
-        // for exceeding its output buffer limit (`repl-lag-patience`).
+        // Pause client writes while a replica is at risk of being disconnected for exceeding its
+        // output buffer limit. The pause lets the replica catch up (`repl-lag-patience`).
         let slow = self.primary.should_pause_writers(self.outbox.now);
         if slow != self.pause.for_replicas() {
             self.pause.by_replicas(slow);
@@ -56,9 +56,9 @@ impl PrimaryEventHandler for DataPlane {
         if let Some(text) = text {
             self.outbox.log(LogLevel::Warning, text);
         }
-        // Send the remaining output before closing a client that asked only for the RDB
-        // (`REPLCONF rdb-only`), because it needs the whole file. Close any other replica at once,
-        // because its pending output may end in the middle of a command.
+        // A client that asked only for the RDB file (`REPLCONF rdb-only`) needs the whole file, so
+        // flush its output before closing. Close any other replica immediately, because its pending
+        // output may end in the middle of a command.
         if reason == CloseReason::SnapshotOnly {
             self.clients.close_after_reply(client);
         } else {

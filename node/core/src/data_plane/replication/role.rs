@@ -22,8 +22,9 @@ impl DataPlane {
         self.lost_data.end(&mut self.primary, &mut self.outbox);
         let old = self.leave_primary();
         let history = match &old {
-            // This node was a primary, so offer its own replication ID and offset. If the new
-            // primary was its replica, that allows a partial resync.
+            // This node was a primary, so send its own replication ID and offset in `PSYNC`. If the
+            // new primary used to replicate this node, it knows that ID and can grant a partial
+            // resync.
             None => Some(self.primary.history()),
             Some(old) => old.history(),
         };
@@ -64,7 +65,8 @@ impl DataPlane {
         StatusReporter::of(self).report();
     }
 
-    /// Completes a `FAILOVER`, if one is in progress, because the new primary accepted `PSYNC`.
+    /// Completes the `FAILOVER` command in progress, if any. Called when the new primary has
+    /// accepted this node's `PSYNC`.
     pub(super) fn complete_failover(&mut self) {
         if self.handover.is_offered()
             && let Some(upstream) = &self.upstream

@@ -19,8 +19,8 @@ use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::{DataPlane, Outbox, Pause, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
 
-/// The Valkey version that this node announces as a replica. A Valkey 9 primary fails over on
-/// shutdown only if all its replicas announce 9.0.0.
+/// The Valkey version that this node reports to its primary. The value is 9.0.0 because a Valkey 9
+/// primary fails over on shutdown only if all its replicas report that version.
 pub(crate) const ANNOUNCED_VERSION: &str = "9.0.0";
 
 /// The first major version of Valkey whose replicas accept `CLUSTER SETSLOT`.
@@ -42,7 +42,7 @@ struct SlotChange {
     until: Instant,
 }
 
-/// Whether nodes.conf is up to date with the slots that are in the migrating state.
+/// Whether nodes.conf durably records which slots are migrating.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 enum SaveState {
     #[default]
@@ -52,13 +52,13 @@ enum SaveState {
     Requested,
 }
 
-/// Tracks `CLUSTER SETSLOT` commands that wait for acknowledgments from replicas, or for their
-/// effect to be saved in nodes.conf.
+/// Tracks the `CLUSTER SETSLOT` commands in progress, and whether nodes.conf records the slots that
+/// they have marked as migrating.
 #[derive(Debug, Default)]
 pub(crate) struct SlotChanges {
     waiting: Vec<SlotChange>,
     save_state: SaveState,
-    /// The slot of each `CLUSTER SETSLOT` that has not been answered yet.
+    /// The slot named by each `CLUSTER SETSLOT` whose client is still waiting for the reply.
     unanswered: BTreeMap<Ticket, Slot>,
 }
 
@@ -77,7 +77,7 @@ impl SlotChanges {
         self.unanswered.values().any(|slot| slots.contains(*slot))
     }
 
-    /// Returns whether the migrating slots are saved in nodes.conf.
+    /// Returns whether nodes.conf durably records which slots are migrating.
     pub(crate) fn are_saved(&self) -> bool {
         self.save_state == SaveState::Saved
     }
@@ -90,7 +90,8 @@ impl SlotChanges {
         };
     }
 
-    /// Asks the control plane to save the migrating slots, unless they are saved or being saved.
+    /// Asks the control plane to record the migrating slots in nodes.conf. Does nothing if the file
+    /// is up to date or a save has already been requested.
     pub(crate) fn save(&mut self, outbox: &mut Outbox) {
         if self.save_state == SaveState::Unsaved {
             self.save_state = SaveState::Requested;
@@ -117,17 +118,19 @@ impl SlotChanges {
         self.waiting.push(SlotChange {
             ticket,
             args,
-            // Record the offset before `REPLCONF GETACK` is added to the stream. The offset in a
-            // replica's acknowledgment does not include that `GETACK`.
+            // Record the offset before `request_acks` adds `REPLCONF GETACK` to the stream.
+            // Replicas acknowledge only the bytes before that `GETACK`, so their replies would fall
+            // short of a later offset.
             offset: primary.offset(),
             until: now + timeout,
         });
         primary.request_acks();
     }
 
-    /// Takes the next waiting `CLUSTER SETSLOT` that all replicas have acknowledged. No
-    /// acknowledgments are needed if this node has become a replica. Commands that have timed out
-    /// are answered with `NOREPLICAS` and dropped.
+    /// Removes and returns the next `CLUSTER SETSLOT` that all replicas have acknowledged. If this
+    /// node has become a replica, every waiting command counts as acknowledged.
+    ///
+    /// Also drops the commands that have timed out, and replies `NOREPLICAS` to their clients.
     pub(crate) fn next_acknowledged(
         &mut self,
         primary: &Primary,
@@ -153,7 +156,7 @@ impl SlotChanges {
     }
 }
 
-/// Returns the online replicas that receive the replication stream.
+/// Returns the online replicas, excluding clients that requested only the RDB file.
 fn online_replicas(primary: &Primary) -> impl Iterator<Item = ReplicaInfo<'_>> {
     let online = |info: &ReplicaInfo<'_>| info.stage == ReplicaStage::Online;
     let replicas = primary.replicas();
@@ -189,7 +192,8 @@ fn without_timeout(args: &[Bytes]) -> (&[Bytes], Duration) {
     (args, DEFAULT_TIMEOUT)
 }
 
-/// Converts `<slot><<id>` (importing) or `<slot>><id>` (migrating) to `CLUSTER SETSLOT` arguments.
+/// Converts one entry of Valkey's `cluster-slot-states` RDB field to `CLUSTER SETSLOT` arguments.
+/// For example, `7<abc` becomes `7 IMPORTING abc`, and `7>abc` becomes `7 MIGRATING abc`.
 fn open_slot(text: &[u8]) -> Option<Vec<Bytes>> {
     let at = text.iter().position(|byte| matches!(byte, b'<' | b'>'))?;
     let (slot, rest) = text.split_at(at);
@@ -203,8 +207,8 @@ fn open_slot(text: &[u8]) -> Option<Vec<Bytes>> {
 }
 
 context! {
-    /// A borrowed view of the data plane that sends `CLUSTER SETSLOT` to the replicas before it
-    /// takes effect.
+    /// Sends `CLUSTER SETSLOT` to the replicas before the command takes effect on this node.
+    /// Borrows the `DataPlane` fields needed for that.
     pub(crate) struct SlotReplicator from DataPlane {
         mut { slot_changes: SlotChanges, primary: Primary, stream: Stream, outbox: Outbox }
         ref { upstream: Option<Box<PrimaryLink>>, pause: Pause, view: ClusterView, keyspace: Keyspace }
@@ -234,7 +238,8 @@ impl SlotReplicator<'_> {
         self.poll();
     }
 
-    /// Sends the migrating and importing states to replicas after a full resync.
+    /// Sends the replicas a `CLUSTER SETSLOT` for each argument list in `open`, so that they learn
+    /// which slots are migrating or importing. A replica needs this after a full resync.
     pub(crate) fn replicate_open_slots(&mut self, open: &[Vec<Bytes>]) {
         if self.can_replicate_setslot() {
             for args in open {
@@ -265,8 +270,8 @@ impl SlotReplicator<'_> {
         self.outbox.send_to_control(ToControl::Cluster(ClusterCall {
             ticket,
             request,
-            // The reply is `OK` or an error, which is the same for every RESP version and
-            // connection type. Defaults are therefore enough for these fields.
+            // Use placeholders for the client's RESP version and connection type. Neither affects
+            // the reply to `CLUSTER SETSLOT`, which is `OK` or an error.
             version: Version::default(),
             tls: false,
             outside: false,

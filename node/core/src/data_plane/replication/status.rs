@@ -14,7 +14,8 @@ use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl};
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 context! {
-    /// A borrowed view of the data plane that sends the replication status to the control plane.
+    /// Sends the replication status to the control plane. Borrows the `DataPlane` fields needed for
+    /// that.
     pub(crate) struct StatusReporter from DataPlane {
         mut { reported: Option<(ReplicationStatus, Instant)>, outbox: Outbox }
         ref {
@@ -59,8 +60,8 @@ pub(crate) fn status(
     keyspace: &Keyspace,
 ) -> ReplicationStatus {
     let link = match upstream {
-        // A replica whose primary has no known address has no link to it, but may still hold the
-        // data. Report the link as down instead of absent.
+        // This node is a replica, but has no link because its primary's address is unknown. It may
+        // still hold the data. Report `Down`, because `PrimaryLinkStatus::None` denotes a primary.
         None if has_lost_primary(view) => PrimaryLinkStatus::Down {
             since: None,
             has_data: keyspace.total_keys() > 0,

@@ -69,17 +69,17 @@ impl Listeners<'_> {
 /// as those of a transaction or script, are buffered until the last one is known.
 #[derive(Debug, Default)]
 pub(crate) struct Stream {
-    /// Whether commands are being buffered, between `begin_unit` and `end_unit`, to be propagated
-    /// atomically.
+    /// Whether commands are being buffered so that they can be propagated atomically. `begin_unit`
+    /// sets this, and `end_unit` clears it.
     is_open: bool,
-    /// The RESP encoding of the buffered commands. The end of this buffer also serves as scratch
-    /// space for encoding a command that is propagated immediately.
+    /// The buffered commands, encoded as RESP. A command that needs no buffering is also encoded
+    /// here, and removed as soon as it has been sent.
     bytes: Vec<u8>,
     /// For each buffered command: its database, the offset in `bytes` at which it ends, and whether
     /// it goes to the replicas and the AOF.
     commands: Vec<(u32, usize, Destinations)>,
-    /// Whether the commands buffered from now on go to the replicas, the AOF or both
-    /// (`redis.set_repl`).
+    /// The destinations of newly buffered commands: the replicas, the AOF or both. Scripts change
+    /// this with `redis.set_repl`.
     destinations: Destinations,
     has_grown: bool,
 }
@@ -206,7 +206,8 @@ impl Stream {
         self.written(db_number(db), start, to);
     }
 
-    /// Propagates or buffers the command that was just encoded at `bytes[start..]`.
+    /// Propagates the command that the caller has just encoded at `self.bytes[start..]`. Within a
+    /// transaction or script, leaves it buffered until `end_unit`.
     fn written(&mut self, db: u32, start: usize, to: &mut Listeners<'_>) {
         self.has_grown = true;
         if self.is_open {
@@ -233,8 +234,8 @@ impl Stream {
         self.bytes.truncate(start);
     }
 
-    /// Records that replicas may have new output that did not pass through this type, such as
-    /// `REPLCONF GETACK`.
+    /// Sets the flag that replicas may have output to send. Call this after writing directly to the
+    /// replication stream, as for `REPLCONF GETACK`.
     pub(crate) const fn note_growth(&mut self) {
         self.has_grown = true;
     }
@@ -266,8 +267,8 @@ fn needs_frame(effects: &Effects, spec: &CommandSpec) -> bool {
         Propagation::Instead(commands) => commands.len(),
     };
     let own = if effects.dirty > 0 { own } else { 0 };
-    // Do not wrap the deletions of a command that scans the keyspace. Such a command can expire
-    // many keys, and the deletions are independent of each other.
+    // A command that scans the keyspace can expire many keys. Their deletions are independent of
+    // each other, so they are propagated without `MULTI` and `EXEC`.
     effects.expired.len() + own > 1 && !attributes(spec).contains(Attributes::SCANS_KEYS)
 }
 

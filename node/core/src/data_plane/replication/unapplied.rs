@@ -1,4 +1,6 @@
-//! Classifies errors of commands from the primary or the AOF by whether the dataset has diverged.
+//! Handling of commands that fail when applied from the replication stream or the AOF.
+//!
+//! Each error is classified by whether it shows that the local dataset has diverged.
 
 use core::fmt;
 
@@ -19,13 +21,13 @@ pub(crate) struct ApplyError {
 enum Cause {
     /// This server does not support the command or its syntax.
     Unknown,
-    /// The command succeeded on the server that propagated it but failed here, so the datasets
-    /// differ.
+    /// The local data differs from that of the server that propagated the command. The command
+    /// succeeded there but failed here.
     Data,
-    /// A script failed. It may have failed on the primary too, because a script is propagated even
-    /// if it fails.
+    /// A replicated script returned an error. This does not prove divergence: failed scripts are
+    /// propagated too, so the primary may have hit the same error.
     Repeated,
-    /// The command does not affect the dataset.
+    /// The failed command is not a write, so skipping it cannot make the dataset diverge.
     Unrelated,
 }
 
@@ -38,8 +40,8 @@ impl ApplyError {
         }
     }
 
-    /// Creates the error for a command that needs a client connection, and so cannot be executed
-    /// from the primary's stream or the AOF.
+    /// Creates the error for a client-only command found in the replication stream or the AOF. Such
+    /// a command cannot be executed without a client connection.
     pub(crate) fn for_clients(spec: &CommandSpec) -> Self {
         let cause = if spec.flags.intersects(MAY_WRITE) {
             Cause::Unknown
@@ -67,8 +69,10 @@ impl ApplyError {
         Self { text, cause }
     }
 
-    /// Classifies the error reply of a replicated script. `NOSCRIPT` means that the script did not
-    /// run here, so the dataset has diverged. Any other error may have occurred on the primary too.
+    /// Classifies the error reply of a replicated script.
+    ///
+    /// `NOSCRIPT` counts as divergence, because this node missed the script's writes. Other errors
+    /// do not count, because the script may have failed in the same way on the primary.
     pub(crate) fn of_script(text: String) -> Self {
         let cause = if text.starts_with("NOSCRIPT ") {
             Cause::Unknown
@@ -84,9 +88,11 @@ impl ApplyError {
         matches!(self.cause, Cause::Unknown | Cause::Data)
     }
 
-    /// Returns whether this error means that a replica has unexpectedly diverged from its primary.
-    /// If the replica is writable or evicts keys (`has_local_changes`), errors caused by differing
-    /// data are expected and do not count.
+    /// Returns whether this error shows that a replica has unexpectedly diverged from its primary.
+    ///
+    /// `has_local_changes` means that the replica is writable or evicts keys. Such a replica is
+    /// expected to hold different data, so data-dependent errors such as `WRONGTYPE` return
+    /// `false`.
     fn implies_replica_divergence(&self, has_local_changes: bool) -> bool {
         match self.cause {
             Cause::Unknown => true,
@@ -102,14 +108,15 @@ impl fmt::Display for ApplyError {
     }
 }
 
-/// `propagation-error-behavior`: the response to a replicated or replayed command that fails.
+/// The `propagation-error-behavior` option, which selects the action to take when a command from
+/// the primary or the AOF fails.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum OnError {
     /// Only log the error.
     Ignore,
-    /// Crash, both on a replica and while loading the AOF.
+    /// Panic if the failed command came from either the primary or the AOF.
     Panic,
-    /// Crash only on a replica.
+    /// Panic if the failed command came from the primary, but not if it came from the AOF.
     PanicOnReplicas,
     /// Force a full resync on a replica.
     Resync,
@@ -133,9 +140,10 @@ impl OnError {
         }
     }
 
-    /// Returns what a replica does after a command from its primary fails with `error`.
-    /// `has_local_changes` is whether the replica is writable or evicts keys, so that its data may
-    /// legitimately differ.
+    /// Returns the action that a replica takes after a command from its primary fails with `error`.
+    ///
+    /// Set `has_local_changes` if the replica is writable or evicts keys. Its data may then
+    /// legitimately differ from the primary's.
     pub(crate) fn on_replica(self, error: &ApplyError, has_local_changes: bool) -> ErrorAction {
         match self {
             Self::Ignore => ErrorAction::Resume,

@@ -1,8 +1,8 @@
 //! `WAIT` and `WAITAOF`, which block a client until its writes are replicated or synced.
 //!
-//! Replicas report the replication offsets that they have applied and synced. Local durability is
-//! tracked by the number of bytes appended to the AOF instead, because that advances even when
-//! there is no replication stream.
+//! A replica's progress is measured by the replication offsets that it reports as applied and as
+//! synced. The local AOF's progress is measured in bytes appended. The replication offset would not
+//! work for that, because it does not advance on a node without a replication stream.
 
 use core::time::Duration;
 
@@ -51,7 +51,8 @@ enum AckKind {
     },
 }
 
-/// The number of replicas that have a client's writes, and whether the local AOF has synced them.
+/// The progress of a client's last write: the number of replicas that have acknowledged it, and
+/// whether the local AOF has synced it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Count {
     replicas: u64,
@@ -59,7 +60,8 @@ pub(crate) struct Count {
 }
 
 impl Wait {
-    /// Counts the nodes that have acknowledged the last write of `session`.
+    /// Counts the replicas that have acknowledged the client's last write, and checks whether the
+    /// local AOF has synced that write.
     pub(crate) fn count(&self, session: Option<&Session>, primary: &Primary, aof: &Aof) -> Count {
         let written = session.map(|session| (session.write_offset, session.write_position));
         let (offset, position) = written.unwrap_or_default();

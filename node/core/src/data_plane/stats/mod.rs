@@ -14,7 +14,8 @@ pub(crate) struct Stats {
     pub(crate) connections_received: u64,
     pub(crate) connections_rejected: u64,
     pub(crate) commands: u64,
-    /// The number of `commands` that completed only after their client had blocked, as in `BLPOP`.
+    /// The number of commands that blocked their client before completing, as `BLPOP` can. These
+    /// are also included in `commands`.
     pub(crate) delayed_commands: u64,
     pub(crate) net_input: u64,
     pub(crate) net_output: u64,
@@ -44,7 +45,7 @@ impl Stats {
         rates.repl_output.sample(now, self.repl_output);
     }
 
-    /// Returns the number of commands that completed without their client blocking first.
+    /// Returns the number of completed commands, excluding those that blocked their client.
     pub(crate) const fn undelayed_commands(&self) -> u64 {
         self.commands - self.delayed_commands
     }

@@ -1,14 +1,12 @@
-//! The source's state machine for one atomic slot migration.
+//! The source node's state machine for one atomic slot migration.
 //!
-//! All keys are sent slot by slot. A key that is modified afterward is marked dirty and sent again,
-//! so the target differs from the source only in dirty keys. When no key is left, writes to the
-//! slots are paused and the last dirty keys are sent. Once all replies have arrived, the source
-//! sends `CLUSTER SLOTIMPORT COMMIT`.
+//! 1. The source sends all keys, slot by slot. A slot includes its keys in all databases.
+//! 2. Keys that are modified in the meantime are marked *dirty* and sent again.
+//! 3. Once the target has caught up, the source pauses writes and sends any last dirty keys.
+//! 4. Once all replies have arrived, the source sends `CLUSTER SLOTIMPORT COMMIT`.
 //!
-//! A slot includes its keys in all databases, with `SELECT` sent as needed.
-//!
-//! Sending is idempotent: each transfer carries the whole state of a key, and a deleted key is
-//! restored with an expiry time in the past.
+//! Resending a key is safe, because each transfer carries the key's whole state. A deleted key is
+//! sent as a `RESTORE-ASKING` with an expiry time in the past.
 
 use core::time::Duration;
 use std::collections::{BTreeSet, VecDeque};
@@ -27,10 +25,11 @@ use crate::slot_migration::SlotMigration;
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
 /// The keepalive interval. The target aborts the import after ten intervals of silence.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the source keeps resending keys that were modified during the migration. After this
-/// time it pauses writes even if it has not caught up.
+/// The maximum time that the source spends resending modified keys while it still accepts writes.
+/// After this time, it pauses writes to the slots so that the migration can finish.
 const CATCH_UP_MAX: Duration = Duration::from_secs(10);
-/// `CLUSTER MIGRATESLOTS` replies `OK` if the target has not refused within this time.
+/// The maximum time that `CLUSTER MIGRATESLOTS` waits for the target to accept or refuse the
+/// migration. If the target has not answered by then, the command replies `OK`.
 const ACCEPT_WAIT_MAX: Duration = Duration::from_secs(1);
 const RESTORE: RestoreOptions = RestoreOptions {
     command: b"RESTORE-ASKING",
@@ -61,7 +60,8 @@ enum Stage {
     Paused,
     /// `COMMIT` has been sent.
     Committing,
-    /// The target has confirmed `COMMIT`. Waiting for the cluster view to show the new owner.
+    /// The target has confirmed `COMMIT`. The source is waiting for its own slot map to show the
+    /// target as the owner.
     Granted,
     Ended,
 }
@@ -78,12 +78,13 @@ pub(super) struct SlotExport {
     sender: Sender,
     /// The database selected on the connection.
     selected: usize,
-    /// When every key had been sent once, so that only modified keys remained.
+    /// The time at which the first pass over all keys ended. From then on, only modified keys are
+    /// sent.
     first_pass_end: Option<Instant>,
     deadline: Instant,
     next_keepalive: Instant,
-    /// Set once `COMMIT` has been sent. The migration fails if the cluster view does not show the
-    /// target as the new owner by this time.
+    /// The time by which this node's slot map must show the target as the new owner, or the
+    /// migration fails. `None` until `COMMIT` has been sent.
     commit_deadline: Option<Instant>,
     node_timeout: Duration,
 }
@@ -121,8 +122,9 @@ impl SlotExport {
         self.requester
     }
 
-    /// Takes the `CLUSTER MIGRATESLOTS` request if it can be answered now: the target has accepted
-    /// or refused, or has not replied within [`ACCEPT_WAIT_MAX`].
+    /// Takes the ticket of the waiting `CLUSTER MIGRATESLOTS` command, if its reply is due. The
+    /// reply is due once the target has accepted or refused, or after [`ACCEPT_WAIT_MAX`] without
+    /// an answer.
     pub(super) fn take_answered(&mut self, now: Now) -> Option<Ticket> {
         let preparing = matches!(self.stage, Stage::Connecting | Stage::Handshake);
         let answered = !preparing || self.reply_deadline <= now.instant;
@@ -155,9 +157,9 @@ impl SlotExport {
                 self.sender.written(count);
             }
             LinkInput::Bytes(bytes) => self.read(now, bytes),
-            // A disconnection fails the migration only before `COMMIT` is sent. After that,
-            // `cancel` does nothing: the target may already own the slots, so the cluster view
-            // decides the outcome.
+            // Fail the migration, unless `COMMIT` has been sent. After `COMMIT`, the target may
+            // already own the slots, so `cancel` does nothing and slot map updates decide the
+            // outcome.
             LinkInput::Closed => {
                 self.cancel(now, "failed", "The connection to the target was closed")
             }
@@ -189,14 +191,15 @@ impl SlotExport {
             match response {
                 Response::HandshakeDone => self.enter(Stage::Sending, "snapshotting", now),
                 Response::Key(_, Outcome::Migrated) => {}
-                // The large value was modified during its transfer, so send it again later. The key
-                // is in database `selected`, because no `SELECT` is sent during such a transfer.
+                // A large value was modified while it was being sent in parts, so send its key
+                // again later. `selected` is still the key's database, because no `SELECT` is sent
+                // between the parts.
                 Response::Key(key, Outcome::Skipped) => {
                     self.remaining.mark_dirty(self.selected, key)
                 }
-                // Treat a rejected payload format like any other refusal, although `MIGRATE` would
-                // retry in another format. The target is a Shoal node too, so it rejects the format
-                // only if it runs an older version.
+                // Fail the migration on any refusal. Unlike `MIGRATE`, do not retry a rejected
+                // payload in another format. The target is also a Shoal node, so it rejects the
+                // format only if it runs an older version.
                 Response::Key(
                     _,
                     Outcome::Refused(text)
@@ -248,8 +251,8 @@ impl SlotExport {
             let node = owner(slot).and_then(|index| view.node(index));
             node.is_some_and(|node| node.id == self.info.target)
         };
-        // Report success only if the target owns all slots and `COMMIT` was sent. A target that got
-        // the slots by other means, such as `CLUSTER SETSLOT`, lacks some of the keys.
+        // Report success only if the target owns all slots and `COMMIT` was sent. Without `COMMIT`,
+        // the target got the slots by other means, such as `CLUSTER SETSLOT`, and lacks some keys.
         if self.may_have_committed() && self.info.slots.iter().all(target) {
             self.end(now, "success", "");
         } else if self
@@ -263,9 +266,12 @@ impl SlotExport {
         }
     }
 
-    /// Moves to the next stage when the current one is complete: pauses writes once the target has
-    /// nearly caught up, and sends `COMMIT` once it has everything. `may_pause` is `false` while a
-    /// script is suspended partway, which postpones the pause.
+    /// Moves the migration to its next stage, if the current stage is complete.
+    ///
+    /// Pauses writes once the target has nearly caught up. Sends `COMMIT` once the target has
+    /// acknowledged every key.
+    ///
+    /// Pass `false` for `may_pause` to postpone the write pause while a script is partway through.
     pub(super) fn advance(&mut self, now: Now, may_pause: bool) {
         if !matches!(self.stage, Stage::Sending | Stage::Paused)
             || self.sender.is_sending_large_value()
@@ -343,7 +349,8 @@ impl SlotExport {
                 self.deadline.min(self.next_keepalive)
             }
             None if self.requester.is_some() => self.deadline.min(self.reply_deadline),
-            // No keepalive is sent before the target has accepted the import.
+            // Only the I/O timeout applies here, because keepalives start once the target has
+            // accepted the import.
             None => self.deadline,
         }
     }
@@ -360,7 +367,8 @@ impl SlotExport {
         self.info.updated = now.unix();
     }
 
-    /// Ends the export, unless the target may already own the slots.
+    /// Ends the migration with the given `state` and `message`. Does nothing once `COMMIT` has been
+    /// sent, because the target may already own the slots.
     pub(super) fn cancel(&mut self, now: Now, state: &'static str, message: &str) {
         if !self.may_have_committed() {
             self.end(now, state, message);
@@ -388,7 +396,7 @@ type DbKey = (usize, Vec<u8>);
 struct RemainingKeys {
     /// The slots whose keys have not been queued for sending yet.
     unlisted_slots: SlotSet,
-    /// Keys of the current slot that were not sent yet.
+    /// The unsent keys of the slot that is currently being transferred.
     listed: VecDeque<DbKey>,
     /// The keys that were modified after their slot was queued for sending, and so must be sent
     /// again.
@@ -404,8 +412,8 @@ impl RemainingKeys {
         }
     }
 
-    /// Records that a modified key must be sent again. That is unnecessary if the migration has not
-    /// reached the key's slot yet.
+    /// Marks a modified key to be sent again. Does nothing if the migration has not reached the
+    /// key's slot, because the key will then be sent with its new value anyway.
     fn touch(&mut self, slot: Slot, db: usize, key: &[u8]) {
         if !self.unlisted_slots.contains(slot) {
             self.dirty.insert((db, key.to_vec()));

@@ -1,12 +1,15 @@
 //! Hot key detection (`HOTKEYS`).
 //!
-//! Redis 8.6 and Valkey 9.2 define this command differently. Redis measures the CPU time and
-//! traffic of keys during a *session* (`HOTKEYS START`), while Valkey continuously counts accesses
-//! in fixed time *windows* (`hotkey-top-k`). `HOTKEYS GET` uses the Redis format while a session or
-//! its results exist, and the Valkey format otherwise.
+//! Redis 8.6 and Valkey 9.2 define this command differently, and Shoal supports both forms:
 //!
-//! Commands are sampled. The execution loop checks once per batch of pipelined requests whether the
-//! next sample is among them, so unsampled commands have no overhead.
+//! - Redis measures the CPU time and traffic of keys during a *session* (`HOTKEYS START`).
+//! - Valkey continuously counts key accesses in fixed time *windows* (`hotkey-top-k`).
+//!
+//! `HOTKEYS GET` uses the Redis format while a session or its results exist, and the Valkey format
+//! at other times.
+//!
+//! Only a sample of commands is measured. The other commands have no overhead, because the
+//! execution loop checks for a due sample only once per batch of pipelined requests.
 
 pub(crate) mod command;
 mod top;
@@ -23,8 +26,8 @@ use super::timing::Timing;
 use crate::data_plane::ProcessInfo;
 use top::Top;
 
-/// The number of candidate keys that are counted for each key that is reported. More candidates
-/// make the lowest-ranked results more accurate.
+/// The ratio of tracked keys to reported hot keys. Tracking extra keys makes the bottom of the
+/// reported ranking more accurate.
 const COUNTERS_PER_KEY: usize = 8;
 
 /// The `hotkey-*` options.
@@ -79,8 +82,8 @@ impl Totals {
     }
 }
 
-/// Selects the commands to sample. The gaps between samples are random, so that a periodic workload
-/// cannot make the same command be sampled every time.
+/// Selects the commands to sample for hot key detection. The gaps between samples are random,
+/// because a fixed gap could always land on the same command of a repeating workload.
 #[derive(Debug)]
 struct Sampler {
     every: u64,
@@ -93,8 +96,9 @@ impl Sampler {
         Self { every, next: 0 }
     }
 
-    /// Returns whether this sampler selects the command that just ran, given the total number of
-    /// `executed` commands including it. If so, schedules the next sample.
+    /// Returns whether to sample the command that just ran. If so, also schedules the next sample.
+    ///
+    /// `executed` is the total number of commands executed, including that one.
     fn selects(&mut self, executed: u64, rng: &mut impl Rng) -> bool {
         let taken = self.next < executed;
         if taken {
@@ -164,8 +168,8 @@ struct HotKeySession {
     began: Now,
     /// The deadline set by `DURATION`.
     until: Option<Instant>,
-    /// Set once the session has ended: the time, and the node's CPU and traffic totals at that
-    /// time.
+    /// The time at which the session ended, and the node's CPU and traffic totals at that time.
+    /// `None` while the session is running.
     end: Option<(Instant, Totals)>,
     sampler: Sampler,
     /// The number of keys to report.

@@ -17,15 +17,17 @@ pub(super) struct Counter {
 }
 
 impl Counter {
-    /// Returns the midpoint between the lower and upper bounds of the true weight.
+    /// Returns an estimate of the key's total weight, such as its access count. The true value lies
+    /// between `weight - error` and `weight`, so this returns the midpoint.
     pub(super) const fn weight(&self) -> u64 {
         self.weight - self.error / 2
     }
 }
 
-/// A bounded table of the keys with the highest weights. When it is full, a new key replaces the
-/// key with the lowest weight and inherits that weight. A key with a high enough weight is
-/// therefore never missed.
+/// A bounded table of the hottest keys, ranked by a weight such as access count or CPU time.
+///
+/// When the table is full, a new key replaces the key with the lowest weight and inherits that
+/// weight. Weights can therefore be overestimated, but a sufficiently hot key is never missed.
 #[derive(Debug)]
 pub(super) struct Top {
     /// The counters by key hash.

@@ -1,9 +1,11 @@
 //! Per-slot usage for `CLUSTER SLOT-STATS` (`cluster-slot-stats-enabled`), as in Valkey 8.
 //!
-//! When enabled, every command runs through the full checks and is timed individually. Its duration
-//! and the bytes of its request, reply and replication output are charged to the slot of its keys.
-//! When disabled, the feature costs nothing, because its flag is part of a bit set that every
-//! command tests anyway.
+//! Each command is charged to the slot of its keys. The charge consists of its duration and the
+//! bytes of its request, reply and replication output.
+//!
+//! While the option is on, every command takes the slow execution path and is timed individually.
+//! While it is off, it costs nothing, because its flag is in a bit set that every command tests
+//! anyway.
 
 mod command;
 
@@ -40,8 +42,8 @@ pub(crate) struct SlotStats {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CommandStart {
     bytes_in: u64,
-    /// The client's unsent output before the command, in bytes. The growth from this value is the
-    /// size of the reply.
+    /// The size of the client's output buffer before the command, in bytes. Subtracting this from
+    /// the size after the command gives the size of the reply.
     unsent: u64,
 }
 
@@ -130,8 +132,8 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// Sets the slot to which a finished script's cost is added. With `None`, as for a cross-slot
-    /// script, it is added to no slot.
+    /// Sets the slot that is charged for the CPU time and traffic of the script that just ran. Pass
+    /// `None` to charge no slot, as for a cross-slot script.
     pub(crate) const fn count_script_for(&mut self, slot: Option<Slot>) {
         self.current_slot = slot;
     }
@@ -147,7 +149,8 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// Adds the CPU time and size of a command received from the primary to `slot`.
+    /// Charges `slot` for a command replicated from the primary, which was `len` bytes long and
+    /// took `nanos` to apply.
     pub(crate) fn count_applied(&mut self, slot: Option<Slot>, len: usize, nanos: u64) {
         let usage = Usage {
             cpu_micros: nanos.div_ceil(1000),

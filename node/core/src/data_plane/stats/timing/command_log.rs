@@ -71,7 +71,8 @@ impl CommandLog {
     }
 }
 
-/// Copies the arguments, truncated to [`ARGS_MAX`] and [`ARG_LEN_MAX`].
+/// Copies a command's arguments for a log entry. Keeps at most [`ARGS_MAX`] arguments and
+/// [`ARG_LEN_MAX`] bytes of each, and notes how much was omitted.
 pub(super) fn shortened<'a>(args: impl ExactSizeIterator<Item = &'a [u8]>) -> Vec<Vec<u8>> {
     let count = args.len();
     let whole = if count > ARGS_MAX {
@@ -111,8 +112,8 @@ pub(crate) fn reset(timing: &mut Timing, call: &Call<'_>) -> Outcome {
 /// Handles `SLOWLOG GET [count]` and `COMMANDLOG GET count type`. A count of -1 returns all
 /// entries.
 pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
-    // Only `COMMANDLOG GET` takes a type. `SLOWLOG GET` has a variable arity, so an extra argument
-    // has to be rejected here.
+    // Reject a `SLOWLOG GET` with an argument after the count. Its variable arity lets it pass the
+    // general arity check, and the code below would parse the argument as a `COMMANDLOG` type.
     if call.args.len() > 3 && call.spec.arity < 0 {
         return cx.clients.wrong_arity(call).into();
     }

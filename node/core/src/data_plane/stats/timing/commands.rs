@@ -13,19 +13,21 @@ pub(crate) struct CommandStat {
     pub(crate) rejected: u64,
     pub(crate) failed: u64,
     pub(crate) nanos: u64,
-    /// The number of calls that were not timed individually, and have not yet received their share
-    /// of a joint measurement.
+    /// The number of calls whose duration is not yet included in `nanos`. Consecutive fast commands
+    /// are timed together, and the time is divided among them afterward.
     untimed: u64,
-    /// The number of calls from scripts whose duration was estimated since the last one that was
-    /// timed.
+    /// The number of times that scripts have called this command since such a call was last timed.
+    /// The calls in between get an estimated duration.
     estimates: u8,
     pub(crate) durations: Option<Box<Durations>>,
 }
 
 impl CommandStat {
     /// Records `calls` calls that took `nanos` each. If `distributions` is set, also adds them to
-    /// the command's latency histogram. Returns the size of the histogram in bytes if this call
-    /// created it, and otherwise 0.
+    /// the command's latency histogram.
+    ///
+    /// Returns the number of bytes newly allocated for the histogram, which is 0 except on first
+    /// use.
     fn add_duration(&mut self, nanos: u64, calls: u64, distributions: bool) -> u64 {
         self.nanos = self.nanos.saturating_add(nanos.saturating_mul(calls));
         if !distributions {
@@ -43,12 +45,12 @@ impl CommandStat {
     }
 }
 
-/// Once a command has been called this many times, most of its calls from scripts are no longer
-/// timed. They are assumed to take the command's mean duration.
+/// The number of calls after which a command's mean duration is considered reliable. From then on,
+/// most calls from scripts are charged that mean instead of being timed.
 const ESTIMATE_AFTER: u64 = 100;
-/// Although the durations of a script's commands are usually estimated, one call in this many is
-/// timed. The number is prime, so that a loop in the script is unlikely to have the same call timed
-/// every time.
+/// One in this many calls of a command from scripts is timed, and the others get an estimated
+/// duration. The number is prime, so that the timed call is unlikely to fall on the same line of a
+/// loop every time.
 const TIMED_ONE_IN: u8 = 7;
 
 /// The capacity of the per-command statistics table: a power of two, several times the number of
@@ -60,8 +62,8 @@ const TABLE_LEN: usize = 2048;
 #[derive(Debug)]
 pub(crate) struct CommandStats {
     table: Vec<Option<(&'static CommandSpec, CommandStat)>>,
-    /// The table indices of the commands with calls that have not yet received their share of a
-    /// joint time measurement.
+    /// The indices in `table` of the fast commands that are currently being timed together.
+    /// `divide` splits the measured time among them.
     untimed: Vec<usize>,
     /// Bytes used by histograms, which are allocated on a command's first call.
     memory: u64,
@@ -78,7 +80,8 @@ impl Default for CommandStats {
 }
 
 impl CommandStats {
-    /// Records a timed call.
+    /// Records one call of a command that took `nanos`. If `distributions` is set, also updates the
+    /// command's latency histogram.
     pub(crate) fn count(
         &mut self,
         spec: &'static CommandSpec,
@@ -94,7 +97,8 @@ impl CommandStats {
         }
     }
 
-    /// Returns a command's mean duration in nanoseconds, or `None` if this call must be timed.
+    /// Returns a command's mean duration in nanoseconds, for a script's call to use instead of
+    /// reading the clock. Returns `None` if the caller must time this call.
     pub(crate) fn estimate(&mut self, spec: &'static CommandSpec) -> Option<u64> {
         let stat = self.stat(spec)?;
         stat.estimates = (stat.estimates + 1) % TIMED_ONE_IN;
@@ -106,8 +110,8 @@ impl CommandStats {
         self.memory
     }
 
-    /// Counts a call that was not timed individually. [`Self::divide`] later gives it a share of
-    /// the time measured for a whole group of calls.
+    /// Counts a call of a fast command without recording its duration. Consecutive fast commands
+    /// are timed together, and [`Self::divide`] later splits that time among them.
     #[inline]
     pub(crate) fn count_untimed(&mut self, spec: &'static CommandSpec, failed: bool) {
         let index = self.index(spec);
@@ -123,7 +127,7 @@ impl CommandStats {
         }
     }
 
-    /// Returns whether any call is still waiting for its share of a joint time measurement.
+    /// Returns whether any calls counted by `count_untimed` still have no recorded duration.
     #[inline]
     pub(crate) const fn has_untimed(&self) -> bool {
         !self.untimed.is_empty()

@@ -22,8 +22,8 @@ pub(super) struct Series {
     pub(super) worst: u64,
 }
 
-/// Statistics of one event type's latency spikes. `period` is the time since the oldest spike in
-/// seconds, and the other fields are in milliseconds.
+/// Statistics of one event type's latency spikes. `average` and `deviation` are in milliseconds.
+/// `period` is the age of the oldest spike, in seconds.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct Summary {
     pub(super) average: u64,

@@ -1,9 +1,15 @@
 //! Timing of commands and event-loop iterations.
 //!
-//! The data plane has no clock, so the driver supplies a [`Stopwatch`]. Reading it costs a tenth of
-//! a `GET`, so consecutive fast commands form a *group* that is measured once, and the time is
-//! divided equally among them. A command is timed individually if it is not fast, its request is
-//! large, the slow log threshold is low, or a group has recently exceeded that threshold.
+//! The data plane has no clock, so the driver supplies a [`Stopwatch`]. One reading costs about a
+//! tenth as much as a `GET`. To save readings, consecutive fast commands are timed together as a
+//! *group*, and each is charged an equal share of the group's time.
+//!
+//! A command is timed individually in any of these cases:
+//!
+//! - The command is not a fast one, or its request is large.
+//! - The slow log threshold is low.
+//! - A group has recently exceeded the slow log threshold.
+//! - `cluster-slot-stats-enabled` is set.
 
 pub(crate) mod command_log;
 mod commands;
@@ -42,8 +48,8 @@ context! {
 /// A monotonic clock that the driver supplies. Returns nanoseconds since an arbitrary origin.
 pub type Stopwatch = Box<dyn FnMut() -> u64 + Send>;
 
-/// If `slowlog-log-slower-than` is below this many nanoseconds, every command is timed individually
-/// instead of in groups.
+/// The lowest `slowlog-log-slower-than`, in nanoseconds, at which consecutive fast commands share
+/// one time measurement. With a lower setting, every command is timed individually.
 const FINE_THRESHOLD: u64 = 1_000_000;
 /// Requests of at least this many bytes are timed individually.
 const LARGE_REQUEST: usize = 16 * 1024;
@@ -69,8 +75,8 @@ pub(crate) struct Timing {
     /// The stopwatch reading at the start of the current group of fast commands, which are timed
     /// together.
     group_start: Option<u64>,
-    /// The time at which a group of fast commands, timed together, last exceeded the slow log
-    /// threshold.
+    /// The last time at which consecutive fast commands together took long enough to exceed the
+    /// slow log threshold.
     slow_group_at: Option<Instant>,
     commands: CommandStats,
     iterations: Iterations,
@@ -87,7 +93,8 @@ impl core::fmt::Debug for Timing {
     }
 }
 
-/// Statistics of event-loop iterations, covering only time in the data plane, in nanoseconds.
+/// Statistics of event-loop iterations. Durations are in nanoseconds, and include only the time
+/// spent in the data plane.
 #[derive(Debug, Default)]
 pub(crate) struct Iterations {
     pub(crate) count: u64,
@@ -125,7 +132,8 @@ pub(crate) struct Thresholds {
     large_request: usize,
     /// `commandlog-reply-larger-than`, in bytes.
     large_reply: usize,
-    /// The maximum length of each log, indexed by [`LogKind`].
+    /// The maximum number of entries in the slow, large-request and large-reply logs, indexed by
+    /// [`LogKind`].
     log_lens: [usize; 3],
     /// `latency-monitor-threshold`, in milliseconds.
     spike: Option<u64>,
@@ -172,7 +180,9 @@ impl Timing {
         }
     }
 
-    /// Starts an event-loop iteration, so that the preceding idle time is charged to no command.
+    /// Starts timing an event-loop iteration. The idle time since the previous iteration is not
+    /// charged to any command.
+    ///
     /// `commands` is the total number of commands executed so far.
     pub(crate) fn begin_iteration(&mut self, commands: u64) {
         let now = self.read();
@@ -192,8 +202,10 @@ impl Timing {
             .add(nanos, commands.saturating_sub(commands_before));
     }
 
-    /// Starts timing a command. A fast command is usually not timed on its own, and instead shares
-    /// one measurement with the fast commands around it.
+    /// Starts timing a command.
+    ///
+    /// To save clock reads, consecutive fast commands are usually timed together. The returned
+    /// timer is empty for such a command.
     #[inline]
     pub(crate) fn begin(
         &mut self,
@@ -238,8 +250,8 @@ impl Timing {
         failed: bool,
     ) -> Option<Slow> {
         let now = self.read();
-        // A command such as `EXEC` may have run other commands that were timed as a group. End that
-        // group now, so that they get their share of the time.
+        // This command may have run nested commands, as `EXEC` does. The fast ones among them were
+        // timed together, so divide the elapsed time among those now.
         self.end_fast_group(at.instant, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
         self.count(at, spec, nanos, failed)
@@ -267,9 +279,11 @@ impl Timing {
         (self.is_slow(nanos) && logged).then_some(Slow(nanos))
     }
 
-    /// Returns the estimated duration in nanoseconds of a command that a script calls, or `None` if
-    /// this call must be timed. Such commands cannot be timed as a group like a client's, because
-    /// Lua code runs between them.
+    /// Returns an estimated duration in nanoseconds for a command that a script calls, or `None` if
+    /// the caller must time the command.
+    ///
+    /// Estimating saves clock reads. Timing several of a script's commands together would not work,
+    /// because the measurement would include the Lua code between them.
     pub(crate) fn estimate(&mut self, spec: &'static CommandSpec) -> Option<u64> {
         (!self.time_each && is_always_fast(spec)).then(|| self.commands.estimate(spec))?
     }
@@ -281,8 +295,8 @@ impl Timing {
             .count(spec, failed, nanos, self.thresholds.distributions);
     }
 
-    /// Counts a command that has no client and was not timed individually. It later gets a share of
-    /// the time measured for its group of commands.
+    /// Counts a command applied from the primary or the AOF, without reading the clock. Consecutive
+    /// commands are timed together, and each is later charged an equal share of that time.
     pub(crate) fn count_untimed(&mut self, spec: &'static CommandSpec, failed: bool) {
         self.commands.count_untimed(spec, failed);
     }
@@ -359,8 +373,10 @@ impl Timing {
             .map_or(0, |(now, began)| now.saturating_sub(began))
     }
 
-    /// Returns the stopwatch reading in nanoseconds, or `None` without a stopwatch. Includes the
-    /// duration of any `DEBUG SLEEP` that the driver has yet to perform.
+    /// Returns the stopwatch reading in nanoseconds, or `None` if no stopwatch is set.
+    ///
+    /// Any pending `DEBUG SLEEP` time is added to the reading, because the driver sleeps only after
+    /// the command has returned.
     pub(crate) fn read(&mut self) -> Option<u64> {
         let slept = u64::try_from(self.slept.as_nanos()).unwrap_or(u64::MAX);
         let now = self.stopwatch.as_mut().map(|read| read());
@@ -377,9 +393,12 @@ impl Timing {
         core::mem::replace(&mut self.slept, Duration::ZERO)
     }
 
-    /// Ends the current group of fast commands, and divides the time since it began equally among
-    /// them. If that time exceeds the slow log threshold, one of them may have been slow, so later
-    /// commands are timed individually.
+    /// Ends the current group of consecutive fast commands, and charges each an equal share of the
+    /// group's elapsed time.
+    ///
+    /// If the elapsed time exceeds the slow log threshold, the group may have hidden a slow
+    /// command. Later commands are then timed individually, so that the slow log can catch the next
+    /// one.
     fn end_fast_group(&mut self, at: Instant, now: Option<u64>) {
         let since = core::mem::replace(&mut self.group_start, now);
         if !self.commands.has_untimed() {

@@ -57,9 +57,10 @@ fn hide_secrets(spec: &CommandSpec, args: Args<'_>, shown: &mut [&[u8]]) {
     }
 }
 
-/// Redacts the values of sensitive options in `CONFIG SET`. If the argument count is odd, a value
-/// is missing and names cannot be told from values. Every argument is then treated as a possible
-/// option name.
+/// Redacts the values of sensitive options in `CONFIG SET`.
+///
+/// An odd argument count means that the name-value pairs may be misaligned. In that case, any
+/// argument that follows a sensitive option name is redacted, whatever its position.
 fn hide_values(args: &mut [&[u8]]) {
     let from = 2;
     let step = if args.len().is_multiple_of(2) { 2 } else { 1 };
@@ -74,9 +75,9 @@ fn hide_values(args: &mut [&[u8]]) {
 
 /// Redacts the credentials in the options of `HELLO` or `MIGRATE`, which start at index `from`.
 ///
-/// The options are parsed as the command itself parses them, because a user or client name may
-/// equal a keyword such as `AUTH`. On a syntax error, the arguments after every such keyword are
-/// redacted.
+/// Searching for the `AUTH` keyword is not enough, because a user or client may also be named
+/// `AUTH`. This function therefore parses the options as the command does. If they are malformed,
+/// it falls back to redacting the arguments after every `AUTH` or `AUTH2` keyword.
 fn hide_credentials(args: Args<'_>, from: usize, options: &[OptionSpec], shown: &mut [&[u8]]) {
     let option = |at| {
         let word = args.get(at)?;
@@ -167,7 +168,8 @@ mod tests {
                 "MIGRATE h 1 k 0 5 AUTH auth2 COPY AUTH2 auth secret KEYS auth b",
                 "MIGRATE h 1 k 0 5 AUTH (redacted) COPY AUTH2 (redacted) (redacted) KEYS auth b",
             ),
-            // A missing argument shifts the secret to an unexpected position.
+            // Malformed commands: a missing argument shifts the password to an unexpected position,
+            // where it must still be redacted.
             (
                 "HELLO 2 SETNAME AUTH bob secret",
                 "HELLO 2 SETNAME AUTH (redacted) (redacted)",
