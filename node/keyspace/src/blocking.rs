@@ -1,16 +1,21 @@
 //! The keyspace's part of blocking commands such as `BLPOP`.
 //!
 //! A handler that finds no data records the keys to block on and returns without a reply. The
-//! caller keeps the request and executes it again when one of the keys is signaled, so a handler
-//! cannot distinguish a retry from the first attempt. Where blocking is not allowed (in a
-//! transaction, or in a command from the primary), the command times out immediately.
+//! caller keeps the request and executes it again when one of those keys may have data. To the
+//! handler, a retry looks the same as the first attempt.
+//!
+//! Blocking is not allowed in a transaction or in a command from the primary. Such a command times
+//! out immediately.
 
 use core::time::Duration;
 
 use crate::entry::Entry;
 use crate::value::Kind;
 
-/// Whether the current command may block (set by the caller) or has blocked (set by the handler).
+/// The blocking state of the current command.
+///
+/// Before running a handler, the caller sets this to indicate whether the command may block. The
+/// handler changes it to `Wanted` if the command needs to block.
 #[derive(Debug, Default)]
 pub enum Blocking {
     /// The command must not block, and replies as if it had timed out.
@@ -35,8 +40,8 @@ pub struct BlockOn {
     pub awaited: Awaited,
     /// The timeout, or `None` to block indefinitely.
     pub timeout: Option<Duration>,
-    /// The kind of null to reply with if blocking is not allowed, as in a transaction. A command
-    /// that did block and then timed out always replies with a null array.
+    /// The null reply to send if the command finds no data and may not block, as in a transaction.
+    /// This does not apply to a real timeout, which always replies with a null array.
     pub when_forbidden: NullReply,
     /// Whether to also retry the command when one of its keys is deleted or replaced. `XREADGROUP`
     /// sets this, because its consumer group disappears with the key.

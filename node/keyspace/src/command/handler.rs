@@ -17,12 +17,14 @@ pub type KeyspaceHandler = fn(&mut Ctx<'_>);
 pub enum Handler {
     /// A keyspace command, which this function executes.
     Keyspace(KeyspaceHandler),
-    /// A command that the server executes outside of the keyspace, such as `PING`. The
-    /// `NodeCommand` enum is deprecated and gets no variants for new commands.
+    /// A command that the server executes outside of the keyspace, such as `PING`.
+    ///
+    /// `NodeCommand` is deprecated, so newly added commands of this kind use `Container` instead.
     Node(super::NodeCommand),
-    /// A command without a handler. It is either a container such as `CONFIG`, which only groups
-    /// its `subcommands`, or a non-keyspace command that is too new to have a `NodeCommand`
-    /// variant.
+    /// A command without a handler. There are two kinds:
+    ///
+    /// - A container such as `CONFIG`, which only groups its subcommands.
+    /// - A non-keyspace command that was added after the `NodeCommand` enum was deprecated.
     #[default]
     Container,
 }

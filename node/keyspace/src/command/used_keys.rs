@@ -222,7 +222,8 @@ fn commands_access_only_keys_declared_by_key_specs() {
         }
     }
     assert_eq!(undeclared, BTreeMap::new());
-    // Every command must have succeeded at least once, or its handler may never have accessed its
-    // keys. Commands with a single key at a fixed position are exempt.
+    // Require each command to succeed at least once. A command that always failed may never have
+    // looked up its keys, so the check above would prove nothing. Commands with a single key at a
+    // fixed position are exempt.
     assert_eq!(never_succeeded, [""; 0]);
 }

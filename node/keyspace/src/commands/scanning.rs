@@ -23,7 +23,8 @@ impl Cursor {
     pub(crate) const END: Self = Self(0);
 
     /// Parses a cursor argument as C's `strtoul` would, except that leading whitespace is rejected.
-    /// Any 64-bit value is accepted; one that is not a valid position simply ends the scan.
+    ///
+    /// Any 64-bit value is accepted. A cursor that is not a valid scan position ends the scan.
     pub(crate) fn parse(arg: &[u8]) -> Result<Self, ErrorReply> {
         let (negative, digits) = match arg {
             [b'-', digits @ ..] => (true, digits),

@@ -120,8 +120,10 @@ fn write_number(name: &str, number: i64, reply: &mut ReplyWriter<'_>) {
 }
 
 /// Derives the "first key", "last key" and "step" fields of `COMMAND INFO` from a command's key
-/// specs. These fields predate key specs and can describe only one range of arguments, so adjacent
-/// ranges are merged and all other specs are ignored.
+/// specs.
+///
+/// These legacy fields can describe only one range of arguments. Key specs with adjacent ranges are
+/// merged into that range, and the remaining specs are ignored.
 fn legacy_range(key_specs: &[KeySpec]) -> (i64, i64, i64) {
     let plain = |key_spec: &KeySpec| match (key_spec.begin, key_spec.find) {
         (BeginSearch::Index(at), FindKeys::Range { last, step, .. }) => {

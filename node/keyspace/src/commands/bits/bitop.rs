@@ -81,13 +81,15 @@ fn parse(word: &[u8]) -> Result<Operation, ErrorReply> {
 }
 
 impl Operation {
-    /// Returns whether Redis 7.0 and Valkey also implement this operation. Other operations are
-    /// replicated as a SET or DEL of the destination, so that such replicas can apply them.
+    /// Returns whether Redis 7.0 and Valkey also implement this operation. If they do not, BITOP is
+    /// replicated as a SET or DEL of the destination key, which replicas running those servers can
+    /// apply.
     const fn is_portable(self) -> bool {
         matches!(self, Self::And | Self::Or | Self::Xor | Self::Not)
     }
 
-    /// Returns whether the operation combines the first source with the union of the others.
+    /// Returns whether the operation treats the first source key specially. DIFF, DIFF1 and ANDOR
+    /// first OR all other sources together, and then combine that result with the first source.
     const fn separates_first_source(self) -> bool {
         matches!(self, Self::Diff | Self::Diff1 | Self::AndOr)
     }

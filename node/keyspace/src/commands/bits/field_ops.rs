@@ -157,11 +157,11 @@ impl Field {
         }
     }
 
-    /// Returns the limit to saturate to if `value + by` overflows the signed field, or `None` if
-    /// the sum fits.
+    /// Checks whether `value + by` overflows this signed field. Returns the field's maximum or
+    /// minimum if it does, for `OVERFLOW SAT` to store, or `None` if the sum fits.
     ///
-    /// As in Redis, the intermediate subtractions wrap around. Setting a narrow field to a value
-    /// far below its minimum therefore saturates to the maximum.
+    /// This reproduces a Redis quirk: the subtractions in the check can wrap around. As a result,
+    /// setting a narrow field to a value far below its minimum saturates to the maximum.
     const fn exceeded_signed_bound(&self, value: i64, by: i64) -> Option<i64> {
         let max = (self.mask() >> 1) as i64;
         let min = -max - 1;
@@ -178,8 +178,8 @@ impl Field {
 
     const fn exceeded_unsigned_bound(&self, value: i64, by: i64) -> Option<i64> {
         let max = self.mask() as i64;
-        // Redis reads a negative SET value as a very large unsigned number, so it saturates to the
-        // maximum rather than to zero.
+        // Redis treats a negative SET value as a very large unsigned number. Such a value therefore
+        // saturates to the field's maximum rather than to zero.
         if value < 0 || value > max || (by > 0 && by > max - value) {
             Some(max)
         } else if by < 0 && by < -value {

@@ -19,8 +19,10 @@ use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
-/// Parses a bit offset argument. BITFIELD passes the field's `width` in bits, which also allows the
-/// form `#N` for the offset `N * width`.
+/// Parses a bit offset argument.
+///
+/// `width` is the field width in bits for BITFIELD, and `None` for other commands. With a width,
+/// the argument may also be `#N`, which means the offset `N * width`.
 fn bit_offset(ctx: &Ctx<'_>, text: &[u8], width: Option<u32>) -> Result<u64, ErrorReply> {
     let offset = match (text, width) {
         ([b'#', number @ ..], Some(width)) => {

@@ -38,9 +38,9 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) {
 
 /// Runs SCAN.
 ///
-/// The upper bits of the cursor select a hash table, because in cluster mode each slot has its own.
-/// The lower bits are the position within that table: a prefix of the key hash, with its bits
-/// reversed.
+/// In cluster mode, each slot has its own hash table, so the cursor has two parts. The upper bits
+/// select the table. The lower bits hold the position in that table, which is a bit-reversed prefix
+/// of the key hash.
 fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
@@ -91,9 +91,9 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Implements `RANDOMKEY`.
 pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
-    // Maximum number of random keys to try. If all of them have expired, the last one is returned
-    // anyway. Without this limit, a replica could loop forever, because it does not delete expired
-    // keys.
+    // The maximum number of random keys to try in search of an unexpired one. If all have expired,
+    // RANDOMKEY returns the last one anyway. A replica does not delete expired keys, so without a
+    // limit it could loop forever.
     const TRIES: usize = 100;
     let access = ctx.access();
     let mut chosen = None;

@@ -40,8 +40,8 @@ pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
             1 => !above,
             _ => true,
         };
-        // At the lowest geohash precision (`steps < 2`), search all adjacent cells without checking
-        // for overlap. Each cell then covers a quarter of the map.
+        // Search an adjacent cell only if the search area overlaps it. Skip that check at the
+        // lowest precision (`steps < 2`), where each cell covers a quarter of the map.
         steps < 2
             || (reaches(
                 east,

@@ -178,9 +178,9 @@ impl Cell {
     pub(super) fn neighbor(self, east: i8, north: i8) -> Self {
         let unused = 64 - self.steps * 2;
         let moved = |own: u64, other: u64, by: i8| {
-            // Add or subtract 1 in one coordinate, although its bits are interleaved with those of
-            // the other coordinate. `ones` fills the gaps between the bits, so that a carry or
-            // borrow propagates across them.
+            // Add or subtract 1 in one coordinate without deinterleaving the geohash. `own` masks
+            // that coordinate's bits. `ones` sets the bits in between, so that a carry or borrow
+            // propagates across them.
             let ones = other >> unused;
             let bits = self.bits & own;
             let sum = match by {

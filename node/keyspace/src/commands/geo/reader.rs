@@ -162,8 +162,8 @@ impl<'a> Reader<'_, 'a> {
         }
         let stores = (distances || is_word(word, "STORE")) && self.form.may_store() && self.has(1);
         if stores {
-            // Reject a second STORE or STOREDIST. With two destinations, key extraction from the
-            // command's arguments could report one key while this handler writes the other.
+            // Reject a second STORE or STOREDIST. With two destinations, ACL checks and slot
+            // routing could see one key while this handler writes the other.
             if options.target.is_some() {
                 return Err(ErrorReply::Syntax);
             }

@@ -26,8 +26,8 @@ pub(super) fn fields_and_options<'a, T>(
     let (fields, after) = split_fields(args.slice(at + 2..), int_of(number)?, width)?;
     match (at, after.is_empty()) {
         (_, true) => Ok((fields, before)),
-        // If the arguments after the fields are not valid options, report a `numfields` mismatch,
-        // because they could be extra fields.
+        // Parse the arguments after the fields as options. If that fails, they may be surplus
+        // fields, so report that `numfields` is wrong.
         (0, false) => Ok((fields, options(after).map_err(|_| BAD_NUMFIELDS)?)),
         (_, false) => Err(BAD_NUMFIELDS),
     }

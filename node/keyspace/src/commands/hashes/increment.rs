@@ -67,7 +67,7 @@ fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
 struct OldField {
     /// Location of the hash in the keyspace.
     location: Location,
-    /// The value, or `None` if the field is missing or expired.
+    /// The field's value, or `None` if the field is missing or expired.
     text: Option<Vec<u8>>,
     /// Expiry time in Unix milliseconds.
     expire_at: Option<i64>,

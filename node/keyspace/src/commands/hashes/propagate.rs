@@ -39,7 +39,8 @@ pub(super) fn propagate_fields<'a>(
     }
 }
 
-/// Propagates the expiry time of existing fields, in Unix milliseconds.
+/// Propagates an `HPEXPIREAT` that makes the fields in `names` expire at `when`, in Unix
+/// milliseconds.
 pub(super) fn propagate_expiry(effects: &mut Effects, key: &[u8], names: &[&[u8]], when: i64) {
     let (mut time, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
     let time = time.format(when).as_bytes();

@@ -49,8 +49,10 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, ErrorReply> 
     Ok(created)
 }
 
-/// Tries to set a single field of a listpack-encoded hash by editing its bytes in place. Returns
-/// whether the field is new, or `None` if the caller must use the general update path.
+/// Fast path for setting one field of a listpack-encoded hash, which edits the listpack in place.
+///
+/// Returns whether the field is new. Returns `None` if the fast path does not apply, in which case
+/// the caller must set the field.
 fn set_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     let (field, value) = (ctx.arg(2), ctx.arg(3));
     let options = ctx.keyspace.options();

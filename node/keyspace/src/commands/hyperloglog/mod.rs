@@ -37,9 +37,10 @@ fn hll_of(entry: &Entry) -> Result<Hll<'_>, ErrorReply> {
     ))
 }
 
-/// Calls `change` on the HyperLogLog at `location` and updates the key's LRU or LFU data. If the
-/// key does not exist, first creates an empty HyperLogLog for `key`. The caller must have checked
-/// the type of an existing value.
+/// Modifies the HyperLogLog at `location` with the `change` closure, and updates the key's LRU or
+/// LFU data. Creates an empty HyperLogLog first if `key` does not exist.
+///
+/// The caller must have checked that an existing value is a HyperLogLog.
 fn change<R>(
     ctx: &mut Ctx<'_>,
     key: &[u8],
@@ -64,8 +65,8 @@ fn change<R>(
     result
 }
 
-/// Makes `OBJECT ENCODING` report `raw` for the string at `location`, without changing its bytes.
-/// Redis converts the encoding in this way before it reads a HyperLogLog's registers.
+/// Converts the string at `location` to the `raw` encoding without changing its bytes. Redis does
+/// this before it reads a HyperLogLog's registers, and `OBJECT ENCODING` must give the same reply.
 fn make_raw(ctx: &mut Ctx<'_>, location: Location) {
     ctx.keyspace
         .edit(location, |entry| entry.edit_string(0, 0, b""));

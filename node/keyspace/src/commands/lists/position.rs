@@ -95,7 +95,8 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the indices of the selected matches, in search order.
+    /// Returns the indices of the elements that equal `text`, in search order, subject to the RANK,
+    /// COUNT and MAXLEN options.
     fn search(&self, list: ListRef<'_>, text: &[u8]) -> Vec<usize> {
         let (wanted, len) = (Needle::new(text), list.len());
         let (mut seen, mut skip, mut found) = (0, self.skip, Vec::new());

@@ -30,8 +30,10 @@ fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Tries to add a single member to a listpack-encoded set by editing its bytes in place. Returns
-/// whether the member is new, or `None` if the caller must use the general update path.
+/// Fast path for adding one member to a listpack-encoded set, which edits the listpack in place.
+///
+/// Returns whether the member is new. Returns `None` if the fast path does not apply, in which case
+/// the caller must add the member.
 fn add_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     let member = ctx.arg(2);
     let SetRef::Pack(pack) = ctx.view_at::<Set>(location)? else {

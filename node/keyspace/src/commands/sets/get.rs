@@ -51,7 +51,10 @@ pub(crate) fn smismember(ctx: &mut Ctx<'_>) {
     ctx.reply_if_error(outcome);
 }
 
-/// Replies 1 or 0 for each member argument. `begin` writes the reply header after the type check.
+/// Replies 1 or 0 for each member argument, depending on whether the set contains it.
+///
+/// `begin` is called once the key's type has been checked. SMISMEMBER uses it to write the array
+/// header.
 #[inline]
 fn reply_membership(ctx: &mut Ctx<'_>, begin: impl FnOnce(&mut Ctx<'_>)) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));

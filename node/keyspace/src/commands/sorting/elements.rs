@@ -49,8 +49,10 @@ pub(super) struct Elements {
     pub(super) is_limited: bool,
 }
 
-/// Copies the elements of the source key. If a BY pattern without `*` disables sorting, the
-/// elements of a list or sorted set are taken in their stored order, or in reverse for DESC.
+/// Copies the elements of the source key.
+///
+/// With `BY nosort` (any BY pattern without `*`), a list or sorted set keeps its stored order. DESC
+/// reverses that order.
 pub(super) fn collect(
     ctx: &mut Ctx<'_>,
     request: &mut Request<'_>,
@@ -112,9 +114,9 @@ impl Elements {
 
     /// Copies the members of a set.
     ///
-    /// If `deterministic` is set, this replaces `BY nosort` with an ALPHA sort. A set has no
-    /// defined order, but STORE must give the same result on replicas, and scripts must see a
-    /// stable order.
+    /// If `deterministic` is set, replaces `BY nosort` with an ALPHA sort, because a set has no
+    /// defined order. STORE needs this to give the same result on replicas, and scripts need it to
+    /// see a stable order.
     fn take_set(&mut self, set: SetRef<'_>, request: &mut Request<'_>, deterministic: bool) {
         if request.unsorted && deterministic {
             request.unsorted = false;

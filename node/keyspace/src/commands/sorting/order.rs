@@ -10,8 +10,8 @@ use crate::ctx::Ctx;
 use crate::double;
 use crate::error_reply::ErrorReply;
 
-/// Length in bytes above which a value from `BY pattern ALPHA` is shared. Equal elements then refer
-/// to one copy of the value instead of each having their own.
+/// The maximum length in bytes of a BY value that `SORT ... ALPHA` copies for each element. A
+/// longer value is stored once and shared by all duplicates of the element, to save memory.
 const SHARED_WEIGHT_LEN: usize = 256;
 
 /// The values by which SORT compares the elements, which Redis calls weights.

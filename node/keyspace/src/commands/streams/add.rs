@@ -55,8 +55,9 @@ fn next_id(
         }
         .max(after_last),
         Some(Parsed { ms, seq: Seq::Next }) if ms == last.ms && after_last.ms == ms => after_last,
-        // This arm also handles an `ms-*` ID whose sequence numbers are exhausted. The result,
-        // `ms-0`, is not greater than the last ID, so the check below rejects it.
+        // An `ms-*` ID also reaches this arm if no sequence number is left in that millisecond. It
+        // then becomes `ms-0`, which the check below rejects for not exceeding the stream's last
+        // ID.
         Some(Parsed { ms, seq }) => match seq {
             Seq::Given(seq) => StreamId { ms, seq },
             Seq::Missing | Seq::Next => StreamId { ms, seq: 0 },

@@ -44,9 +44,11 @@ pub(super) enum PelChange {
 }
 
 impl PelChange {
-    /// Returns whether the entry was claimed, as opposed to dropped because it had been deleted.
+    /// Returns `true` if the entry was claimed, or `false` if it was only removed from the pending
+    /// list.
     ///
-    /// A claim is propagated as an XCLAIM, which also creates the consumer on replicas.
+    /// Callers use this to decide whether to propagate the creation of a new consumer. After a
+    /// claim that is unnecessary, because the propagated XCLAIM creates the consumer on replicas.
     pub(super) const fn is_claim(&self) -> bool {
         matches!(self, Self::Claimed(_))
     }
@@ -113,8 +115,8 @@ fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_
             propagate_pel(ctx, target, consumer, id, change, last_id);
         }
     }
-    // If the group's last delivered ID advanced but no XCLAIM was propagated, send that ID as an
-    // XGROUP SETID. Otherwise this is unnecessary, because every XCLAIM carries the ID.
+    // Replicas normally learn the group's new last delivered ID from the propagated XCLAIM
+    // commands. If the ID advanced but there were no such commands, send it in an XGROUP SETID.
     if moved && changes.iter().all(Option::is_none) {
         propagate_position(ctx, target, last_id, read);
         ctx.effects.changed(1);

@@ -53,7 +53,8 @@ struct Request<'a> {
     key: &'a [u8],
     group: &'a [u8],
     now: i64,
-    /// The parsed options of XINFO STREAM: the COUNT if FULL was given, otherwise `None`.
+    /// The result of parsing the `[FULL [COUNT count]]` options of XINFO STREAM. Holds the count if
+    /// FULL was given, and `None` without FULL.
     full: Result<Option<usize>, ErrorReply>,
 }
 

@@ -128,15 +128,19 @@ pub(super) struct Deletions {
     /// The IDs of individually deleted entries. Entries that were trimmed from the start of the
     /// stream are recorded in `trimmed_to` instead.
     entries: Vec<StreamId>,
-    /// The stream's length after its oldest entries were trimmed, if any were.
+    /// The number of entries left after trimming the start of the stream, or `None` if nothing was
+    /// trimmed.
     trimmed_to: Option<u64>,
     /// The IDs that were removed from each group's pending entries list, by group name.
     released: BTreeMap<Arc<[u8]>, Vec<StreamId>>,
 }
 
 impl Deletions {
-    /// Deletes an entry and returns its XDELEX reply code: 1 if it was deleted, -1 if it does not
-    /// exist, or 2 if the ACKED option kept it because a group has not acknowledged it.
+    /// Deletes an entry and returns its XDELEX reply code:
+    ///
+    /// - `1`: the entry was deleted.
+    /// - `-1`: the entry does not exist.
+    /// - `2`: the entry was kept, because ACKED was given and a group has not acknowledged it.
     fn delete(&mut self, stream: &mut Stream, id: StreamId, references: References) -> i64 {
         match references {
             References::Acknowledged if stream.is_needed_by_groups(id) => return 2,
@@ -207,7 +211,8 @@ impl Deletions {
         ids.len() as u64
     }
 
-    /// Counts the changes and propagates them as XTRIM, XACK and XDEL, which all servers support.
+    /// Propagates the recorded deletions and acknowledgments as XTRIM, XACK and XDEL, which older
+    /// servers also support. Also adds them to the command's count of changes.
     pub(super) fn propagate(&self, ctx: &mut Ctx<'_>, key: &[u8]) {
         let propagate = |ctx: &mut Ctx<'_>, command: &[&[u8]], ids: &[StreamId]| {
             ctx.effects.changed(ids.len() as u64);

@@ -73,7 +73,8 @@ pub(super) struct Trimmed {
     /// Replicas receive this threshold instead of `~`, whose effect depends on how entries are
     /// split into nodes.
     pub(super) exact_threshold: Vec<u8>,
-    /// The deletions to propagate, if DELREF or ACKED was given.
+    /// The entries that the trim deleted or acknowledged, for propagation to replicas and the AOF.
+    /// Set only if DELREF or ACKED was given.
     pub(super) removed: Option<Deletions>,
 }
 
@@ -127,8 +128,8 @@ impl AddOrTrim {
     /// - An approximate (`~`) trim becomes an exact trim to `threshold`.
     /// - KEEPREF, DELREF and ACKED are dropped, because they require Redis 8.2.
     ///
-    /// If the result of the trim depends on the dropped option, the caller must propagate it
-    /// through [`Deletions`] instead.
+    /// Dropping DELREF or ACKED can change the effect of the trim. In that case, the caller must
+    /// propagate the individual changes through [`Deletions`] instead.
     pub(super) fn propagate(
         &self,
         ctx: &mut Ctx<'_>,
@@ -159,7 +160,8 @@ impl AddOrTrim {
         ctx.effects.instead(&command);
     }
 
-    /// Validates the trim options and sets the maximum number of entries to delete.
+    /// Validates the trim options, and applies the LIMIT option (`limit`), which caps the number of
+    /// entries to delete. `add` is `true` for XADD and `false` for XTRIM.
     fn limit(&mut self, ctx: &Ctx<'_>, limit: Option<u64>, add: bool) -> Result<(), ErrorReply> {
         if self.trim.is_none() && limit.is_some_and(|limit| limit > 0) {
             return Err(ErrorReply::Text(
@@ -189,8 +191,10 @@ impl AddOrTrim {
     }
 }
 
-/// Returns the default LIMIT of an approximate (`~`) trim: 100 times `stream-node-max-entries`,
-/// capped at 1,000,000, or 10,000 if that option is 0.
+/// Returns the default LIMIT of an approximate (`~`) trim.
+///
+/// The default is 100 times `stream-node-max-entries`, but at most 1,000,000. If
+/// `stream-node-max-entries` is 0, the default is 10,000.
 fn default_limit(ctx: &Ctx<'_>) -> u64 {
     match ctx.keyspace.options.stream_node_max_entries {
         0 => 10_000,

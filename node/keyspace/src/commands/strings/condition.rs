@@ -1,4 +1,5 @@
-//! Conditions on a string's current value, for SET, DELEX and DELIFEQ, and the DIGEST command.
+//! Conditions on a string's current value (IFEQ, IFNE, IFDEQ and IFDNE), as used by SET, DELEX and
+//! DELIFEQ. Also implements the DIGEST command.
 
 use core::mem;
 
@@ -136,7 +137,8 @@ fn try_delex(ctx: &mut Ctx<'_>) -> Outcome {
         _ => return Err(ErrorReply::Arity("delex")),
     };
     let location = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
-    // The condition is parsed only if the key exists and holds a string.
+    // Parse the condition only if the key exists and holds a string. An invalid condition is
+    // therefore not an error for a missing key.
     let meets = if conditional && let Some(entry) = ctx.keyspace.entry(location) {
         let text = "ERR Key should be of string type if conditions are specified";
         text_of(entry, &mut itoa::Buffer::new()).map_err(|_| ErrorReply::Text(text))?;
