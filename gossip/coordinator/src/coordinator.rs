@@ -97,7 +97,7 @@ impl Coordinator {
         self.gossip.parts_to_save(dialect)
     }
 
-    /// Returns why this replica last could not run for election or did not win.
+    /// Returns the most recent reason why this replica could not start or win an election.
     #[must_use]
     pub const fn last_refusal(&self) -> Option<ElectionError> {
         self.election.last_refusal()
@@ -225,9 +225,9 @@ impl Coordinator {
                 }
                 Some(shoal_gossip::Output::Event(event)) => event.dispatch(&mut Handler(self)),
                 None => {
-                    // Start replicating from any new primary before running the failover actions.
-                    // An action may resume the writes that a manual failover paused, and this node
-                    // must already be a replica by then.
+                    // If this node has just been demoted, start replicating before running the
+                    // failover actions. One of them may resume the writes that a manual failover
+                    // paused, and this node must not accept those writes as a primary.
                     self.follow_primary();
                     if self.outputs.is_empty() && !self.dispatch_action() {
                         return None;
@@ -295,8 +295,9 @@ impl Coordinator {
 
     fn handle_data_status(&mut self, status: DataStatus) {
         self.data = status;
-        // Check that the status is about the current primary. Just after a switch, it may still
-        // describe the link to the previous one.
+        // Just after this replica switches primaries, `status` may still describe the link to the
+        // previous one. Only a link to the current primary shows that the old shard's data has been
+        // replaced.
         let is_current = status.primary.is_some() && status.primary == self.gossip.myself().primary;
         if is_current && matches!(status.link, PrimaryLink::Up { .. }) {
             self.gossip.clear_foreign_data();
@@ -306,8 +307,8 @@ impl Coordinator {
         self.poll_election();
     }
 
-    /// Returns this node's replication offset. Returns zero if this replica has moved to another
-    /// shard and still holds the old shard's data.
+    /// Returns the replication offset to announce. This is zero if this replica has moved to
+    /// another shard and still holds the old shard's data.
     fn offset(&self) -> ReplOffset {
         if self.gossip.has_foreign_data() {
             ReplOffset(0)
@@ -316,9 +317,9 @@ impl Coordinator {
         }
     }
 
-    /// Reports this replica's replication offset to the manual failover, which waits until the
-    /// replica has caught up. Does nothing if the replica has never synced, because its offset of
-    /// zero could falsely match the primary's.
+    /// Passes this replica's replication offset to the manual failover state machine, which waits
+    /// for the offset to reach the primary's. Does nothing if the replica has never synced: its
+    /// offset of zero could equal the primary's, although it has none of the data.
     fn report_progress(&mut self) {
         if !matches!(self.data.link, PrimaryLink::Never) {
             self.manual.processed(self.data.offset);
@@ -367,9 +368,9 @@ impl Coordinator {
 
     /// Emits [`Output::StopReplicating`] if this node was replicating.
     ///
-    /// The order of outputs ensures that clients never get READONLY errors. A promoted replica
-    /// stops replicating first, and then emits the [`Output::View`] that routes writes to it. A
-    /// demoted primary updates its routing first, and then starts replicating.
+    /// On promotion, this output must precede the [`Output::View`] that routes writes to this node.
+    /// In the opposite order, clients would get READONLY errors. For the same reason, a demoted
+    /// primary updates its routing first, and then starts replicating.
     fn stop_replicating(&mut self) {
         if self.replicated.take().is_some() {
             self.outputs.push_back(Output::StopReplicating);
@@ -382,8 +383,9 @@ impl Coordinator {
             action.dispatch(&mut Handler(self));
         } else if let Some(action) = self.voter.poll_action() {
             match action {
-                // Report the vote's epoch as persisted immediately. This is safe because
-                // `send_vote` queues an fsync of nodes.conf ahead of the vote packet.
+                // The voter state machine asks for its vote to be saved before it is sent. Confirm
+                // that immediately, without saving: `send_vote` itself queues an fsync of
+                // nodes.conf ahead of the vote packet.
                 VoterAction::Persist { epoch } => self.voter.persisted(epoch),
                 VoterAction::SendVote { to, epoch } => {
                     self.notify(Notice::Voted { to, epoch });
@@ -427,15 +429,16 @@ impl Coordinator {
         failover_context::election(&self.gossip, self.data.link, self.offset(), manual)
     }
 
-    /// Moves this replica to an orphaned primary (one without working replicas), if replica
-    /// migration selects it. While no primary is orphaned, the check runs only after the nodes or
+    /// Runs replica migration, which may move this replica to an orphaned primary (one without
+    /// working replicas). While no primary is orphaned, the check runs only after the nodes or
     /// slots have changed.
     fn migrate_if_due(&mut self) {
         let changed = core::mem::take(&mut self.view_changed);
         if self.gossip.my_role() == Role::Primary || !(changed || self.migration.has_orphans()) {
             return;
         }
-        // A primary's last replica never migrates, so skip the scan of all shards.
+        // A primary's last working replica never migrates. In that case, skip the search for
+        // orphaned primaries, which scans all shards.
         if self.gossip.siblings().all(Peer::is_failed) {
             self.migration = Migration::new(self.options.timing);
             return;
@@ -449,8 +452,6 @@ impl Coordinator {
     }
 
     fn take_over(&mut self, epoch: Epoch) {
-        // Call `promote_self` before ending any manual failover. The PONGs that announce the
-        // promotion must be sent while that failover is still in progress.
         self.gossip.promote_self(self.now, epoch);
         self.notify(Notice::TookOver { epoch });
         self.outputs.push_back(Output::NameSlots);
@@ -652,8 +653,9 @@ impl ManualHandler for Handler<'_> {
         self.0.outputs.push_back(Output::PauseWrites { until });
     }
 
-    /// Starts sending the final replication offset to the replica that requested a manual failover.
-    /// Later calls do nothing, because `Gossip` then pings that replica on every tick.
+    /// Starts sending this primary's final replication offset to the replica that requested a
+    /// manual failover. Only the first call has an effect. From then on, `Gossip` itself pings that
+    /// replica on every tick.
     fn ping_replica(&mut self, _: NodeId) {
         if !self.0.gossip.is_paused() {
             self.0.gossip.set_paused(true);

@@ -40,7 +40,8 @@ impl Options {
     }
 }
 
-/// This node's replication progress. The offset is sent in heartbeats and ranks candidates.
+/// This node's replication progress. Heartbeats carry the offset, and replicas compare their
+/// offsets to decide which one starts an election first.
 #[derive(Clone, Copy, Debug)]
 pub struct DataStatus {
     /// The primary that this node currently replicates from, if any.
@@ -82,9 +83,9 @@ pub enum Input<'a> {
     Options(Box<Config>, Options),
     /// The replication offset or the state of the replication link changed.
     Data(DataStatus),
-    /// The data plane, which executes client commands, was responsive at this time. After a node
-    /// timeout without this report, the node stops sending on the cluster bus, so that it is failed
-    /// over like a hung Redis server.
+    /// A liveness report: the data plane, which executes client commands, was responsive at this
+    /// time. If no report arrives for a node timeout, the node stops sending on the cluster bus.
+    /// The cluster then fails it over like a hung Redis server.
     DataTurned(Instant),
     /// The dataset is loading at startup. The node sends no packets until [`Input::Loaded`].
     Loading,
@@ -103,7 +104,7 @@ pub enum Input<'a> {
     PrimarySetsSlot {
         /// The slot.
         slot: Slot,
-        /// The subcommand, as the primary received it.
+        /// The `CLUSTER SETSLOT` subcommand, such as `MIGRATING <id>`, as the primary received it.
         action: SetSlot<'a>,
     },
     /// A full resync replaced this replica's dataset. The replica discards its migrating and
@@ -125,7 +126,7 @@ pub enum Input<'a> {
 pub enum Command<'a> {
     /// `MEET host port [bus-port]`
     Meet {
-        /// An address literal.
+        /// The IP address as text. Hostnames are rejected.
         host: &'a str,
         /// The client port.
         port: i64,

@@ -54,14 +54,14 @@ pub enum Output {
     DropAll,
     /// These slots belong to another node: delete their keys.
     DropSlots(Box<SlotSet>),
-    /// This replica was promoted. Report which slots have keys, using
+    /// This replica was promoted, and the driver must report which slots have keys by sending
     /// [`Input::Loaded`](crate::Input::Loaded). If the old primary was migrating slots, the dataset
     /// may have keys in slots that this node does not own.
     NameSlots,
     /// Pause client writes, then report the final offset with
     /// [`Input::WritesPaused`](crate::Input::WritesPaused).
     PauseWrites {
-        /// The time at which the pause expires without [`Output::ResumeWrites`].
+        /// When to resume writes if no [`Output::ResumeWrites`] has arrived by then.
         until: Instant,
     },
     /// Resume the paused writes.
@@ -105,7 +105,7 @@ pub enum Notice {
     },
     /// This replica is migrating to an orphaned primary (one without working replicas).
     Migrates {
-        /// The primary.
+        /// The orphaned primary that this replica moves to.
         to: NodeId,
     },
     /// This replica scheduled an election.
