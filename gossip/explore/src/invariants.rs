@@ -25,8 +25,8 @@ pub(crate) struct Summary {
     /// A hash of this node's slot map.
     table: u64,
     covered: bool,
-    /// An error message if this node's state is valid only temporarily. It is reported if the
-    /// cluster stops changing before the node leaves that state.
+    /// The error to report if the cluster stops changing while this node is in its current state.
+    /// `None` if the state is also valid as a final state.
     final_violation: Option<String>,
     /// This node's slot map as text.
     pub(crate) owners: String,
@@ -73,8 +73,8 @@ impl Summary {
 /// Checks that no two nodes were elected in the same epoch.
 ///
 /// If `unique_epochs` is set, also checks that no two nodes serve the same slot with the same
-/// config epoch. That holds only if all epochs come from elections, because two nodes can bump
-/// their epochs to the same value without a vote.
+/// config epoch. Set it only if all epochs come from elections. Without an election, two nodes can
+/// legitimately take the same epoch.
 pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Result<(), String> {
     for (index, one) in members.iter().enumerate() {
         for other in members.iter().skip(index + 1) {
@@ -140,7 +140,8 @@ fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<S
     ))
 }
 
-/// Checks that all nodes have the same complete slot map and that none has lost its slots.
+/// Checks the final state: all running nodes have the same slot map, every slot has an owner, and
+/// no node has a `final_violation`.
 pub(crate) fn agreement(members: [&Summary; SIZE]) -> Result<(), String> {
     let mut living = members.into_iter().filter(|member| member.alive);
     let Some(first) = living.next() else {

@@ -26,11 +26,11 @@ pub(crate) enum Event<'a> {
     Pong(NodeName, &'a [u8]),
     /// The node timeout expires for this peer.
     PeerTimeout(NodeName),
-    /// The election delay or the retry delay expires.
+    /// This replica's wait before starting or retrying an election ends.
     Delay,
     /// An operator sends a command.
     Command(&'a Command),
-    /// The primary replicates a command that it is about to execute.
+    /// This replica receives a command that its primary is about to execute.
     Replicated(&'a Command),
     /// The process crashes and loses its in-memory state.
     Crash,
@@ -75,8 +75,8 @@ pub(crate) struct Process {
 }
 
 fn timing() -> Timing {
-    // Voters normally wait two node timeouts between votes for the same shard. A zero timeout
-    // removes that wait, so the search checks that epochs alone prevent double voting.
+    // Use a node timeout of zero. Voters normally wait two node timeouts between votes for the same
+    // shard. Without that wait, the search checks that epochs alone prevent double voting.
     let mut timing = Timing::redis(Duration::ZERO);
     timing.election_delay = NEVER;
     timing.election_jitter = Duration::ZERO;
@@ -178,7 +178,8 @@ impl Process {
     fn receive(&mut self, from: NodeName, packet: &[u8], answer: bool) {
         let (outbound, inbound) = self.links[from.index()];
         if let Some(link) = if answer { outbound } else { inbound } {
-            // Packets from modeled nodes always parse.
+            // `report` asserts that the packet parses, which holds for all packets from modeled
+            // nodes.
             self.report(Input::Packet { link, packet });
         }
     }
@@ -329,7 +330,8 @@ impl Process {
 }
 
 impl Command {
-    /// Converts to `CLUSTER SETSLOT` arguments, if applicable. Assumes that all keys were migrated.
+    /// Converts this command to `CLUSTER SETSLOT` arguments, or returns `None` for
+    /// `CLUSTER FAILOVER`. For `SETSLOT NODE`, assumes that no keys remain in the slot.
     fn set_slot(self, slot: u16, id: &str) -> Option<(Slot, SetSlot<'_>)> {
         let action = match self {
             Self::Failover(_) => return None,

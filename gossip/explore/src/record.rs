@@ -90,8 +90,8 @@ pub(crate) struct Record {
     pub(crate) elected: BTreeSet<Epoch>,
     /// The epoch and slots of the last election that this node won.
     pub(crate) won: Option<(Epoch, SlotSet)>,
-    /// Whether `CLUSTER FAILOVER TAKEOVER` made this node a primary without slots. That happens if,
-    /// in this node's view, its former primary owned no slots.
+    /// Whether this node is a primary without slots because of `CLUSTER FAILOVER TAKEOVER`. A
+    /// takeover yields no slots if this node's slot map showed none for its former primary.
     pub(crate) empty: bool,
     /// The slots that an operator migrated to this node, including their keys.
     pub(crate) moved_here: BTreeSet<Slot>,
@@ -118,7 +118,8 @@ impl Record {
         }
     }
 
-    /// Returns the nodes.conf found at restart. Unsynced saves survive only if `newest` is set.
+    /// Returns the nodes.conf that the node finds when it restarts. If `newest` is set, this is the
+    /// last version saved. If not, this is the last version saved with fsync.
     pub(crate) fn read_back(&mut self, newest: bool) -> NodesConf {
         if newest {
             self.synced = self.last.clone();

@@ -20,7 +20,8 @@ pub struct Scenario {
     pub dead: Vec<NodeName>,
     /// The bounds that keep the search finite.
     pub limits: Limits,
-    /// Has no effect; kept for compatibility. The protocol's safety rules cannot be disabled.
+    /// Unused. The field remains only for API compatibility; the protocol's safety rules cannot be
+    /// disabled.
     pub rules: shoal_slots::Rules,
 }
 

@@ -29,7 +29,8 @@ type Map<K, V> = HashMap<K, V, FixedState>;
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) enum Key {
     Packet(PacketId),
-    /// The node receives the current heartbeat of a sender that is in the given state.
+    /// The node receives a heartbeat. The ID identifies the sender's state, which determines the
+    /// heartbeat's contents.
     Heartbeat(MemberId),
     PeerTimeout(NodeName),
     Delay,
@@ -251,7 +252,8 @@ mod tests {
     use crate::scenario::Scenario;
     use crate::state::State;
 
-    /// Explores the first states of a scenario and returns the populated cache.
+    /// Explores up to 600 cluster states of a scenario, and returns the `World` that has cached
+    /// their transitions.
     fn explored_world(scenario: &Scenario) -> World {
         let mut world = World::new(scenario.orders.clone());
         let mut states = vec![State::first(&mut world, scenario)];
