@@ -109,7 +109,7 @@ enum Step<P> {
 }
 
 impl<P> Step<P> {
-    /// Returns the endpoint at which this step occurs.
+    /// Returns the end of the connection (dialer or listener) at which this queued event arrives.
     const fn end(&self) -> End {
         match self {
             Self::Dial => End::Listener,
@@ -397,7 +397,7 @@ impl<P> Network<P> {
         }
         let side = self.conns.get_mut(conn)?.side_mut(End::Listener);
         side.open = true;
-        // Data must not overtake the response to the connection request.
+        // Hold back data for the dialer until the response to its connection request has arrived.
         let reply = self.conns.get_mut(conn)?.side_mut(End::Dialer);
         reply.not_before = back;
         Some(Arrival::Accepted {
