@@ -1,9 +1,10 @@
 //! Address discovery for NOADDR members. A member is flagged NOADDR when a different node ID
 //! answers at its address.
 //!
-//! Redis learns the new address of such a member from random gossip entries. A heartbeat with the
-//! roster extension has no random entries, so it explicitly requests the address of one NOADDR
-//! member instead. Otherwise two members that lost each other's address would never reconnect.
+//! Redis learns the new address of such a member from random gossip entries. Shoal's roster
+//! extension replaces those entries, so two members that lost each other's address would never
+//! reconnect. Each heartbeat with a roster therefore explicitly requests the address of one NOADDR
+//! member.
 
 use alloc::collections::VecDeque;
 

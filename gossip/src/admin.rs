@@ -230,8 +230,8 @@ impl Gossip {
                 return Err(SlotsError::Repeated(slot));
             }
         }
-        // Check for a replica last. Redis has no such check, so a busy or repeated slot must be
-        // reported first for the error message to match.
+        // Do the replica check last. Redis has no such check and reports a busy or repeated slot
+        // even on a replica, so this order keeps the error messages the same as in Redis.
         if !nodes.me().is_primary() {
             return Err(SlotsError::OnReplica);
         }
@@ -311,17 +311,19 @@ impl Gossip {
         match change {
             Change::Migrating(target) => {
                 slots.open.migrate_to(slot, target);
-                // Persist the migrating state before keys move. Without it, a restarted node would
-                // report the moved keys as missing instead of redirecting.
+                // Fsync the migrating state before any key moves. A node that restarts without that
+                // state would report the moved keys as missing instead of replying ASK. With
+                // `late_marks`, the driver does this fsync later.
                 if !cx.config.late_marks {
                     cx.out.save_durably();
                 }
             }
             Change::Importing(source) => {
                 slots.open.import_from(slot, source);
-                // Send the source a heartbeat now, while this node does not claim the slot. If the
-                // source recently imported the slot from this node, it rejects this node's claims
-                // as stale until it sees such a heartbeat.
+                // Send the source a heartbeat now, before this node claims the slot. The slot may
+                // be moving back after a recent migration from this node to the source. The source
+                // then rejects this node's claims as stale until it gets a heartbeat without the
+                // slot.
                 self.sender
                     .heartbeat_to(&mut self.cluster, kind::PONG, &source);
             }
@@ -366,16 +368,17 @@ impl Gossip {
             }
             return;
         }
-        // The slot is being assigned to this node. Record a completed import even if the slot has
-        // no importing state or no known owner. A power loss can erase both from nodes.conf.
+        // This node takes the slot. Record a completed import, so that stale claims to the slot are
+        // rejected. Do so even if the slot has no importing state or known owner, because a power
+        // loss can erase both from nodes.conf.
         if slots.open.end_import(slot) || !mine {
             let now = cx.now.instant;
             match before {
                 Some(_) if mine => {}
                 Some(source) => slots.open.record_import(nodes, now, slot, source),
-                // The previous owner is unknown, so expect a stale claim from every node that has
-                // no slots. Any of them may have won this slot in an election that this node has
-                // not learned of.
+                // The previous owner is unknown. It could be any node that seems to have no slots,
+                // because this node may have missed the election that gave it the slot. Expect a
+                // stale claim from each such node.
                 None => {
                     let ids = nodes.iter().map(|peer| peer.id);
                     let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
@@ -414,10 +417,11 @@ impl Gossip {
             }
             SetSlot::Stable => slots.open.close(slot),
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
-                // The new owner is this replica's primary. Record the slot as pending and leave the
-                // slot table unchanged, because the primary's heartbeats do not claim the slot yet.
+                // The new owner is this replica's primary, whose heartbeats do not claim the slot
+                // yet. Leave the slot table unchanged, but remember the slot, so that this replica
+                // takes it if it is promoted first.
                 Some((owner, _)) if owner == primary => slots.open.add_pending(slot),
-                // Only a node known to be a primary can own a slot.
+                // The new owner is another primary. A replica cannot own a slot.
                 Some((owner, true)) => {
                     slots.open.close(slot);
                     slots.give(nodes, slot, &owner);
@@ -445,9 +449,12 @@ impl Gossip {
         self.end();
     }
 
-    /// Reconciles the slot table with `loaded`, the slots that have keys in the loaded dataset.
-    /// Unassigned slots are assigned to this node. Slots of other nodes are set to importing, so
-    /// that the operator can move the keys. Call this once on a primary, before serving clients.
+    /// Makes the keys loaded at startup reachable even if this node does not own their slots.
+    /// `loaded` is the set of slots that have keys. Call this once on a primary, before serving
+    /// clients.
+    ///
+    /// This node takes each such slot that is unassigned. A slot of another node is set to
+    /// importing, so that the operator can move the keys.
     pub fn adopt_loaded_slots(&mut self, now: Now, loaded: &SlotSet) {
         let Cluster {
             cx, nodes, slots, ..
@@ -471,8 +478,10 @@ impl Gossip {
         self.end();
     }
 
-    /// Starts an atomic import of `slots`, for which commands are now accepted after ASKING. The
-    /// source serves the slots until [`Self::commit_import`]. The import is neither announced nor
+    /// Starts an atomic slot migration of `slots` from `source` to this node.
+    ///
+    /// From now on, this node accepts commands for these slots after ASKING. The source still
+    /// serves the slots until [`Self::commit_import`]. The import is neither announced nor
     /// persisted, so a restart cancels it.
     ///
     /// # Errors
@@ -495,9 +504,9 @@ impl Gossip {
             table.open.begin_atomic_import(slot, *source);
         }
         cx.out.view();
-        // Send the source a heartbeat now, while this node does not claim the slots. If the source
-        // recently imported them from this node, it rejects this node's claims as stale until it
-        // sees such a heartbeat.
+        // Send the source a heartbeat now, before this node claims the slots. They may be moving
+        // back after a recent migration from this node to the source. The source then rejects this
+        // node's claims as stale until it gets a heartbeat without those slots.
         self.sender
             .heartbeat_to(&mut self.cluster, kind::PONG, source);
         self.end();

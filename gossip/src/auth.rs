@@ -55,8 +55,8 @@ pub(crate) struct LinkAuth {
     /// Whether the peer has proved that it has the secret, by sending a valid MAC that covers this
     /// node's nonce for the connection.
     authenticated: bool,
-    /// The peer's ID, for inclusion in the MAC of outgoing packets. `None` until the peer announces
-    /// that it expects its ID in the MAC.
+    /// The peer's node ID, which the MAC of outgoing packets then covers. `None` until the peer
+    /// announces support for MACs that cover the receiver's ID.
     peer_id: Option<NodeId>,
     /// Whether this node must send its first packet on the connection again. The peer did not apply
     /// that packet, because its MAC was computed before the peer's nonce was known.
@@ -116,7 +116,8 @@ impl LinkAuth {
         packet.freeze()
     }
 
-    /// Verifies a packet's MAC against each of `secrets`, and advances the state if one matches.
+    /// Verifies a packet's MAC against each of `secrets`. If one matches, stores the peer's nonce
+    /// and increments the expected sequence number.
     pub(crate) fn verify(
         &mut self,
         secrets: &[Vec<u8>],
@@ -134,8 +135,8 @@ impl LinkAuth {
             from_initiator: link.is_inbound(),
             sender: theirs,
             receiver,
-            // Expect this node's ID in the MAC whenever the MAC covers this node's nonce. The peer
-            // learns both values from the same packet.
+            // If the MAC covers this node's nonce, it must also cover this node's ID. A peer that
+            // knows the nonce also knows the ID, because both arrive in the same packet.
             receiver_id: (covers_id && receiver != 0).then_some(me),
             count: self.received,
         };

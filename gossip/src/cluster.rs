@@ -471,9 +471,9 @@ impl Cluster {
 
     /// Returns the size limit in bytes for the next packet on `link`.
     ///
-    /// The limit is the maximum heartbeat size, except on inbound links from known nodes, which may
-    /// carry large Pub/Sub messages. With `cluster-auth require`, such a link gets the higher limit
-    /// only after it has authenticated.
+    /// Inbound links from known nodes get a high limit, because they may carry large Pub/Sub
+    /// messages. With `cluster-auth require`, such a link must authenticate first. All other links
+    /// are limited to the maximum heartbeat size.
     #[must_use]
     pub fn packet_max(&self, link: LinkId) -> usize {
         let peer = self.links.peer_of(link).filter(|_| link.is_inbound());
@@ -531,7 +531,7 @@ impl Cluster {
         builder.reserve(self.nodes.len());
         let myself = builder.myself();
         self.nodes.iter().for_each(prefetch_all);
-        // The index of each node in the view, listed in the order of the node table.
+        // Map each index in the node table to that node's index in the `ClusterView`.
         let indices: Vec<Option<NodeIndex>> = self
             .nodes
             .iter()

@@ -31,7 +31,8 @@ pub struct Config {
     pub cluster: ClusterTag,
     /// `cluster-auth` and its secrets.
     pub auth: Auth,
-    /// `tls-cluster`: whether the bus uses TLS, which makes the TLS port the header's main port.
+    /// `tls-cluster`: whether the cluster bus uses TLS. If so, packet headers announce the TLS port
+    /// as the main client port.
     pub tls_cluster: bool,
     /// `cluster-require-full-coverage`: whether one uncovered slot takes the whole cluster down.
     pub require_full_coverage: bool,
@@ -40,8 +41,8 @@ pub struct Config {
     pub allow_replica_migration: bool,
     /// `cluster-replica-no-failover`: whether this node never starts an automatic election.
     pub replica_no_failover: bool,
-    /// The options that affect the routing of client commands. They are only copied into the result
-    /// of [`Cluster::view`](crate::Cluster::view).
+    /// The options that affect the routing of client commands. This crate does not act on them; it
+    /// only passes them on through [`Cluster::view`](crate::Cluster::view).
     pub route: RouteOptions,
     /// `cluster-link-sendbuf-limit` in bytes; 0 means no limit.
     pub link_sendbuf_limit: u64,
@@ -58,7 +59,7 @@ pub struct Config {
     pub late_marks: bool,
     /// Resource limits that apply to any input from peers.
     pub limits: Limits,
-    /// Has no effect; kept for compatibility.
+    /// Unused. The field remains only for API compatibility.
     pub rules: Rules,
 }
 

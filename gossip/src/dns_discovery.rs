@@ -23,8 +23,8 @@ use crate::peer::Address;
 pub(crate) struct LookupSchedule {
     /// The time of the next DNS lookup.
     next: Instant,
-    /// The delay between the next DNS lookup and the one after it. The delay doubles each time,
-    /// because the node may never return.
+    /// How long to wait after the lookup at `next`. The delay doubles after each lookup, because
+    /// the node may never return.
     delay: Duration,
 }
 
@@ -42,8 +42,8 @@ pub(crate) struct SeedLookups {
 }
 
 impl SeedLookups {
-    /// Requests DNS lookups of a node's announced hostname and of the names in `cluster-seeds`, if
-    /// the node has been unreachable for a while.
+    /// Requests DNS lookups to find node `id` once it has been unreachable for `search_delay`. The
+    /// names looked up are the node's announced hostname and those in `cluster-seeds`.
     pub(crate) fn request_lookups(
         &mut self,
         nodes: &mut NodeTable,
@@ -94,7 +94,8 @@ impl SeedLookups {
     }
 }
 
-/// Starts a handshake with a resolved address, unless a node in the table already has that address.
+/// Starts a handshake with an address returned by DNS, to check whether an unreachable member has
+/// moved there. Does nothing if a node in the table already has that address.
 pub(crate) fn probe_address(
     nodes: &mut NodeTable,
     cx: &mut Context,

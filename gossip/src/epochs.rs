@@ -13,12 +13,12 @@ use crate::outbox::Outbox;
 use crate::slot_table::SlotTable;
 use crate::wire::{Header, MessageFlags};
 
-/// Epochs up to this value are always accepted from peers. Reaching it would take 9,000 years at
+/// The greatest epoch that is always accepted from a peer. Reaching it would take 9,000 years at
 /// 1,000 elections per second.
 const PLAUSIBLE_MAX: u64 = 1 << 48;
 
-/// An epoch above [`PLAUSIBLE_MAX`] is still accepted if it is at most this far ahead of
-/// currentEpoch. Otherwise a cluster that has reached that limit could hold no more elections.
+/// How far ahead of currentEpoch a peer's epoch may be once it exceeds [`PLAUSIBLE_MAX`]. Without
+/// this allowance, a cluster that has reached that limit could hold no more elections.
 const LEAD_MAX: u64 = 1 << 32;
 
 /// currentEpoch and lastVoteEpoch. Config epochs are stored per node.
@@ -74,13 +74,13 @@ impl Epochs {
         epoch.0 <= PLAUSIBLE_MAX || epoch.0 <= self.current.0.saturating_add(LEAD_MAX)
     }
 
-    /// Applies the epochs and the replication offset in a known sender's header. Returns `false` if
-    /// the packet must be ignored.
+    /// Stores the epochs and the replication offset from the packet header of a known sender.
+    /// Returns `false` if the packet must be ignored.
     ///
-    /// The sender's configEpoch must stay consistent with its slots, and only heartbeats update the
-    /// slots. Other packets therefore update the configEpoch only if their slots match the slot
-    /// table. Otherwise this node would pair a new epoch with old slots, and spread that pair in
-    /// UPDATE messages.
+    /// Only heartbeats update the sender's slots in the slot table. Any other packet therefore
+    /// updates the sender's configEpoch only if its header lists the slots already stored. Without
+    /// this check, this node could pair a new epoch with old slots, and spread that pair in UPDATE
+    /// messages.
     pub(crate) fn apply_header(
         &mut self,
         nodes: &mut NodeTable,
@@ -105,14 +105,15 @@ impl Epochs {
         };
         peer.repl_offset = header.offset;
         peer.repl_offset_at = Some(cx.now.instant);
-        // Outside heartbeats, accept the configEpoch only from a primary whose slots are unchanged.
-        // A primary that was replaced in a failover sends its successor's configEpoch, not its own.
+        // If the packet is not a heartbeat, accept its configEpoch only from a primary whose slots
+        // match the slot table. A primary that has since become a replica sends the configEpoch of
+        // its successor, not its own.
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
         if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
             peer.epoch_raised_at = Some(cx.now.instant);
-            // Save nodes.conf only if the sender is a primary. A replica's own configEpoch is not
-            // in the file, because its line shows the configEpoch of its primary.
+            // Save nodes.conf only if the sender is a primary. The file does not store a replica's
+            // own configEpoch, so a change to that epoch needs no save.
             if peer.primary.is_none() {
                 cx.out.save_durably();
             }
@@ -126,8 +127,8 @@ impl Epochs {
         true
     }
 
-    /// Increments currentEpoch and returns it. The counter saturates instead of overflowing, but
-    /// [`Self::is_plausible`] prevents peers from bringing it near the maximum.
+    /// Increments currentEpoch and returns it. The counter saturates instead of overflowing. Peers
+    /// cannot push it near the maximum, because [`Self::is_plausible`] rejects such epochs.
     pub(crate) fn advance(&mut self, out: &mut Outbox) -> Epoch {
         self.current = self.current.next().unwrap_or(self.current);
         out.save_durably();
@@ -146,7 +147,8 @@ impl Epochs {
         Bump::Bumped(self.take_next(nodes, out))
     }
 
-    /// Makes this node's configEpoch the greatest known and greater than `theirs`, and returns it.
+    /// Raises this node's configEpoch above `theirs`, the epoch of a competing slot claim. Returns
+    /// the resulting configEpoch, which is also the greatest one that this node knows.
     pub(crate) fn outbid(
         &mut self,
         nodes: &mut NodeTable,
@@ -186,19 +188,18 @@ impl Epochs {
     }
 }
 
-/// Returns whether `header` is older than an already applied packet from the same sender. Two nodes
-/// share two connections, so the heartbeat that announces an election win can overtake earlier
-/// packets.
+/// Returns whether `header` was sent before a packet from the same sender that is already applied.
+/// This can happen because two nodes share two connections. The heartbeat that announces an
+/// election win can overtake earlier packets on the other connection.
 ///
 /// A header is outdated in two cases:
 ///
-/// - Both of its epochs are below the sender's known configEpoch.
-/// - The sender has won an election and owns slots, but sent the header as a candidate in that
-///   election.
+/// - Its currentEpoch and configEpoch are both below the sender's known configEpoch.
+/// - The sender was a candidate when it sent the header, but has since won and owns slots.
 ///
-/// The check applies only for one node timeout after the sender's promotion or epoch change. By
-/// then no older packet is in flight. A header that still looks outdated must be accepted: the
-/// sender may really be a replica again, or the stored epoch may have been forged.
+/// Always returns `false` once a node timeout has passed since the sender's promotion or epoch
+/// change, because no older packet is in flight by then. A later header with old values is
+/// accepted: the sender may really be a replica again, or the stored epoch may have been forged.
 pub(crate) fn is_outdated(
     nodes: &NodeTable,
     slots: &SlotTable,

@@ -107,7 +107,7 @@ pub enum FlushSlotsError {
 /// An error from `CLUSTER REPLICATE`.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum ReplicateError {
-    /// No such node.
+    /// The node to replicate is not in the node table.
     #[error("Unknown node {0}")]
     UnknownNode(String),
     /// The target is this node.
@@ -127,7 +127,7 @@ pub enum ReplicasError {
     /// No such node.
     #[error("Unknown node {0}")]
     UnknownNode(String),
-    /// The node is a replica itself.
+    /// The node whose replicas were requested is itself a replica.
     #[error("The specified node is not a master")]
     NotPrimary,
 }
@@ -148,7 +148,7 @@ pub enum ResetError {
 /// An error from `CLUSTER SET-CONFIG-EPOCH`.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum SetConfigEpochError {
-    /// The epoch is negative, or so large that the counter could be exhausted.
+    /// The epoch is negative, or so large that later increments could exhaust the 64-bit counter.
     #[error("Invalid config epoch specified: {0}")]
     Invalid(i64),
     /// This node knows other nodes.

@@ -68,7 +68,7 @@ pub enum LinkChange {
 /// A packet to write to a connection.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Transmit {
-    /// The connection, which was established when the packet was queued.
+    /// The connection to write to. It was open when the packet was queued.
     pub link: LinkId,
     /// The whole packet. Broadcasts share one buffer.
     pub packet: Bytes,

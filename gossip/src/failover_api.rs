@@ -11,7 +11,8 @@ use crate::peer::Peer;
 use crate::wire::{Body, MessageFlags, Publication, kind};
 
 impl Gossip {
-    /// Sends a Pub/Sub message to all other nodes or, if `shard` is set, to those in this shard.
+    /// Sends a Pub/Sub message to all other nodes. If `shard` is set, sends it only to the nodes in
+    /// this shard (`SPUBLISH`).
     pub fn publish(&mut self, now: Now, channel: Bytes, message: Bytes, shard: bool) {
         self.begin(now);
         let publication = Publication { channel, message };
@@ -34,7 +35,8 @@ impl Gossip {
         self.end();
     }
 
-    /// Votes for a candidate in currentEpoch. The vote is synced to nodes.conf before it is sent.
+    /// Votes for candidate `to` in the election of currentEpoch. The vote is synced to nodes.conf
+    /// before it is sent.
     pub fn send_vote(&mut self, now: Now, to: NodeId) {
         self.begin(now);
         let Cluster { cx, epochs, .. } = &mut self.cluster;
@@ -156,7 +158,8 @@ impl Gossip {
             roles.promote(nodes, slots);
             cx.out.save_durably();
             cx.out.view();
-            // The PONGs below carry the cluster state, so update it first.
+            // Recompute the cluster state (`ok` or `fail`) first, because the PONGs below announce
+            // it.
             self.cluster.update_state();
             self.sender.broadcast_pong(&mut self.cluster, false);
         }

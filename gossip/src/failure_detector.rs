@@ -19,11 +19,13 @@ use crate::rosters;
 use crate::slot_table::SlotTable;
 use crate::wire::{GossipEntry, NodeFlags};
 
-/// The number of primaries to which a node sends a new PFAIL report immediately. One would be
-/// enough to collect a quorum, but that primary may be down too.
+/// The number of primaries to which a node immediately sends a new PFAIL report. All nodes choose
+/// the same primaries, so that these collect a quorum quickly. A single primary would be enough,
+/// but it may be down too.
 const REPORT_FANOUT: usize = 3;
 
-/// The state of this node's own suspicions. Reports from other nodes are in `Peer::reports`.
+/// Tracks the PFAIL flags that this node has set, so that it can report them to other nodes.
+/// Reports received from other nodes are in `Peer::reports`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FailureDetector {
     /// Whether a node was flagged PFAIL since the last reports were sent.
@@ -33,7 +35,8 @@ pub(crate) struct FailureDetector {
 }
 
 impl FailureDetector {
-    /// Flags a node PFAIL. Returns `true` if it became FAIL, which the caller must broadcast.
+    /// Flags a node PFAIL. Returns `true` if that was enough to flag the node FAIL. The caller must
+    /// then broadcast a FAIL message.
     pub(crate) fn suspect(
         &mut self,
         nodes: &mut NodeTable,
@@ -57,10 +60,10 @@ impl FailureDetector {
     }
 
     /// Returns the links on which to send this node's PFAIL reports now. The list is empty unless
-    /// this node is a voter (a primary with slots) and suspects some node.
+    /// this node is a voter (a primary with slots) and has flagged some node PFAIL.
     ///
-    /// Regular heartbeats also carry the reports, but spread them slowly in a large cluster. All
-    /// voters therefore send their reports to the same few nodes, each of which quickly collects a
+    /// Regular heartbeats also carry the reports, but spread them slowly in a large cluster. Every
+    /// voter therefore also reports directly to the same few primaries, which quickly collect a
     /// quorum.
     pub(crate) fn take_report_links(
         &mut self,
@@ -92,8 +95,9 @@ impl FailureDetector {
     }
 }
 
-/// Adds or removes a voter's failure report according to a gossip entry. Returns `true` if the node
-/// became FAIL, which the caller must broadcast.
+/// Adds or removes the failure report of `voter` about the node in `entry`, depending on the
+/// entry's flags. Returns `true` if the report completed the quorum for FAIL. The caller must then
+/// broadcast a FAIL message.
 pub(crate) fn handle_report(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -119,8 +123,9 @@ pub(crate) fn handle_report(
     failing && fail_if_agreed(nodes, slots, cx, &entry.node)
 }
 
-/// Returns whether the sender of `entry` missed a FAIL message. That is the case if the entry says
-/// PFAIL, while this node has the same peer flagged FAIL and still gets no response from it.
+/// Returns whether the sender of `entry` has missed a FAIL message. This is assumed if the sender
+/// still reports a peer as PFAIL, although this node has flagged that peer FAIL and the peer is
+/// still unresponsive.
 pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEntry) -> bool {
     let is_silent = |peer: &Peer| {
         let silence = peer.silence(cx.now.instant);
@@ -159,7 +164,8 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
     }
     let quorum = slots.quorum();
     let mine = usize::from(slots.has_slots(&nodes.me().id));
-    // This runs for every report, so skip the exact count while a quorum is impossible.
+    // Fast path: return if even all stored reports, including expired ones, are too few for a
+    // quorum. This function runs for every report received, and `count_reports` is slower.
     if nodes
         .get(id)
         .is_some_and(|peer| peer.reports.len() + mine < quorum)
@@ -180,13 +186,13 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
     true
 }
 
-/// Flags a PFAIL node that has no known address (NOADDR) as FAIL, if a majority of the voters
-/// cannot locate it either. Returns whether it did.
+/// Flags a PFAIL node as FAIL if its address is unknown (NOADDR) to this node and to a majority of
+/// the voters. Returns whether it did.
 ///
 /// Redis nodes never report a NOADDR node as failing, so failure reports alone may never reach the
-/// quorum. Instead, a voter counts as agreeing if it is still in contact with this node half a node
-/// timeout after the address was lost. If that voter could reach the missing node, it would have
-/// gossiped the address by then.
+/// quorum. This function infers each voter's opinion instead. A voter that could reach the missing
+/// node would gossip its address within half a node timeout. A voter that is still in contact after
+/// that time, but has supplied no address, counts as agreeing.
 pub(crate) fn fail_if_noaddr(
     nodes: &mut NodeTable,
     slots: &SlotTable,

@@ -347,8 +347,9 @@ impl Gossip {
         }
         match links.verify(nodes, cx, link, bytes) {
             AuthResult::Trusted => {}
-            // The packet may be a replay, so do not apply it. Still reply with a PONG, which
-            // carries the nonce that the peer needs to authenticate itself.
+            // The MAC does not cover this node's nonce, so the packet may be a replay. Do not apply
+            // it, but reply with a PONG. The PONG carries the nonce that the peer needs to
+            // authenticate itself.
             AuthResult::ReplyOnly if matches!(kind, kind::PING | kind::MEET) => {
                 self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
                 return Ok(());
@@ -419,8 +420,9 @@ impl Gossip {
             && !epochs::is_outdated(nodes, slots, cx, header)
             && !slots.has_slots(&sender)
         {
-            // The sender may have become a replica of another primary so recently that no heartbeat
-            // has announced it. Take its role from this header before handling the request.
+            // Update the sender's role from this header before handling its failover request. The
+            // sender may have just become a replica of another primary, and no heartbeat has
+            // announced that yet.
             roles.apply_role(nodes, slots, cx, header);
         }
         match body {
@@ -436,8 +438,9 @@ impl Gossip {
                     force: header.mflags.contains(MessageFlags::FORCE_ACK),
                 };
                 cx.out.event(Event::VoteRequested(Box::new(request)));
-                // If the candidate missed its primary's latest configEpoch, send it an UPDATE.
-                // Otherwise its vote requests would be refused forever.
+                // Send the candidate an UPDATE if it missed its primary's latest configEpoch.
+                // Without the UPDATE, it would keep requesting votes with the old epoch and always
+                // be refused.
                 self.sender.send_update_if_stale(&mut self.cluster, header);
             }
             Body::AuthAck if slots.has_slots(&sender) => {
@@ -500,8 +503,9 @@ impl Gossip {
             if kind == kind::MEET && sender.is_none() {
                 handshake::meet_back(&mut self.cluster, link, header);
             }
-            // After CLUSTER RESET SOFT this node knows no other node, but its former peers keep
-            // pinging it. Reply with all extensions, so that they learn its new shard ID.
+            // After CLUSTER RESET SOFT, this node has a new shard ID and knows no other node, but
+            // its former peers keep pinging it. Include all extensions in the PONG, because one of
+            // them carries the shard ID.
             let is_reset = kind == kind::PING && self.cluster.nodes.len() == 1;
             let all_extensions = is_reset && accepts_all_extensions(header, heartbeat);
             self.sender
@@ -512,9 +516,9 @@ impl Gossip {
             return;
         };
         if !is_confirmed {
-            // Record which extensions the peer supports. If this packet completed a handshake, the
-            // earlier attempt above did nothing, because the peer's real ID was not yet in the node
-            // table.
+            // Record again which extensions the peer supports, in case this packet has just
+            // completed a handshake. The same assignment above was then skipped, because the peer's
+            // real ID was not yet in the node table.
             peer.accepts_all_extensions = accepts_all_extensions(header, heartbeat);
             return;
         }
@@ -657,8 +661,8 @@ impl Gossip {
         if core::mem::take(&mut self.options_dirty) {
             due = nodes.ids();
         }
-        // Remove this node from the list, so that it never pings or dials itself. A hard reset puts
-        // it on the list, by reinserting it into the node table under a new ID.
+        // Never ping or dial this node itself. Its ID can be in `due` after a hard reset, which
+        // reinserts this node into the node table under a new ID.
         let me = nodes.me().id;
         due.retain(|id| *id != me);
         let ping_ticks = rosters.ping_ticks();
@@ -687,15 +691,16 @@ impl Gossip {
                 Action::CheckNoAddr => self.fail_if_noaddr(id),
                 Action::SuspectRefused => {
                     self.suspect(id);
-                    // All nodes notice the refused connections at about the same time. Broadcast
-                    // the PFAIL report now, so that the quorum for FAIL does not have to wait for
-                    // the next regular heartbeats.
+                    // The peer was flagged PFAIL for refusing connections, which all nodes notice
+                    // at about the same time. Broadcast the report now, so that the quorum for FAIL
+                    // does not have to wait for the next regular heartbeats.
                     self.sender.broadcast_pong(&mut self.cluster, false);
                 }
             }
             tick::set_timer(&mut self.cluster, id);
         }
-        // Also repeat the failure reports periodically, because earlier ones may have been lost.
+        // Send new PFAIL reports now. Also repeat all reports periodically, because earlier ones
+        // may have been lost.
         if self.cluster.detector.has_unreported() || self.ticker.every(usual.div_ceil(2)) {
             self.sender.report_suspects(&mut self.cluster);
         }
@@ -725,7 +730,8 @@ impl Gossip {
         }
     }
 
-    /// Flags a node PFAIL, and broadcasts FAIL if this node alone is a quorum.
+    /// Flags a node PFAIL. If this node is the only primary with slots, also flags the node FAIL
+    /// and broadcasts that.
     fn suspect(&mut self, id: &NodeId) {
         let Cluster {
             cx,
@@ -801,7 +807,7 @@ fn kind_of(packet: &[u8]) -> u16 {
     }
 }
 
-/// Returns whether the sender supports extensions other than the hostname.
+/// Returns whether the sender supports heartbeat extensions other than the hostname.
 ///
 /// The EXT_DATA flag alone does not prove that. Redis 7.0 sets the flag when it sends its hostname,
 /// but logs a warning for every other extension that it receives.

@@ -27,8 +27,8 @@ const ENTRIES_MIN: usize = 3;
 /// A heartbeat describes 1/10 of the nodes, as in Redis.
 const ENTRIES_DIVISOR: usize = 10;
 
-/// Limits the random sampling of gossip entries to this many attempts per wanted entry, because a
-/// sampled node may be unsuitable or already listed.
+/// The maximum number of random picks per wanted gossip entry. More than one is allowed because a
+/// pick may hit a node that is unsuitable or already listed.
 const DRAWS_PER_ENTRY: usize = 3;
 
 /// Selects the gossip entries for a heartbeat: a random sample, plus all PFAIL nodes so that
@@ -38,16 +38,16 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
         cx, nodes, slots, ..
     } = cluster;
     let peer = receiver.and_then(|id| nodes.get(&id));
-    // A roster (the last-seen times of all nodes) replaces the random gossip entries, but only
-    // while all nodes know the same members. Otherwise the entries are still needed to discover new
-    // nodes.
+    // Send a roster (an extension with the last-seen times of all nodes) instead of random gossip
+    // entries, but only while all nodes know the same members. While their node tables differ,
+    // nodes need the random entries to discover each other.
     let uses_roster = cluster.rosters.tables_agree(cx)
         && peer.is_some_and(|peer| cx.config.rosters && peer.supports_rosters);
     let total = nodes.len();
     let mut candidates = total.saturating_sub(2);
-    // Send few or no random gossip entries to a peer that has not sent a packet yet, because it may
-    // turn out not to need them. This saves much traffic when a large cluster starts and every node
-    // pings all others.
+    // Send few or no random gossip entries until the peer has sent its first packet. The peer may
+    // turn out to support rosters, and then does not need them. This saves much traffic when a
+    // large cluster starts and every node pings all others.
     let is_new = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
     let wanted = if uses_roster {
         // Even with a roster, send a few random gossip entries in two cases:
@@ -86,9 +86,9 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
             entries.push(entry_about(nodes, cx, peer));
         }
     }
-    // Ask the receiver for the address of one NOADDR node, by adding a gossip entry about that
-    // node. Add the entry before the PFAIL entries, because older Shoal versions answer only the
-    // first NOADDR entry.
+    // Ask the receiver for the address of one NOADDR node. The request is a gossip entry about that
+    // node. Older Shoal versions answer only the first NOADDR entry, so add the request before the
+    // PFAIL entries, which may also have that flag.
     let asked = uses_roster.then(|| cluster.lost.next(nodes)).flatten();
     entries.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
     add_suspected(nodes, cx, asked.map(|lost| lost.id), &mut entries);
@@ -96,8 +96,10 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
     entries
 }
 
-/// Appends a gossip entry for each PFAIL node except `listed`, which already has one. Appends at
-/// most `Limits::doubts_max` entries; if more nodes are PFAIL, starts at a random node ID.
+/// Appends a gossip entry for each PFAIL node except `listed`, which already has one.
+///
+/// At most `Limits::doubts_max` entries are appended. If more nodes are PFAIL, the selection starts
+/// at a random node ID, so that successive heartbeats report different nodes.
 fn add_suspected(
     nodes: &NodeTable,
     cx: &mut Context,
@@ -117,8 +119,8 @@ fn add_suspected(
     entries.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
 }
 
-/// Adds a gossip entry with the current address of a node, if the receiver has asked for that
-/// address or has gossiped an outdated one.
+/// Adds a gossip entry that gives the receiver the current address of a third node. Does so only if
+/// the receiver has asked for that address or has gossiped an outdated one.
 fn add_address_hint(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -153,7 +155,7 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
     }
 }
 
-/// Handles the sender's request for another node's address. If this node can reach the requested
+/// Handles the sender's request for the address of a third node. If this node can reach the third
 /// node, the next heartbeat to the sender includes the address.
 ///
 /// A request is a gossip entry with the NOADDR flag; see [`crate::address_requests`].
@@ -169,8 +171,9 @@ pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossi
     }
 }
 
-/// Corrects a sender that reports a live node as failing and has an outdated IP address for it. The
-/// next heartbeat to the sender includes that node's current address.
+/// Checks whether `sender` has an outdated IP address for the node in `entry`. That is the case if
+/// `entry` reports the node as failing, but the node is alive at a different address. The next
+/// heartbeat to `sender` then includes the current address.
 pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: &GossipEntry) {
     if !entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL) {
         return;
@@ -184,8 +187,8 @@ pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: 
     }
 }
 
-/// Adopts the pong time in a gossip entry, which postpones the next ping to the node that the entry
-/// describes. Does nothing if that node may be failing.
+/// Copies the last-pong time from a gossip entry to the node that the entry describes. This
+/// postpones the next ping to that node. Does nothing if the node may be failing.
 pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &GossipEntry) {
     let failing = entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL);
     let Some(at) = cx.instant_of(entry.pong_received).filter(|_| !failing) else {
@@ -194,9 +197,9 @@ pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossi
     let Some(peer) = nodes.get(&entry.node) else {
         return;
     };
-    // Ignore gossiped pong times for a peer that supports rosters, which give more precise
-    // last-seen times. Such a peer's `pong_received` must count only direct pongs, because the
-    // random ping picks the peer with the oldest pong.
+    // Ignore the gossiped pong time if the peer supports the roster extension, which carries more
+    // precise last-seen times. `pong_received` must then record only direct pongs, because the
+    // periodic random ping uses it to pick the peer with the oldest pong.
     if peer.supports_rosters && cx.config.rosters {
         return;
     }
@@ -286,8 +289,8 @@ pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extension
     }
 }
 
-/// Stores the sender's names, client addresses and shard ID from the extensions of a heartbeat. If
-/// the heartbeat has the sender's full set of extensions, any omitted name is cleared.
+/// Stores the sender's hostname, node name, client addresses and shard ID from the extensions of a
+/// heartbeat. If the heartbeat includes a shard ID, a name or address that it omits is cleared.
 fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensions: &[Extension]) {
     let mut names: [&str; 4] = [""; 4];
     let mut announced = None;
@@ -301,9 +304,9 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
             _ => {}
         }
     }
-    // If the heartbeat has no shard ID, update only the hostname and keep the other names. The
-    // sender is limiting itself to the hostname extension, for example because it does not know yet
-    // which extensions this node supports.
+    // A heartbeat without a shard ID updates only the hostname. Its sender is leaving out all other
+    // extensions, for example because it does not know yet which ones this node supports. Their
+    // absence therefore does not mean that the other names were cleared.
     let names = if announced.is_some() {
         &names
     } else {
@@ -338,9 +341,9 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
         nodes.mark_dirty(sender);
         cx.out.save();
     }
-    // If the sender is a replica and its primary's shard ID is still unknown, copy the sender's
-    // shard ID to the primary. The primary may be down permanently and never announce one. If it
-    // does announce one later, that ID replaces the copy.
+    // Copy a replica's shard ID to its primary if the primary has not announced one. The primary
+    // may be down permanently and never do so. A later announcement from the primary replaces the
+    // copy.
     let primary = primary.filter(|_| announced.is_some() && (is_changed || !was_announced));
     let primary = primary.filter(|id| nodes.get(id).is_some_and(|peer| !peer.shard_announced));
     if let Some(primary) = primary.and_then(|primary| nodes.get_mut(&primary)) {
@@ -357,9 +360,11 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
 
 /// Handles a FORGOTTEN_NODE extension by removing and blacklisting `node`.
 ///
-/// Does nothing if `node` is the sender, this node, this node's primary or unknown. Also does
-/// nothing if `node` has rejoined through a handshake with this node since the `CLUSTER FORGET`. In
-/// that case, the other members rediscover `node` once their blacklist entries expire.
+/// Does nothing in two cases:
+///
+/// - `node` is unknown, or is the sender, this node or this node's primary.
+/// - `node` has rejoined through a handshake with this node since the `CLUSTER FORGET`. The
+///   other members rediscover it once their blacklist entries expire.
 fn handle_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_secs: u64) {
     let Cluster {
         cx,

@@ -35,8 +35,10 @@ pub(crate) enum HandshakeReason {
     DnsLookup,
 }
 
-/// Adds a node in handshake under a random ID, for the next tick to dial. Does nothing if this
-/// address is already in handshake or a limit is reached; `CLUSTER MEET` still replies OK.
+/// Starts a handshake by adding a node with a random ID, which the next tick dials.
+///
+/// Does nothing if a handshake with this address is in progress, or if the node or handshake limit
+/// is reached. `CLUSTER MEET` replies OK even then.
 pub(crate) fn start(
     nodes: &mut NodeTable,
     cx: &mut Context,
@@ -69,7 +71,8 @@ pub(crate) fn start(
     nodes.insert(peer);
 }
 
-/// Starts a handshake, using PING, with an unknown node that sent MEET.
+/// Starts a handshake with an unknown node that sent MEET. This node opens it with PING rather than
+/// with another MEET.
 pub(crate) fn meet_back(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let address = address_in(cluster, link, header);
     if address.is_dialable() {
@@ -119,8 +122,8 @@ pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Hea
             cluster.remove(&id);
             Admission::Refused
         }
-        // A node of another cluster answered at a member's address. Let the packet through to
-        // `check_identity`, which flags the member NOADDR.
+        // A node of another cluster answered at a member's address. Admit the packet anyway, so
+        // that `check_identity` sees the wrong ID and flags the member NOADDR.
         Some(_) => Admission::Granted,
         None if kind == kind::PONG => Admission::Refused,
         None => Admission::RefusedWithReply,
@@ -186,9 +189,9 @@ fn finish(cluster: &mut Cluster, handshake: &NodeId, header: &Header) {
     cluster.cx.out.cluster_changed();
 }
 
-/// Updates the address of a member that answered at another member's address, unless this node is
-/// already connected to the sender. Nodes can swap IP addresses like this, for example when all
-/// their containers restart.
+/// Handles a known sender that answered at the address of a different member, by updating the
+/// sender's address. Does nothing if this node is already connected to the sender. Nodes can swap
+/// IP addresses, for example when all their containers restart.
 fn update_moved_sender(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let found = cluster.nodes.known(&header.sender);
     if found.is_some_and(|found| cluster.links.connected_to(found).is_none()) {
@@ -196,8 +199,9 @@ fn update_moved_sender(cluster: &mut Cluster, link: LinkId, header: &Header) {
     }
 }
 
-/// Flags a node NOADDR because a different ID answered at its address, after a reset or an address
-/// reuse. The address stays unknown until another node supplies it.
+/// Flags node `id` NOADDR because a node with the ID `seen` answered at its address. This happens
+/// when the node was reset or its address was reused. The address stays unknown until another node
+/// supplies it.
 fn lose_address(cluster: &mut Cluster, id: &NodeId, seen: NodeId) {
     let Cluster {
         cx, nodes, links, ..
@@ -245,8 +249,9 @@ pub(crate) fn update_address(cluster: &mut Cluster, link: LinkId, header: &Heade
 /// Returns the sender's address from `header`. If the header has no IP address, uses the
 /// connection's remote address.
 ///
-/// With `cluster-auth require`, there is no such fallback for a sender that authenticates its
-/// packets. That sender always announces its address, and the remote address may belong to a relay.
+/// Exception: with `cluster-auth require`, the remote address is never used for a sender that
+/// authenticates its packets. The MAC does not cover the remote address, which may belong to a
+/// relay, and such a sender always puts its IP address in the header.
 fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
     let has_mac = header.abilities.contains(Capabilities::RECEIVER_ID_IN_MAC);
     let is_required = cluster.cx.config.auth.mode == ClusterAuth::Require;

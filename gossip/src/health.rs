@@ -12,7 +12,7 @@ use crate::slot_table::SlotTable;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Health {
     state: ClusterState,
-    /// When the state was first computed.
+    /// When the cluster state was first computed, which marks this node's startup.
     first: Option<Instant>,
     /// When this node was last in a minority partition.
     minority: Option<Instant>,

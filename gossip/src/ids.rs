@@ -19,8 +19,8 @@ pub(crate) struct Ids {
     ends: Vec<u32>,
 }
 
-/// Returns the first four hex digits of an ID as a 16-bit number. A greater ID never has a smaller
-/// prefix.
+/// Returns the first four hex digits of a node ID as a 16-bit number. The conversion preserves the
+/// sort order of IDs.
 #[inline]
 fn prefix(id: &NodeId) -> usize {
     let [first, second, third, fourth, ..] = *id.as_bytes();
@@ -28,8 +28,8 @@ fn prefix(id: &NodeId) -> usize {
     // Convert all four hex digits at once, without branches. For random IDs, a branch between
     // digits and letters would often be mispredicted.
     let values = (text & 0x0f0f_0f0f) + 9 * (text >> 6 & 0x0101_0101);
-    // IDs may contain letters above `f`. To keep the prefixes in ID order, treat such a letter and
-    // all digits after it as `f`.
+    // Node IDs may also contain the letters `g` to `z`. Treat such a letter and all characters
+    // after it as `f`, so that the results still sort like the IDs.
     let beyond = (text + 0x1919_1919) & 0x8080_8080;
     let values = values | u32::MAX.checked_shr(beyond.leading_zeros()).unwrap_or(0);
     let pairs = values & 0x0f0f_0f0f;
@@ -62,7 +62,7 @@ impl Ids {
         (prefix(id) * self.ends.len()) >> 16
     }
 
-    /// Returns the index range of the bucket for `id`.
+    /// Returns the index range in `ids` to search for `id`: the bucket for its leading digits.
     #[inline]
     fn candidates(&self, id: &NodeId) -> Range<usize> {
         let bucket = self.bucket(id);
@@ -87,9 +87,9 @@ impl Ids {
     pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
         let range = self.candidates(id);
         let (start, bucket) = (range.start, &self.ids[range]);
-        // Check the bucket's first ID before searching, because it usually matches. The CPU
-        // predicts this branch, and starts loading the caller's data at index `start` before the
-        // comparison completes.
+        // Fast path: most buckets hold one ID, so the first usually matches. The branch is
+        // predictable, so the CPU can start loading the node at index `start` before the comparison
+        // completes.
         if bucket.first().is_some_and(|first| same(first, id)) {
             return Ok(start);
         }

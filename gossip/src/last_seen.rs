@@ -1,8 +1,11 @@
-//! The last-seen times: when this node or any peer last received a heartbeat from each node.
+//! The last-seen time of each node: when this node or any peer last received a heartbeat from it.
 //!
-//! Nodes exchange these times in the [`Roster`] heartbeat extension. A roster also carries each
-//! node's *revision*, a counter that the node increments when its announced state changes. A peer
-//! is *idle* while it needs no ping or other periodic check because its last-seen time is recent.
+//! Nodes exchange these times in the [`Roster`] heartbeat extension. This module uses two terms:
+//!
+//! - A node's *revision* is a counter that the node increments when its announced state
+//!   changes. Rosters carry the revisions too.
+//! - A peer is *idle* while its last-seen time is so recent that it needs no ping or other
+//!   periodic check.
 //!
 //! Every heartbeat and many ticks scan this data, so each field is stored in a separate vector. A
 //! scan of a thousand nodes takes under a microsecond.
@@ -19,19 +22,20 @@ use crate::wire::{NO_REVISION, Revision, Roster, TOO_OLD, Unit};
 /// Milliseconds since [`LastSeen::origin`]. Half the size of an [`Instant`], for faster scans.
 pub(crate) type Millis = u32;
 
-/// The maximum age in milliseconds of [`LastSeen::origin`], from which all stored times are
-/// measured. An older origin is moved forward, so that the times cannot overflow.
+/// Times are stored as 32-bit millisecond offsets from [`LastSeen::origin`]. When the offset of the
+/// current time exceeds this limit, the origin is moved forward to prevent an overflow.
 const ORIGIN_AGE_MAX: Millis = Millis::MAX / 2;
 
-/// When [`LastSeen::origin`] is moved forward, it is set to this many milliseconds ago. Earlier
-/// stored times are clamped to the new origin.
+/// The age in milliseconds of [`LastSeen::origin`], the base of all stored times, just after it has
+/// been moved forward. Stored times before the new origin are clamped to it.
 const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 
-/// Controls how early the cached `LastSeen::oldest_idle` is refreshed: up to 1/7 of the ping
-/// interval before it would make a peer due for a check.
+/// Sets how early `LastSeen::oldest_idle` is recomputed. That cached time determines when the timer
+/// next fires to check whether an idle peer needs a ping. It is recomputed on any tick in the last
+/// 1/7 of the ping interval before that deadline.
 ///
-/// With default settings, this window is longer than one second. The once-per-second tick that
-/// sends the random ping therefore always does the refresh, and no extra wake-up is needed.
+/// With default settings, this window is longer than one second. It therefore always contains the
+/// once-per-second tick that sends the random ping, and no extra timer wake-up is needed.
 const EARLY_REFRESH_DIVISOR: Millis = 7;
 
 /// The last-seen time and related values of each node. Every vector has one element per node, in
@@ -48,19 +52,21 @@ pub(crate) struct LastSeen {
     /// The last known revision of each node: a counter that the node increments when its role,
     /// slots, address or other announced state changes.
     revisions: Vec<Revision>,
-    /// The number of nodes whose entry in `revisions` is set. Only nodes that support the roster
-    /// extension have one.
+    /// The number of nodes with a known revision (state version). Only nodes that support the
+    /// roster extension announce one.
     known_revisions: usize,
-    /// Whether each node is idle, which means that periodic ticks skip it for as long as its
-    /// last-seen time is recent.
+    /// Whether each node is idle. An idle node was seen so recently that it needs no ping, so
+    /// periodic ticks skip it.
     idle: Vec<bool>,
     /// A cached lower bound on the last-seen times of all nodes whose `idle` flag is set.
     oldest_idle: Millis,
 }
 
-/// Hashes a node ID. The sum of these hashes identifies the set of nodes in a node table, and two
-/// different sets collide with probability 2^-64. A malicious member could craft colliding IDs, but
-/// would gain nothing, because it can already send false last-seen times.
+/// Hashes a node ID. Nodes compare the sum of these hashes to check that they know the same
+/// members. Two different member sets have the same sum with probability 2^-64.
+///
+/// A malicious member could craft colliding IDs. It would gain nothing, because it can already send
+/// false last-seen times.
 pub(crate) fn digest(id: &NodeId) -> u64 {
     let digest: [u8; 32] = Sha256::digest(id.as_bytes()).into();
     digest
@@ -68,8 +74,8 @@ pub(crate) fn digest(id: &NodeId) -> u64 {
         .map_or(0, |head| u64::from_be_bytes(*head))
 }
 
-/// Converts to `i32`, because baseline x86-64 SIMD has only signed comparisons. Stored times never
-/// exceed [`ORIGIN_AGE_MAX`], so they fit.
+/// Converts a stored time to `i32`, so that loops over such times vectorize: baseline x86-64 SIMD
+/// has only signed comparisons. Stored times never exceed [`ORIGIN_AGE_MAX`], so they fit.
 fn signed(millis: Millis) -> i32 {
     i32::try_from(millis).unwrap_or(i32::MAX)
 }
@@ -164,9 +170,9 @@ impl LastSeen {
     pub(crate) fn wake(&mut self, now: Instant, max_age: Duration) -> Vec<usize> {
         let max_age = Millis::try_from(max_age.as_millis()).unwrap_or(Millis::MAX);
         let limit = self.millis(now).saturating_sub(max_age);
-        // Refresh the cached `oldest_idle` shortly before it would make a node due. The cache is
-        // usually stale, because the node has been seen again in the meantime. An early refresh
-        // avoids a wake-up that finds nothing to do.
+        // `oldest_idle` caches the oldest last-seen time of the idle nodes. The timer fires when
+        // that time is older than `max_age`. Recompute it shortly before then: the node has usually
+        // been seen again in the meantime, so the wake-up would find nothing to do.
         if self.oldest_idle < limit.saturating_add(max_age / EARLY_REFRESH_DIVISOR) {
             self.oldest_idle = self.find_oldest_idle();
         }
@@ -184,11 +190,12 @@ impl LastSeen {
         woken
     }
 
-    /// Returns a lower bound on the last-seen times of the idle nodes (those that ticks skip), plus
-    /// 1 ms.
+    /// Returns the time from which the next check of the idle nodes (those that ticks skip) is
+    /// scheduled. This is a lower bound on their last-seen times, plus 1 ms.
     pub(crate) fn oldest_idle_time(&self) -> Option<Instant> {
         let since = (self.oldest_idle != Millis::MAX).then_some(self.oldest_idle)?;
-        // Add 1 ms, because a node is due only when its age is strictly greater than the limit.
+        // Add 1 ms, because `wake` returns a node only when its last-seen time is strictly older
+        // than `max_age`.
         Some(self.origin + Duration::from_millis(u64::from(since) + 1))
     }
 
@@ -204,8 +211,9 @@ impl LastSeen {
         }
     }
 
-    /// Builds a [`Roster`] that reports how long ago each node was last seen. `longest` is the
-    /// greatest age that is useful to the receiver, and determines the time unit of the encoding.
+    /// Builds a [`Roster`] that reports how long ago each node was last seen. Each age is encoded
+    /// in one byte. The time unit is chosen to fit ages up to `longest`, because the receiver has
+    /// no use for greater ones.
     pub(crate) fn roster(&self, mine: Revision, now: Instant, longest: Duration) -> Roster {
         let longest = Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX);
         let unit = Unit::for_ages_up_to(longest);
@@ -219,9 +227,11 @@ impl LastSeen {
         Roster::new(self.members, mine, unit, ages, &self.revisions)
     }
 
-    /// Builds a [`Roster`] with only the hash of the known node IDs and this node's revision, and
-    /// no last-seen times. An older Shoal release that receives one assumes that the node tables
-    /// differ, and briefly sends more gossip entries.
+    /// Builds a [`Roster`] without last-seen times. It holds only the hash of the known node IDs
+    /// and this node's revision (state version).
+    ///
+    /// An older Shoal release treats such a roster as a sign that the node tables differ, and
+    /// briefly sends more gossip entries.
     pub(crate) fn bare_roster(&self, mine: Revision) -> Roster {
         Roster::new(self.members, mine, Unit::default(), [], &[])
     }
@@ -232,12 +242,12 @@ impl LastSeen {
         roster.members == self.members && roster.ages().is_empty()
     }
 
-    /// Merges the last-seen times of a [`Roster`] that was sent at `sent`. Returns `false` if its
-    /// sender knows a different set of nodes.
+    /// Merges the last-seen times of a [`Roster`] that was sent at `sent`. Returns `false` if the
+    /// roster's sender knows a different set of nodes.
     ///
-    /// A node is skipped if the roster and this table have different revisions (state versions) for
-    /// it. Its last-seen time then stops advancing, so it is soon pinged directly and replies with
-    /// its new state.
+    /// A node's time is not merged if the roster has a different revision (state version) for it
+    /// than this table, because this node may have missed a state change. The last-seen time then
+    /// stops advancing, so the node is soon pinged directly and replies with its new state.
     pub(crate) fn merge(&mut self, roster: &Roster, sent: Instant) -> bool {
         if roster.members != self.members || roster.ages().len() != self.seen.len() {
             return false;
@@ -249,8 +259,8 @@ impl LastSeen {
         for ((seen, known), (age, revision)) in ours.zip(theirs) {
             let [revision, known, none] = [*revision, *known, NO_REVISION].map(u16::from_ne_bytes);
             let is_usable = (*age != TOO_OLD) & (revision == known) & (known != none);
-            // The sender rounded the age down. Add one unit, so that the merged last-seen time is
-            // never later than the true one.
+            // The roster's sender rounded the age down to whole time units. Add one unit, so that
+            // the merged last-seen time is never later than the true one.
             let at = sent.wrapping_sub((i32::from(*age) + 1) << unit);
             let is_later = is_usable & (at > seen.cast_signed());
             *seen = if is_later { at.cast_unsigned() } else { *seen };

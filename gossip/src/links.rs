@@ -261,10 +261,11 @@ impl LinkTable {
         Some(*link)
     }
 
-    /// Returns the sender of a packet if that node is known and may use `link`.
+    /// Returns the sender of a packet, or `None` if the sender is unknown or may not use `link`.
     ///
-    /// An outbound link accepts packets only from the node that was dialed, or from any node during
-    /// a handshake. An inbound link accepts any known sender, and is reassigned to that sender.
+    /// - Any known node may use an inbound link. The link is then assigned to that node.
+    /// - Only the dialed node may use an outbound link. During a handshake its ID is not known
+    ///   yet, so any known node is accepted.
     pub(crate) fn sender_of(
         &mut self,
         nodes: &mut NodeTable,
@@ -389,17 +390,19 @@ impl LinkTable {
     /// Returns whether to resend the link's first packet, this time with a MAC that covers the
     /// peer's nonce.
     ///
-    /// Returns `false` if `sender` is not the node that was dialed. Otherwise a relay could forward
-    /// the authenticated packet to a different node.
+    /// Returns `false` if `sender` is not the node that was dialed. Without this check, a relay
+    /// could forward the authenticated packet to a different node.
     pub(crate) fn take_resend(&mut self, id: LinkId, sender: NodeId) -> bool {
         let link = self.links.get_mut(&id);
         let link = link.filter(|link| link.peer == Some(sender));
         link.is_some_and(|link| link.auth.take_resend())
     }
 
-    /// Detects that this node has connected to itself. If `packet` arrived on an inbound link and
-    /// is identical to the first packet sent on an outbound link, returns that outbound link. A
-    /// different node that merely uses this node's ID sends different bytes and does not match.
+    /// Detects that this node has connected to itself, and returns the outbound link of that
+    /// connection.
+    ///
+    /// Such a connection shows up as an inbound `packet` that is identical to the first packet sent
+    /// on an outbound link. A different node that merely uses this node's ID sends different bytes.
     pub(crate) fn detect_loopback(
         &mut self,
         me: NodeId,

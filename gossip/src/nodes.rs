@@ -138,7 +138,8 @@ impl NodeTable {
         primary.into_iter().for_each(prefetch_all);
     }
 
-    /// Caches the index of `id` to speed up the lookups that follow.
+    /// Caches the table index of node `id`, so that the following lookups of that node need no
+    /// search.
     pub(crate) fn focus(&mut self, id: &NodeId) {
         self.recent = self.index_of(id).unwrap_or(self.recent);
     }
@@ -369,8 +370,8 @@ impl NodeTable {
         peer.pong_received.max(seen)
     }
 
-    /// Returns whether this node may skip pings to `peer` while other nodes report having seen it
-    /// ([`crate::rosters`]). Peers in this node's own shard are always pinged directly.
+    /// Returns whether this node may rely on other nodes' reports of having seen `peer`, instead of
+    /// pinging it ([`crate::rosters`]). Peers in this node's own shard are always pinged directly.
     pub(crate) fn is_covered_by_rosters(&self, peer: &Peer, config: &Config) -> bool {
         config.rosters && peer.supports_rosters && !self.is_in_my_shard(peer)
     }
@@ -416,9 +417,10 @@ impl NodeTable {
         self.timers.next().into_iter().chain(idle).min()
     }
 
-    /// Returns the nodes that this tick must check, in ID order: those whose timers are due, and
-    /// the idle nodes that no node has seen for `max_age`. The caller must set a new timer for each
-    /// returned node, or mark it idle again.
+    /// Returns the nodes that this tick must check, in ID order. These are the nodes whose timers
+    /// have expired, and the idle (normally skipped) nodes that no node has seen for `max_age`.
+    ///
+    /// The caller must set a new timer for each returned node, or mark it idle again.
     pub(crate) fn take_due(&mut self, now: Instant, max_age: Duration) -> Vec<NodeId> {
         for index in self.last_seen.wake(now, max_age) {
             self.timers.set(index, now);
@@ -458,9 +460,9 @@ impl NodeTable {
         self.schedule_after_shard_change(id, target);
     }
 
-    /// Schedules a check of the nodes that may have joined this node's shard, after node `id`
-    /// changed its primary. Members of this shard must be pinged directly, so ticks may no longer
-    /// skip them.
+    /// Schedules an immediate check of the nodes that may have joined this node's shard because
+    /// node `id` changed its primary. Ticks may have been skipping these nodes, but members of this
+    /// shard must be pinged directly.
     fn schedule_after_shard_change(&mut self, id: &NodeId, primary: Option<NodeId>) {
         let mut affected = vec![*id];
         if *id == self.me().id

@@ -39,7 +39,7 @@ pub enum Notice {
     },
     /// A packet was ignored because its epoch is implausibly far ahead.
     EpochImplausible {
-        /// The peer.
+        /// The sender of the ignored packet.
         from: NodeId,
         /// The epoch in the packet.
         epoch: Epoch,
@@ -71,7 +71,7 @@ pub enum Notice {
     Reported {
         /// The node that was reported as failing or as reachable again.
         node: NodeLabel,
-        /// The voter.
+        /// The primary that sent or withdrew the failure report.
         by: NodeLabel,
         /// `true` if the report was added, `false` if it was withdrawn.
         failing: bool,

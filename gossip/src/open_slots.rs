@@ -1,19 +1,22 @@
 //! Open (migrating or importing) slots, and protection from slot claims that predate a migration.
 //!
-//! The migration state belongs to the whole shard: replicas receive it before their primary acts on
-//! it, and keep it when promoted. A slot is closed automatically once both sides agree on its
-//! owner.
+//! The migration state belongs to the whole shard. Replicas receive it before their primary acts on
+//! it, and keep it when promoted. The state is cleared automatically once the source and the target
+//! agree on the slot's owner.
+//!
+//! # Stale claims
 //!
 //! At the end of a migration, the target takes a new configEpoch without an election. The source
 //! shard may get an even greater epoch at the same time, through another import, an epoch collision
-//! or a failover. If it has not yet learned of the migration, it still claims the slot. That claim
-//! would win, and the target would delete the migrated keys.
+//! or a failover. Until the source learns that the migration is complete, its heartbeats still
+//! claim the slot. That claim would win, and the target would delete the migrated keys.
 //!
-//! The target therefore treats a node's claim to the slot as stale until that node has sent at
-//! least one heartbeat without the slot. It answers a stale claim by taking a still greater epoch.
-//! This does not block a deliberate migration back, because a node sends a heartbeat without the
-//! slot when it starts importing. Replicas announce their primary's slots, so the same rule applies
-//! to them.
+//! The target therefore treats the source's claim as stale until the source has sent a heartbeat
+//! without the slot. The target answers a stale claim by taking a still greater epoch. The same
+//! rule applies to the source's replicas, because they announce their primary's slots.
+//!
+//! An operator can still migrate the slot back, because a node sends a heartbeat without the slot
+//! when it starts importing.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -62,8 +65,8 @@ pub(crate) struct OpenSlots {
     /// The slots that this replica's primary is about to take with `CLUSTER SETSLOT NODE`. If the
     /// replica is promoted before the primary has announced these slots, the replica takes them.
     pending: BTreeSet<Slot>,
-    /// The importing slots that no node claims any longer, each with the time at which that was
-    /// first noticed.
+    /// The slots that this node is importing but that no node lists in its heartbeats any longer.
+    /// The value is the time at which this node first noticed that.
     unclaimed_since: BTreeMap<Slot, Instant>,
     /// The slots that this node recently finished importing, and that nodes of the source shard may
     /// still claim.
@@ -92,9 +95,9 @@ impl OpenSlots {
         self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
     }
 
-    /// Returns whether any importing slot is unclaimed, meaning that no node lists it in
-    /// heartbeats. This node takes such a slot after a node timeout, so no tick may be skipped
-    /// meanwhile.
+    /// Returns whether this node is waiting to take an importing slot that no node lists in its
+    /// heartbeats. It takes such a slot after a node timeout. Until then, the periodic work must
+    /// run on every tick.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.unclaimed_since.is_empty()
     }
@@ -111,7 +114,7 @@ impl OpenSlots {
         self.atomic_imports.insert(slot, source);
     }
 
-    /// Records that this replica's primary is about to take the slot.
+    /// Records that this replica's primary is about to take the slot with `CLUSTER SETSLOT NODE`.
     pub(crate) fn add_pending(&mut self, slot: Slot) {
         self.pending.insert(slot);
     }
@@ -150,7 +153,8 @@ impl OpenSlots {
     /// Clears a slot's entries in `pending`, `unclaimed_since` and `completed_imports` when its
     /// owner changes. The slot's migrating or importing state is kept.
     pub(crate) fn owner_changed(&mut self, slot: Slot) {
-        // This runs for every slot that changes owner, and the maps are nearly always empty.
+        // Test for emptiness first, as a fast path. This runs for every slot that changes owner,
+        // and these collections are nearly always empty.
         if !self.pending.is_empty() {
             self.pending.remove(&slot);
         }
@@ -181,8 +185,8 @@ impl OpenSlots {
         if !ours {
             self.migrating.remove(&slot);
         }
-        // An importing slot that moved to another shard stays importing, with the new owner as its
-        // source. The keys that this node has already imported must remain reachable.
+        // If a slot that this node is importing has moved to another shard, keep importing it from
+        // the new owner. Clearing the state would make the keys already imported unreachable.
         if let Some(source) = self.importing.get_mut(&slot) {
             *source = *owner;
             if ours {
@@ -205,8 +209,8 @@ impl OpenSlots {
         }
     }
 
-    /// Replaces the set of importing slots that no node claims with `free`. Returns the time at
-    /// which each of these slots was first found unclaimed.
+    /// Records that `free` lists the importing slots that no node claims at present. Returns, for
+    /// each of these slots, the time at which it was first found unclaimed.
     pub(crate) fn track_unclaimed(
         &mut self,
         free: &[Slot],
@@ -244,18 +248,18 @@ impl OpenSlots {
             .insert(slot, CompletedImport { unaware, at: now });
     }
 
-    /// Discards the records of imports that completed more than a node timeout ago. Normally a
-    /// record is removed earlier, once the source shard stops claiming the slot. The timeout
-    /// handles dead nodes, which send no more heartbeats.
+    /// Stops guarding against stale claims to slots that were imported more than a node timeout
+    /// ago. Normally the guard ends earlier, once the source shard stops claiming the slot. The
+    /// timeout covers dead nodes, which send no more heartbeats.
     pub(crate) fn expire_completed_imports(&mut self, cx: &Context) {
         let timeout = cx.config.node_timeout;
         self.completed_imports
             .retain(|_, import| cx.since(import.at) < timeout);
     }
 
-    /// Checks a heartbeat's `claimed` slots against the slots that this node recently imported. If
-    /// the heartbeat omits such a slot, `sender` has learned of the migration. Any later claim to
-    /// that slot from `sender` is then treated as new, not stale.
+    /// Records which completed slot migrations to this node `sender` has learned of. `claimed` is
+    /// the set of slots in its heartbeat. If a recently imported slot is missing from that set,
+    /// `sender` knows of the migration, so its later claims to the slot no longer count as stale.
     pub(crate) fn note_claim(&mut self, sender: &NodeId, claimed: &SlotSet) {
         self.completed_imports.retain(|slot, import| {
             if !claimed.contains(*slot) {
@@ -265,12 +269,12 @@ impl OpenSlots {
         });
     }
 
-    /// Returns whether a claim to `slot` is stale: this node recently imported the slot, and
-    /// `claimant` has not learned of the migration yet.
+    /// Returns whether the claim of `claimant` to `slot` is stale: this node recently imported the
+    /// slot, and `claimant` has not learned of the migration yet.
     ///
-    /// A claim counts as stale for at most one node timeout after the import. By then, all peers
-    /// know of the migration unless this node was partitioned. After so long a partition, this node
-    /// may have been failed over and must give up the slot.
+    /// The protection ends one node timeout after the import. By then, a peer can be unaware of the
+    /// migration only if this node was partitioned. This node may have been failed over during so
+    /// long a partition, so it must accept the claim.
     pub(crate) fn is_stale_claim(&self, cx: &Context, slot: Slot, claimant: &NodeId) -> bool {
         let leaves = self.migrating.contains_key(&slot);
         self.completed_imports.get(&slot).is_some_and(|import| {

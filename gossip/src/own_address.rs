@@ -10,7 +10,7 @@ use crate::nodes::NodeTable;
 use crate::peer::{Address, is_same_name};
 use crate::wire::kind;
 
-/// The source of this node's own IP address.
+/// Records how this node obtained its own IP address: from the configuration or from a connection.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OwnAddress {
     /// Whether the address was learned from a connection since startup.
@@ -20,8 +20,9 @@ pub(crate) struct OwnAddress {
 }
 
 impl OwnAddress {
-    /// Learns this node's IP from the local address of `link`, on every MEET and on the first PING
-    /// after startup. The IP in nodes.conf may be outdated if the node moved while it was down.
+    /// Sets this node's own IP address to the local address of `link`. This happens on every MEET.
+    /// It also happens on the first PING after startup, because the address in nodes.conf is
+    /// outdated if the node moved while it was down.
     pub(crate) fn learn(
         &mut self,
         nodes: &mut NodeTable,

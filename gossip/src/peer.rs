@@ -80,15 +80,16 @@ pub struct Peer {
     pub liveness: Liveness,
     /// Whether a handshake is in progress, so that the real ID is not known yet.
     pub handshake: bool,
-    /// Whether to send MEET instead of PING. Set by `CLUSTER MEET` until the node connects back.
+    /// Whether to send this peer MEET instead of PING. `CLUSTER MEET` sets the flag. It is cleared
+    /// once the peer has connected back.
     pub send_meet: bool,
     /// Whether this handshake only checks if a known member has moved to an address found through
     /// DNS. Such a handshake never adds a new node.
     pub(crate) is_probe: bool,
     /// NOADDR: the address turned out to be wrong, so no connection is attempted.
     pub noaddr: bool,
-    /// When the node last lost its address. Initially, the time at which the node was added to the
-    /// table.
+    /// When the node was last flagged NOADDR. Initially, the time at which the node was added to
+    /// the table.
     pub(crate) address_lost_at: Instant,
     /// Whether the node is a primary that is a valid target for replica migration.
     pub migrate_to: bool,
@@ -105,12 +106,11 @@ pub struct Peer {
     pub(crate) supports_rosters: bool,
     /// When the node was added to the table.
     pub created: Instant,
-    /// When the peer last raised its configEpoch or became a primary, as observed by the local
-    /// node. For one node timeout afterwards, packets from the peer with older epochs are treated
-    /// as outdated.
+    /// When the local node last saw this peer raise its configEpoch or become a primary. For one
+    /// node timeout afterwards, the peer's packets with older epochs are treated as outdated.
     pub(crate) epoch_raised_at: Option<Instant>,
-    /// When a handshake with the node completed. `None` if the node was only learned from gossip or
-    /// nodes.conf, instead of through `CLUSTER MEET`.
+    /// When a `CLUSTER MEET` handshake with the node completed. `None` if the node was learned only
+    /// from gossip or nodes.conf.
     pub(crate) met: Option<Instant>,
     /// When the pending ping was sent; `None` if no ping is pending.
     pub ping_sent: Option<Instant>,
@@ -266,8 +266,8 @@ impl Peer {
     /// Returns whether the node's process appears to have exited: for `timeout`, connections were
     /// refused and no packet arrived.
     pub(crate) fn has_exited(&self, now: Instant, timeout: Duration) -> bool {
-        // Refused connections alone prove nothing. If the node still sends packets, its process is
-        // running and has only stopped accepting connections.
+        // Also require that no packet has arrived. A node that refuses connections but still sends
+        // packets is running, and has only stopped listening.
         let received = self.data_received;
         received.is_none_or(|at| now.since(at) >= timeout)
             && self.refusals.persisted_for(now, timeout)

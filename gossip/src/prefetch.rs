@@ -12,12 +12,15 @@ use crate::event::LinkId;
 use crate::links::Link;
 use crate::wire::Header;
 
-/// A stage in the chain of dependent loads from a node ID to the node's data.
+/// The data to prefetch next when looking up a node by ID. The address of each stage is read from
+/// the previous stage.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Depth {
-    /// The start and end of the node ID's bucket in the sorted list of IDs.
+    /// The index range of the ID's bucket. A bucket is the part of the sorted ID list that has the
+    /// same leading digits.
     Bucket,
-    /// The node IDs in the bucket, which are compared to find the node's index.
+    /// The node IDs that have the same leading digits as the wanted ID. The lookup compares them to
+    /// find the node's index.
     Ids,
     /// The node's entries in the node table or the slot table.
     Entries,
@@ -36,7 +39,7 @@ pub struct Prefetch<'a> {
     /// The link and packet to prefetch for, or `None` to prefetch this node's own state.
     input: Option<(LinkId, &'a [u8])>,
     link: Option<&'a Link>,
-    /// The sender and its primary.
+    /// The IDs of the packet's sender and of the sender's primary.
     nodes: [Option<NodeId>; 2],
     steps: u8,
 }
@@ -66,8 +69,8 @@ impl<'a> Prefetch<'a> {
         }
     }
 
-    /// Prefetches the next level of data. Each step reads what the previous step has prefetched in
-    /// order to find the next addresses.
+    /// Prefetches the next link in the pointer chain from the connection to the sender's data. Each
+    /// step finds its addresses in the memory that the previous step prefetched.
     pub fn step(&mut self) {
         self.steps = self.steps.saturating_add(1);
         match self.input {

@@ -16,15 +16,15 @@ use crate::context::Context;
 use crate::nodes::NodeTable;
 use crate::peer::Peer;
 
-/// The maximum number of times that the reconnect delay is doubled. By then the delay has long
-/// reached its upper limit.
+/// The maximum exponent of the reconnect backoff. The delay reaches its configured upper limit
+/// after far fewer doublings.
 const DOUBLINGS_MAX: u32 = 16;
 
 /// The number of consecutive refused connections needed to consider a peer's process dead. A single
 /// refusal may only mean that the peer is reopening its listening socket.
 const REFUSALS_MIN: u32 = 2;
 
-/// The base number of reconnect attempts to unreachable peers per tick. Successful reconnects raise
+/// The limit on reconnect attempts to unreachable peers per tick. Each successful reconnect raises
 /// the limit for the next tick.
 pub(crate) const REDIALS_PER_TICK: usize = 4;
 
@@ -67,7 +67,8 @@ impl Redial {
         self.state == QueueState::Waiting
     }
 
-    /// Clears the backoff. Returns whether the peer was backing off or queued.
+    /// Clears the reconnect backoff. Returns whether a reconnect to the peer was being delayed,
+    /// either by the backoff or by the per-tick rate limit.
     pub(crate) fn reset(&mut self) -> bool {
         let was_held = self.failures > 0 || self.waits();
         *self = Self {

@@ -17,8 +17,8 @@ use crate::peer::Peer;
 use crate::slot_table::{ClaimOutcome, SlotTable};
 use crate::wire::Header;
 
-/// The state of this node's role that the node table does not hold, such as a manual failover
-/// pause.
+/// This node's manual failover state, and whether it holds data from a previous shard. The role
+/// itself is stored in the node table.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Roles {
     /// Whether clients are paused for a manual failover, so that the announced offset is final.
@@ -38,7 +38,8 @@ impl Roles {
         self.requester
     }
 
-    /// Sets the pause flag. Unpausing also clears the manual failover request.
+    /// Sets whether clients are paused for a manual failover. Unpausing also clears the record of
+    /// which replica requested the failover.
     pub(crate) const fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
         if !paused {
@@ -165,9 +166,9 @@ impl Roles {
         grand != me.id && self.follow(nodes, slots, cx, &grand)
     }
 
-    /// Adjusts this node's role after `claimant` has taken slots. If the claimant took this shard's
-    /// last slot, this node becomes its replica. Otherwise any slots that this node lost are
-    /// reported, so that their keys are deleted.
+    /// Updates this node after `claimant` has taken slots. If `claimant` took this shard's last
+    /// slot, this node becomes its replica. If this node lost only some slots, emits
+    /// `Event::SlotsLost` so that their keys are deleted.
     pub(crate) fn react_to_claim(
         &mut self,
         nodes: &mut NodeTable,
@@ -181,9 +182,9 @@ impl Roles {
             cx.out.notice(Notice::SlotsTaken { by, count });
             cx.out.cluster_changed();
         }
-        // Fsync nodes.conf only if this shard lost or gained a slot outside a planned migration.
-        // Changes in other shards need no fsync, because heartbeats restore them after a crash. A
-        // planned migration needs none, because `CLUSTER SETSLOT` does not fsync its result either.
+        // Fsync nodes.conf only if this shard lost or gained a slot unexpectedly. After a crash,
+        // heartbeats restore any changes in other shards. A planned migration is not synced here,
+        // because `CLUSTER SETSLOT` does not sync its result either.
         if outcome.is_unexpected {
             cx.out.save_durably();
         }
@@ -273,8 +274,8 @@ pub(crate) fn set_as_primary(
 /// Gives a new shard ID to a replica that has become a primary without slots, as after
 /// `CLUSTER RESET SOFT`.
 ///
-/// If the node's packet carries a shard ID, that ID later replaces this one. The packet often has
-/// none, because most servers send no shard ID to nodes that they have forgotten.
+/// The ID is a placeholder until the node announces its real one. That may take long, because the
+/// reset node has forgotten this node, and most servers send no shard ID to unknown nodes.
 fn leave_shard(nodes: &mut NodeTable, id: &NodeId) {
     // Use the node ID as the new shard ID, so that all nodes choose the same one.
     if nodes.get(id).is_some_and(Peer::is_replica)

@@ -10,8 +10,9 @@ use super::tokens::{Token, tokens};
 use super::{NodeLine, NodesConf, Vars};
 use crate::wire::NodeFlags;
 
-/// An assumed line length in bytes, for estimating the number of nodes from the file size. Most
-/// lines are longer, so the estimate is usually too high. Few lines are under half this length.
+/// An assumed line length in bytes, used to estimate the number of nodes from the file size when
+/// reserving memory. Most lines are longer, so the estimate is usually high enough. Few lines are
+/// under half this length.
 const USUAL_LINE_LEN: usize = 128;
 
 impl NodesConf {
