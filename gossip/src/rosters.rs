@@ -1,15 +1,17 @@
-//! The roster protocol: a heartbeat extension that reports when each node was last seen, and so
-//! replaces most pings.
+//! The roster protocol, which replaces most pings. A *roster* is a heartbeat extension that reports
+//! when each node was last seen.
 //!
 //! As in Redis, a node pings a peer whose last pong is older than half the node timeout. With
 //! rosters, a heartbeat that any other node has received from the peer counts like a pong
 //! ([`crate::last_seen`]). A stable cluster therefore sends few pings.
 //!
-//! Each node has a *revision*, a counter that it increments when its announced state changes. A
-//! relayed last-seen time counts only if it has the revision that the receiver already knows. A
-//! node whose state changed is therefore still pinged by all others within half the node timeout.
-//! Nodes in the same shard are always pinged directly, because their replication offsets change
-//! constantly.
+//! Each node has a *revision*, a counter that it increments when its role, slots, address or
+//! similar state changes. A roster lists each node's revision next to its last-seen time. The
+//! receiver uses the time only if it already knows that revision. A node whose state changed is
+//! therefore still pinged by all others within half the node timeout.
+//!
+//! Nodes in the same shard always ping each other directly, because their replication offsets
+//! change constantly.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -27,28 +29,29 @@ use crate::wire::{
     Capabilities, ClusterTag, Extension, Header, IpText, NO_REVISION, NodeFlags, Roster,
 };
 
-/// The capacity of `Rosters::merge_times`. It must be at least the result of [`exchanges`], which
-/// is about log2 of the number of nodes.
+/// The maximum number of roster arrival times kept in `Rosters::merge_times`. Early failure
+/// detection needs to count up to [`exchanges`] arrivals, which is about log2 of the number of
+/// nodes, so this limit must not be lower.
 const EXCHANGES_MAX: usize = 16;
 
-/// The number of extra gossip rounds allowed for an update to reach the last few nodes of the
-/// cluster.
+/// A safety margin in the estimate of how many gossip rounds a last-seen time needs to reach all
+/// nodes. These extra rounds let it reach the last few nodes.
 const LAST_ROUNDS: usize = 2;
 
-/// The maximum number of heartbeats per tick that carry the last-seen times of all nodes. Applies
-/// only in large clusters.
+/// The maximum number of heartbeats per tick that carry the last-seen times of all nodes. Further
+/// heartbeats omit those times. The limit applies only in large clusters.
 ///
-/// The limit is several times the steady-state rate, so only a burst of heartbeats reaches it, as
-/// at startup or in a failover. During a burst, the times would make up half of all traffic. They
-/// are not needed then, because nodes see each other directly.
+/// The limit is several times the steady-state heartbeat rate, so only a burst reaches it, as at
+/// startup or in a failover. In a burst, the last-seen times would make up half of all traffic.
+/// They are also unnecessary, because each node then receives heartbeats directly from its peers.
 const FULL_PER_TICK: u32 = 16;
 
-/// The minimum number of nodes in a large cluster. Large clusters send shorter heartbeats during
-/// bursts of traffic.
+/// The number of nodes from which a cluster counts as large. To save bandwidth, nodes in a large
+/// cluster omit some optional data from their heartbeats.
 pub(crate) const LARGE_CLUSTER: usize = 100;
 
-/// This node's state for the [`Roster`] heartbeat extension: its own revision (state version), and
-/// statistics about the rosters that it has received.
+/// This node's state for sending and receiving rosters. A [`Roster`] is a heartbeat extension that
+/// reports when each node was last seen.
 #[derive(Clone, Debug)]
 pub(crate) struct Rosters {
     revision: u16,
@@ -56,21 +59,24 @@ pub(crate) struct Rosters {
     /// When a peer's roster last showed that the peer knows a different set of nodes than this
     /// node.
     last_mismatch: Option<Instant>,
-    /// The arrival times of the most recent rosters that this node merged, oldest first.
+    /// The arrival times of the most recent rosters whose last-seen times this node accepted,
+    /// oldest first.
     merge_times: VecDeque<Instant>,
     /// The largest recent ping round-trip time. The value decays by 1/16 with each new sample.
     round_trip: Duration,
     /// The number of ticks between two periodic pings to a randomly chosen peer.
     ping_ticks: u64,
-    /// The end of the current rate-limit period, and the number of rosters with last-seen times
-    /// that were sent in it.
+    /// The rate limiter for outgoing rosters that include last-seen times. Holds the end of the
+    /// current one-tick window, and the number of such rosters sent in that window.
     rate_window: (Instant, u32),
 }
 
 impl Rosters {
-    /// Creates the state. `revision` is the initial version number of this node's announced state.
-    /// It should be random, so that peers do not mistake the state after a restart for an earlier
-    /// one.
+    /// Creates the roster state of a starting node.
+    ///
+    /// `revision` is the initial value of the counter that this node increments when its role,
+    /// slots or address change. The value should be random, so that peers do not mistake the state
+    /// after a restart for a state that they already know.
     pub(crate) const fn new(revision: u16) -> Self {
         Self {
             revision,
@@ -83,8 +89,10 @@ impl Rosters {
         }
     }
 
-    /// Appends a [`Roster`] of last-seen times to a heartbeat's `extensions`. First increments this
-    /// node's revision if the heartbeat announces a different state than the previous one.
+    /// Appends a [`Roster`] of last-seen times to a heartbeat's `extensions`.
+    ///
+    /// If this node's role, slots or other announced state changed since the previous call, the
+    /// roster carries a new revision (state version).
     pub(crate) fn add(
         &mut self,
         nodes: &mut NodeTable,
@@ -107,8 +115,8 @@ impl Rosters {
         extensions.push(Extension::Roster(self.next_roster(nodes, cx)));
     }
 
-    /// Builds the [`Roster`] for an outgoing heartbeat. A large cluster includes the last-seen
-    /// times in at most [`FULL_PER_TICK`] rosters per tick, and omits them from the rest.
+    /// Builds the [`Roster`] for an outgoing heartbeat. In a large cluster, only the first
+    /// [`FULL_PER_TICK`] rosters of each tick include the last-seen times of the nodes.
     fn next_roster(&mut self, nodes: &NodeTable, cx: &Context) -> Roster {
         let (now, revision) = (cx.now.instant, self.revision.to_be_bytes());
         let (until, count) = &mut self.rate_window;
@@ -125,8 +133,8 @@ impl Rosters {
     }
 
     pub(crate) fn note_round_trip(&mut self, config: &Config, took: Duration) {
-        // Cap the measured round-trip time, because a pong that arrives long after a lost ping does
-        // not reflect the network latency.
+        // Cap this sample of the round-trip time. After a lost ping, the next pong can arrive much
+        // later, and that delay is not network latency.
         let took = took.min(config.ping_interval() / 4);
         self.round_trip = took.max(self.round_trip * 15 / 16);
     }
@@ -157,9 +165,9 @@ impl Rosters {
         if last_seen.is_bare(roster) {
             return;
         }
-        // Assume that the roster was sent a full round trip ago. Its last-seen times are encoded
-        // relative to the send time. If that time were estimated too late, each relay would make
-        // the last-seen times more recent, and a dead node could appear alive forever.
+        // The roster gives each last-seen time as an age, so its send time must be estimated.
+        // Choose an early estimate: a full round trip ago. With a late estimate, a last-seen time
+        // would move forward each time it is relayed, and a dead node could appear alive forever.
         let sent = Instant::ORIGIN + now.since(Instant::ORIGIN + self.round_trip);
         if !last_seen.merge(roster, sent) {
             self.last_mismatch = Some(now);
@@ -171,12 +179,13 @@ impl Rosters {
         self.merge_times.push_back(now);
     }
 
-    /// Returns whether `peer` can be flagged PFAIL early, because no node in the cluster has seen
-    /// it for [`Self::silence_limit`].
+    /// Returns whether `peer` can be flagged PFAIL before this node's own ping times out. All of
+    /// these conditions must hold:
     ///
-    /// Two more conditions apply. This node's ping to the peer must have been unanswered for half
-    /// the node timeout. During that time, this node must have received enough rosters to learn of
-    /// any other node's contact with the peer.
+    /// - No node in the cluster has seen the peer for [`Self::silence_limit`].
+    /// - This node's ping to the peer has been unanswered for half the node timeout.
+    /// - In that time, enough rosters have arrived to reveal any other node's contact with the
+    ///   peer.
     pub(crate) fn is_unseen_by_all(&self, nodes: &NodeTable, cx: &Context, peer: &Peer) -> bool {
         let silence = unanswered_ping_time(nodes, cx, peer);
         let last = nodes.last_pong(peer, &cx.config);
@@ -190,22 +199,25 @@ impl Rosters {
         cx.since(last) > self.silence_limit(&cx.config) && merged >= exchanges(nodes, &cx.config)
     }
 
-    /// Returns how long no node may have seen a peer before this node flags the peer PFAIL.
+    /// Returns the timeout after which a peer that no node has seen is flagged PFAIL.
     ///
-    /// The limit is the node timeout plus the interval between random pings, minus one tick. A
-    /// healthy peer may send nothing for that interval. The tick is subtracted because a healthy
-    /// peer almost always also answers a ping within the interval.
+    /// The timeout is the node timeout, plus the interval between random pings, minus one tick. The
+    /// interval is added because even a healthy peer may send nothing between two of its random
+    /// pings. The tick is subtracted because a healthy peer almost always answers some ping in
+    /// between.
     pub(crate) fn silence_limit(&self, config: &Config) -> Duration {
         let ticks = self.ping_ticks.saturating_sub(1);
         let ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
         config.node_timeout + config.timing.tick.saturating_mul(ticks)
     }
 
-    /// Returns whether this node and its peers know the same set of nodes, judging by the recently
-    /// received rosters. If they do, heartbeats need no gossip entries for node discovery.
+    /// Returns whether this node and its peers know the same set of nodes, judging by the hash of
+    /// node IDs in recently received rosters. If they do, heartbeats need no gossip entries for
+    /// node discovery.
     pub(crate) fn tables_agree(&self, cx: &Context) -> bool {
-        // Remember a mismatch for at least the interval between random pings, even if the node
-        // timeout is very short. Only an incoming heartbeat can reveal that the mismatch persists.
+        // After a peer has reported a different set of nodes, return `false` for at least the
+        // interval between random pings, even if the node timeout is very short. A shorter window
+        // could expire before the next heartbeat shows whether the sets still differ.
         let timing = &cx.config.timing;
         let ticks = u32::try_from(timing.random_ping_ticks).unwrap_or(u32::MAX);
         let window = timing.tick.saturating_mul(ticks);
@@ -217,9 +229,11 @@ impl Rosters {
         self.ping_ticks
     }
 
-    /// Recomputes the interval between random pings. These pings spread the last-seen times. They
-    /// must be frequent enough that all nodes learn a peer's last-seen time before a direct ping to
-    /// that peer is due.
+    /// Recomputes the interval between pings to randomly chosen peers.
+    ///
+    /// These pings carry the last-seen times through the cluster. The interval must be short enough
+    /// that every node learns a peer's last-seen time before it would have to ping that peer
+    /// itself.
     pub(crate) fn update_ping_ticks(&mut self, nodes: &NodeTable, config: &Config) {
         let usual = config.timing.random_ping_ticks;
         let rounds = config.timing.tick.as_micros() * rounds(nodes, config) as u128;
@@ -229,8 +243,10 @@ impl Rosters {
     }
 }
 
-/// Returns how long `peer` has been unresponsive, if a ping to it has been unanswered for over half
-/// the node timeout. Returns `None` for peers to which the roster extension does not apply.
+/// Returns how long `peer` has been silent while a ping to it is pending.
+///
+/// Returns `None` until that time exceeds half the node timeout. Also returns `None` for a peer
+/// that is monitored only by direct pings, and not through the last-seen times from other nodes.
 pub(crate) fn unanswered_ping_time(
     nodes: &NodeTable,
     cx: &Context,
@@ -241,9 +257,11 @@ pub(crate) fn unanswered_ping_time(
     (is_long && nodes.is_covered_by_rosters(peer, &cx.config)).then_some(silence)
 }
 
-/// Returns whether the sender's primary and slots in `header` match this node's tables. While they
-/// differ, this node must keep pinging the sender directly, because a rejected slot claim may
-/// become valid later.
+/// Returns whether `header` lists the same primary and slots that this node has recorded for the
+/// sender.
+///
+/// They differ if this node has rejected the sender's claim to a slot. That claim may become valid
+/// later, so this node must keep pinging the sender directly to receive it again.
 fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     let Some(peer) = nodes.get(&header.sender) else {
         return false;
@@ -251,7 +269,8 @@ fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     peer.primary == header.primary && slots.slots_of(&peer.shard_primary()) == *header.slots
 }
 
-/// Estimates how many successive roster exchanges an update needs to reach all nodes.
+/// Estimates how many successive roster exchanges it takes for a new last-seen time to spread to
+/// all nodes.
 ///
 /// The result is `floor(log2(n)) + 1`, where `n` nodes support the roster extension. It is 0 if
 /// `cluster-rosters` is off.
@@ -263,24 +282,26 @@ fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     digits.map_or(0, |digits| digits as usize + 1)
 }
 
-/// Estimates how many gossip rounds an update needs to reach all nodes.
+/// Estimates how many gossip rounds it takes for a new last-seen time to spread to all nodes.
 ///
 /// A round is the interval between two random pings. In each round, a node exchanges rosters twice
-/// on average: it sends one ping and receives one. If the estimate is too low, the remaining nodes
-/// fall back to a direct ping.
+/// on average: it sends one ping and receives one. If the estimate is too low, the nodes that have
+/// not received the time ping the peer directly.
 fn rounds(nodes: &NodeTable, config: &Config) -> usize {
     let exchanges = exchanges(nodes, config);
     exchanges.min(exchanges.div_ceil(2) + LAST_ROUNDS)
 }
 
-/// The state that this node announces in its heartbeats, without fields that change constantly,
-/// such as the replication offset. Any change increments this node's revision (state version),
-/// which makes all peers ping this node directly.
+/// The state that this node announces in its heartbeats, kept in order to detect changes. Fields
+/// that change constantly, such as the replication offset, are excluded.
+///
+/// On a change, this node increments its revision (state version). All peers then ping this node
+/// directly to fetch the new state.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Announced {
     sender: NodeId,
     primary: Option<NodeId>,
-    /// A digest of the slots.
+    /// A hash of the set of slots that the heartbeat lists.
     slots: u64,
     config_epoch: Epoch,
     ip: IpText,

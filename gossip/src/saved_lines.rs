@@ -1,7 +1,7 @@
-//! A cache of the text of nodes.conf between saves.
+//! A cache of the text of nodes.conf, so that a save formats only the lines of changed nodes.
 //!
-//! Every vote waits for a save, and formatting a thousand nodes takes longer than the disk write.
-//! Only the lines of changed nodes are therefore formatted again.
+//! Saves must be fast, because a failover vote is sent only after nodes.conf has been saved.
+//! Formatting the lines of a thousand nodes takes longer than writing them to disk.
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -18,15 +18,15 @@ use crate::peer::Peer;
 use crate::persist;
 use crate::wire::Dialect;
 
-/// The number of nodes.conf lines per cached chunk (page). When a line changes its length, only the
-/// rest of its page has to be moved.
+/// The number of nodes.conf lines that are cached together in one string (a page). Pages are small,
+/// because a line that changes its length shifts all later text in its page.
 const PAGE_LINES: usize = 32;
 
 /// The formatted nodes.conf lines of all nodes other than this one, as of the last save.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SavedLines {
-    /// The cached lines in node table order, in chunks of [`PAGE_LINES`]. The lines of this node
-    /// and of nodes in handshake are empty.
+    /// The cached nodes.conf lines, one per entry of the node table, in groups of [`PAGE_LINES`].
+    /// This node and nodes in handshake have an empty string as a placeholder.
     pages: Vec<Page>,
     /// The configEpoch of each node as of the last save.
     epochs: Vec<Epoch>,
@@ -35,8 +35,10 @@ pub(crate) struct SavedLines {
 }
 
 impl SavedLines {
-    /// Returns the whole file. `dirty` has the indices of the nodes that may have changed since the
-    /// last call, or is `None` if any may have.
+    /// Returns the complete text of nodes.conf.
+    ///
+    /// `dirty` lists the node table indices of the nodes that may have changed since the last call.
+    /// Only their lines are formatted again. `None` formats all lines.
     pub(crate) fn text(
         &mut self,
         cluster: &Cluster,
@@ -66,8 +68,8 @@ impl SavedLines {
             has_foreign_data: cluster.roles.has_foreign_data(),
         };
         let pages = self.pages.iter().map(|page| &page.text);
-        // Prefetch the reference counts before cloning the `Arc`s. Each clone is an atomic
-        // operation, so the CPU would otherwise wait for one cache miss after another.
+        // Prefetch the pages' `Arc` allocations, so that their cache misses overlap. Cloning an
+        // `Arc` is an atomic operation, so the clones below would incur the misses one at a time.
         pages.clone().map(Arc::as_ptr).for_each(prefetch);
         let mut parts = Vec::with_capacity(self.pages.len() + 2);
         parts.push(lines.of(nodes.me()).to_string().into());

@@ -1,8 +1,11 @@
-//! Builds outgoing packets and chooses their links.
+//! Builds outgoing packets and chooses the link on which each is sent.
 //!
-//! Broadcasts, votes, UPDATE and MFSTART use outbound links, and replies use the link of the
-//! request. Messages to a single node fall back to the inbound link. As in Redis, a broadcast skips
-//! nodes without an established link; heartbeats repeat all essential state.
+//! - A reply uses the link on which the request arrived.
+//! - A vote, UPDATE or MFSTART uses the outbound link, or the inbound link as a fallback.
+//! - A broadcast uses only established outbound links.
+//!
+//! As in Redis, a node without such a link misses the broadcast. This is safe, because heartbeats
+//! repeat all essential state.
 
 use alloc::vec::Vec;
 
@@ -39,10 +42,10 @@ impl Sender {
         self.silent
     }
 
-    /// Stops or resumes sending packets, and returns whether sending resumed.
+    /// Stops (`silent` is `true`) or resumes sending packets. Returns whether sending resumed.
     ///
-    /// On resuming, sends a PONG on each peer's inbound link. A peer whose PING went unanswered
-    /// sends no new PING until it receives a PONG.
+    /// On resuming, sends a PONG to each peer on its inbound link. The peer may still be waiting
+    /// for the answer to a PING, and it sends no new PING until it receives a PONG.
     pub(crate) fn set_silent(&mut self, cluster: &mut Cluster, silent: bool) -> bool {
         let was_silent = core::mem::replace(&mut self.silent, silent);
         if !was_silent || silent {
@@ -152,9 +155,10 @@ impl Sender {
         }
     }
 
-    /// Sends a packet on the outbound link to `node`, or on the inbound link if no outbound link is
-    /// established. With this fallback, a voter can answer a restarted candidate without first
-    /// reconnecting.
+    /// Sends a packet to `node`, preferably on the outbound link.
+    ///
+    /// If no outbound link is established, the inbound link is used. A primary can thus send its
+    /// vote to a replica that has just restarted, without first reconnecting to that replica.
     pub(crate) fn send_to(&self, cluster: &mut Cluster, node: &NodeId, body: Body) {
         let links = cluster.nodes.known(node).map(|peer| peer.links());
         let mut links = links.into_iter().flatten();
@@ -210,9 +214,12 @@ impl Sender {
         self.request = Some(SentVoteRequest { at, epoch, mflags });
     }
 
-    /// Repeats this node's vote request on a newly established link if its election is still
-    /// running. A restarted replica may start an election before it is connected to all voters.
-    /// Repeating the request is safe, because no voter votes twice in an epoch.
+    /// Sends this node's vote request again on a newly established link, if the election is still
+    /// running.
+    ///
+    /// A restarted replica may start an election before it is connected to all voters, so some of
+    /// them miss the original request. Repeating the request is safe, because no voter votes twice
+    /// in an epoch.
     pub(crate) fn resend_vote_request(&self, cluster: &mut Cluster, link: LinkId) {
         let is_replica = cluster.nodes.me().is_replica();
         let current = cluster.epochs.current();
@@ -230,7 +237,8 @@ impl Sender {
         use core::hash::Hash;
         let Self { silent, request } = self;
         silent.hash(state);
-        // A vote request from an older epoch is never sent again, so leave it out of the hash.
+        // A vote request from an older epoch is never sent again, so it cannot affect future
+        // behavior. Leave it out of the state hash.
         let request = request.map(|request| request.epoch);
         request.filter(|epoch| *epoch == current).hash(state);
     }
@@ -250,8 +258,8 @@ fn transmit(cluster: &mut Cluster, link: LinkId, kind: u16, packet: Bytes) {
     cluster.cx.out.transmit(link, packet);
 }
 
-/// Builds the packet header. A replica announces its primary's slots and configEpoch, which voters
-/// check in an election.
+/// Builds the header of an outgoing packet. A replica fills in the slots and configEpoch of its
+/// primary, because voters check these values in an election.
 fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     let config = &cluster.cx.config;
     let me = cluster.myself();
@@ -284,8 +292,11 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     }
 }
 
-/// Returns this node's extensions in wire order, with the shard ID last as in Redis 7.2. Unless
-/// `all` is set, returns only the hostname, which every server with extensions supports.
+/// Returns the extensions for an outgoing heartbeat. They are in wire order, with the shard ID last
+/// as in Redis 7.2.
+///
+/// If `all` is `false`, only the hostname is included. It is the one extension that every server
+/// with extension support understands.
 fn own_extensions(cluster: &Cluster, all: bool) -> Vec<Extension> {
     let config = &cluster.cx.config;
     let is_set = |name: &Name| !name.as_str().is_empty();

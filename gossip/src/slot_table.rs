@@ -1,11 +1,15 @@
-//! Slot ownership: an owner index for each of the 16384 slots, and each owner's slot ranges.
+//! The table of which node owns each of the 16384 slots.
 //!
-//! A node *claims* the slots that it lists in its heartbeats. A claim wins a slot if the claimant
-//! has a greater configEpoch than the owner, if the slot is unassigned, or if the owner has stopped
-//! claiming it.
+//! A node *claims* the slots that it lists in its heartbeats. The claimant becomes the owner of a
+//! slot in any of these cases:
 //!
-//! A heartbeat that changes nothing costs one comparison of 2048 bytes. Reassigning a slot updates
-//! one index, and the slot ranges of the old and the new owner.
+//! - The slot is unassigned.
+//! - The claimant has a greater configEpoch than the current owner.
+//! - The current owner has stopped claiming the slot.
+//!
+//! The table stores the owner of each slot, and the slot ranges of each owner. A heartbeat that
+//! changes nothing costs one comparison of 2048 bytes. Reassigning a slot updates the slot's entry,
+//! and the ranges of the old and the new owner.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -35,13 +39,14 @@ struct Owner {
     id: NodeId,
     digest: u64,
     slots: Runs,
-    /// A hash of this owner's set of slots: the XOR of [`Self::digest_with`] over all of them.
+    /// A hash of the slots that this owner has. It is the XOR of one hash per slot
+    /// ([`Self::digest_with`]), so slots can be added and removed incrementally.
     held: u64,
     count: usize,
 }
 
 impl Owner {
-    /// Hashes this owner together with `slot`, using the SplitMix64 finalizer.
+    /// Returns a hash of the pair (owner ID, `slot`), mixed with the SplitMix64 finalizer.
     const fn digest_with(&self, slot: Slot) -> u64 {
         let step = (slot.get() as u64 + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let mut bits = self.digest.wrapping_add(step);
@@ -51,7 +56,8 @@ impl Owner {
     }
 }
 
-/// The effects of applying the set of slots that another node claims in a heartbeat or an UPDATE.
+/// The ownership changes caused by a slot claim, which is the list of slots that another node
+/// announces in a heartbeat or an UPDATE.
 pub(crate) struct ClaimOutcome {
     /// The number of slots in the claim.
     pub(crate) claimed: usize,
@@ -61,13 +67,14 @@ pub(crate) struct ClaimOutcome {
     pub(crate) mine: SlotSet,
     /// The number of slots taken from the primary of this node's shard.
     pub(crate) from_my_shard: usize,
-    /// Whether this node's shard gained or lost a slot that was not being migrated to its new
-    /// owner.
+    /// Whether this node's shard gained or lost a slot outside a slot migration. Losing a migrating
+    /// slot to a node other than the migration target also counts.
     pub(crate) is_unexpected: bool,
     /// The primary of this node's shard, which may be this node.
     pub(crate) shard_primary: NodeId,
-    /// Whether the claim is stale, because it lists a slot that was recently migrated to this node.
-    /// This node keeps the slot, and must take a greater configEpoch so that the other nodes agree.
+    /// Whether the claimant listed a slot that this node has just imported, because the claimant
+    /// has not learned of the migration yet. This node keeps the slot. It must then increase its
+    /// configEpoch, so that the other nodes accept it as the owner.
     pub(crate) is_outdated: bool,
 }
 
@@ -90,16 +97,18 @@ pub(crate) struct SlotTable {
     owner_ids: Ids,
     /// The index in `owners` for each ID in `owner_ids`.
     indices: Vec<u16>,
-    /// The cached index in `owners` of this shard's primary. Every outgoing packet lists that
-    /// node's slots, so they are looked up often.
+    /// The cached index in `owners` of the primary of this node's shard. Every outgoing packet
+    /// lists that primary's slots, so the cache saves a search per packet.
     ours: u16,
     assigned: usize,
-    /// The XOR of the hashes of all (slot, owner) pairs, which can be updated incrementally.
+    /// A hash of the whole slot assignment. It is the XOR of one hash per (slot, owner) pair, so it
+    /// can be updated incrementally.
     digest: u64,
     /// Slots that their owner no longer lists in its heartbeats. They stay assigned to that owner,
     /// but any other node may take them, even with a lower configEpoch.
     unclaimed: Box<SlotSet>,
-    /// Whether `unclaimed` may be nonempty.
+    /// `false` only if the `unclaimed` slot set is empty. Saves scanning that bitmap on every
+    /// heartbeat.
     any_unclaimed: bool,
     pub(crate) open: OpenSlots,
     /// Whether any slot changed owner since the last [`Self::check`].
@@ -136,7 +145,8 @@ impl SlotTable {
         set
     }
 
-    /// Like [`Self::slots_of`], but builds the bitmap on the heap to save a copy per packet.
+    /// Returns the slots of a node as a boxed bitmap. Building the bitmap directly on the heap
+    /// saves a 2 KiB copy for each outgoing packet.
     pub(crate) fn boxed_slots_of(&self, id: &NodeId) -> Box<SlotSet> {
         let mut set = Box::<SlotSet>::default();
         self.entry(id).inspect(|owner| owner.slots.add_to(&mut set));
@@ -197,8 +207,10 @@ impl SlotTable {
         self.give_all(nodes, [slot], id);
     }
 
-    /// Assigns slots to a node. As in Redis, a primary that gets its first slot becomes a valid
-    /// target for replica migration, provided that some primary in the cluster has replicas.
+    /// Makes the node `id` the owner of `slots`.
+    ///
+    /// As in Redis, a primary that receives its first slot becomes a valid target for replica
+    /// migration, if any primary in the cluster has replicas.
     pub(crate) fn give_all(
         &mut self,
         nodes: &mut NodeTable,
@@ -296,7 +308,8 @@ impl SlotTable {
         ours.into_iter().for_each(prefetch_all);
     }
 
-    /// Caches the owner index of this shard's primary, to find its slots without a search.
+    /// Caches the position of `primary` in `owners`, so that its slots can be found without a
+    /// search. `primary` is the primary of this node's shard.
     pub(crate) fn cache_shard_primary(&mut self, primary: &NodeId) {
         if self.ours(primary).is_none() {
             self.ours = self.find(primary).unwrap_or(FREE);
@@ -320,8 +333,8 @@ impl SlotTable {
         self.owners.get(usize::from(self.find(id)?))
     }
 
-    /// Returns the owner index of a node, allocating one if needed. There are at most 16384 owners,
-    /// so the index always fits.
+    /// Returns the index of a node in `owners`, adding an entry if the node has none. There are at
+    /// most 16384 owners, so the index always fits in a `u16`.
     fn index_for(&mut self, id: &NodeId) -> u16 {
         let at = match self.owner_ids.find(id) {
             Ok(at) => return self.indices.get(at).copied().unwrap_or(FREE),
@@ -345,9 +358,12 @@ impl SlotTable {
         index
     }
 
-    /// Returns whether the slots in a heartbeat match this table. A replica's heartbeat is compared
-    /// with the slots of its primary. If a primary's heartbeat matches, also removes its slots from
-    /// `unclaimed`.
+    /// Returns whether the slots listed in a heartbeat are exactly those that this table assigns to
+    /// the sender. For a replica, the slots of its primary are compared.
+    ///
+    /// A matching heartbeat from a primary shows that it claims all its slots. Those slots are
+    /// therefore removed from `unclaimed`, the set of slots that their owner has stopped
+    /// announcing.
     pub(crate) fn confirm(&mut self, nodes: &NodeTable, header: &Header) -> bool {
         let Some(peer) = nodes.get(&header.sender) else {
             return true;
@@ -364,7 +380,8 @@ impl SlotTable {
         true
     }
 
-    /// Applies a claim that `claimant` owns exactly the slots in `claimed` at config epoch `epoch`.
+    /// Updates slot ownership after learning that `claimant` claims exactly the slots in `claimed`,
+    /// with the configEpoch `epoch`.
     pub(crate) fn apply_claim(
         &mut self,
         nodes: &mut NodeTable,
@@ -410,8 +427,8 @@ impl SlotTable {
             outcome.count += 1;
             self.give(nodes, slot, claimant);
             self.open.follow_owner(nodes, slot, claimant);
-            // If the previous owner has no slots left, it may have been failed over. Make the
-            // claimant replace it as the source or target of any open slot migration.
+            // A previous owner that has lost its last slot may have been replaced by `claimant` in
+            // a failover. Slot migrations from or to that owner therefore continue with `claimant`.
             if let Some(owner) = owner.filter(|owner| !self.has_slots(owner)) {
                 self.open.replace(nodes, &owner, claimant);
             }
@@ -425,9 +442,11 @@ impl SlotTable {
         theirs.unwrap_or_default() < epoch || self.unclaimed.contains(slot)
     }
 
-    /// Returns an UPDATE message that corrects the sender, if `header` claims a slot whose owner
-    /// has a greater configEpoch. The message covers only the owner of the first such slot. Other
-    /// conflicts are corrected after the sender's next heartbeat.
+    /// Builds an UPDATE message for a sender whose slot configuration is stale. Returns `None`
+    /// unless `header` claims a slot whose actual owner has a greater configEpoch.
+    ///
+    /// An UPDATE describes only one owner, so it covers the first such slot. Conflicts with other
+    /// owners are corrected after the sender's next heartbeat.
     pub(crate) fn correction(&self, nodes: &NodeTable, header: &Header) -> Option<Update> {
         let foreign = header.slots.difference(&self.slots_of(&header.sender));
         let owner = foreign.iter().find_map(|slot| {
@@ -497,8 +516,11 @@ impl SlotTable {
         foreign.map_or(Ok(()), |slot| Err(ImportError::NotOfSource(slot)))
     }
 
-    /// After this replica's promotion, takes the slots that its former primary was about to take
-    /// with `CLUSTER SETSLOT NODE`.
+    /// Completes the slot imports that a failover interrupted. Called when this replica is
+    /// promoted.
+    ///
+    /// This node becomes the owner of each slot that its former primary was about to assign to
+    /// itself with `CLUSTER SETSLOT NODE`.
     pub(crate) fn take_pending(&mut self, nodes: &mut NodeTable) {
         let me = nodes.me().id;
         for slot in self.open.take_pending() {
@@ -509,13 +531,14 @@ impl SlotTable {
         self.open.keep_migrating(&mine);
     }
 
-    /// Takes ownership of the importing slots that no node has claimed for a node timeout. Returns
-    /// whether any slot was taken.
+    /// Makes this node the owner of each importing slot that no node has claimed for a node
+    /// timeout. Returns whether any slot was taken.
     ///
-    /// This completes a migration in which only the source received `CLUSTER SETSLOT NODE`.
-    /// Otherwise source and target would redirect clients to each other forever. Every other
-    /// primary must first have had a chance to claim the slot: unless it is FAIL, it must have sent
-    /// a packet after the slot became unclaimed.
+    /// This completes a migration in which only the source received `CLUSTER SETSLOT NODE`. Without
+    /// this step, source and target would redirect clients to each other forever.
+    ///
+    /// The slot might have been given to another primary instead. This node therefore waits until
+    /// every other primary that is not FAIL has sent a packet since the slot became unclaimed.
     pub(crate) fn take_unclaimed_imports(
         &mut self,
         nodes: &mut NodeTable,

@@ -35,8 +35,8 @@ pub(crate) enum Action {
     Suspect,
     /// Flag the node PFAIL because its port keeps refusing connections.
     SuspectRefused,
-    /// Check whether to flag FAIL a PFAIL node that has no address. This decision does not use
-    /// failure reports.
+    /// The node is flagged PFAIL and has no address. Check whether it can be flagged FAIL without
+    /// failure reports, which Redis nodes never send for a node without an address.
     CheckNoAddr,
 }
 
@@ -44,8 +44,8 @@ pub(crate) enum Action {
 /// per-tick limit are scheduled for later ticks.
 pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick: Instant) {
     let me = cluster.my_id();
-    // If not all nodes can be dialed in this tick, start with the IDs after this node's own.
-    // Otherwise every node would dial the same peers first.
+    // If not all nodes can be dialed in this tick, start with the node IDs that follow this node's
+    // ID. Each node thus starts at a different peer, which spreads the incoming connections.
     let first = if due.len() > DIALS_MAX {
         due.partition_point(|id| *id < me)
     } else {
@@ -63,8 +63,9 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
         }
     }
     if wanted.len() > DIALS_MAX {
-        // Dial the longest-waiting nodes first. A dead node's timeout starts only when it is first
-        // dialed, so postponing a node repeatedly would delay its PFAIL flag.
+        // Dial the nodes that have waited longest first. The node timeout of a dead peer starts
+        // only with the first connection attempt, so postponing that attempt repeatedly would delay
+        // failure detection.
         wanted.sort_by_key(|(since, _)| *since);
     }
     let Cluster {
@@ -81,9 +82,12 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
     }
 }
 
-/// Returns whether a connection to the node should be opened now. Before that, closes the node's
-/// links that exceed the send buffer limit, removes the node if its handshake has timed out, and
-/// requests DNS lookups if it is unreachable.
+/// Does the connection housekeeping for a node, and returns whether a connection to it should be
+/// opened now. The housekeeping has three steps:
+///
+/// 1. Close the node's links that exceed the send buffer limit.
+/// 2. Remove the node if its handshake has timed out.
+/// 3. Request DNS lookups if the node is unreachable.
 fn needs_connection(cluster: &mut Cluster, id: &NodeId) -> bool {
     free_overfull_links(cluster, id);
     let Cluster {
@@ -189,8 +193,9 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
 
 /// Returns whether the outbound link to `peer` appears broken and should be reopened.
 ///
-/// The link must be older than the node timeout, and a ping must have been unanswered for half the
-/// node timeout. If the peer still sends other packets, the ping gets the full timeout.
+/// A link is broken if it is older than the node timeout and a ping is overdue. A ping to a silent
+/// peer is overdue after half the node timeout. A ping to a peer that still sends other packets is
+/// overdue after the full node timeout.
 fn has_stalled_link(cluster: &Cluster, peer: &Peer) -> bool {
     let cx = &cluster.cx;
     let timeout = cx.config.node_timeout;
@@ -202,10 +207,10 @@ fn has_stalled_link(cluster: &Cluster, peer: &Peer) -> bool {
     is_old && (is_silent || is_unanswered)
 }
 
-/// Schedules the next check of a node. No timer is set in two cases:
+/// Sets the timer for the next tick that must check the node `id`. Two kinds of node need no timer:
 ///
-/// - The node is healthy, and the last-seen times from other nodes replace pings to it.
-/// - The node is unreachable and is waiting in the reconnect queue.
+/// - A healthy node that needs no pings, because other nodes report when they last saw it.
+/// - An unreachable node that is already waiting in the reconnect queue.
 pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;
@@ -218,11 +223,13 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     }
 }
 
-/// Cancels a node's timer after its PONG has arrived, and marks the node idle so that ticks skip
-/// it. Applies only to a healthy node that is monitored through the last-seen times in rosters.
+/// Cancels a peer's ping timer after its PONG has arrived, so that ticks skip the peer.
+///
+/// The timer is canceled only if the peer is healthy and needs no direct pings, because other nodes
+/// report when they last saw it.
 pub(crate) fn cancel_ping_timer(cluster: &mut Cluster, id: &NodeId) {
-    // Keep the timer of a node that has DNS lookups scheduled. One more check is needed to cancel
-    // those lookups.
+    // Keep the timer if DNS lookups of the peer's address are still scheduled. The lookups are no
+    // longer needed, but they are only canceled when a tick checks the peer.
     let peer = cluster.nodes.get(id).filter(|peer| peer.lookups.is_none());
     if peer.is_some_and(|peer| may_idle(cluster, peer)) {
         cluster.nodes.set_idle(id, cluster.cx.now.instant);
@@ -238,10 +245,10 @@ fn may_idle(cluster: &Cluster, peer: &Peer) -> bool {
             .is_covered_by_rosters(peer, &cluster.cx.config)
 }
 
-/// Returns the earliest time at which a tick may have work to do for a node.
+/// Returns the earliest time at which a tick may have to ping, reconnect or time out `peer`.
 ///
-/// The result is at most one ping interval from now. A PONG may arrive at any moment, and the next
-/// ping is due one interval after that PONG.
+/// The result is never more than one ping interval from now. This bound covers a pending ping: its
+/// PONG may arrive at any moment, and the next ping is then due one interval later.
 fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let Cluster {
         cx, nodes, links, ..
@@ -250,8 +257,8 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let (timeout, half) = (config.node_timeout, config.node_timeout / 2);
     let interval = config.ping_interval();
     let link = peer.outbound.and_then(|link| links.get(link));
-    // The node timeout runs from the pending ping or from the last received packet, whichever is
-    // later.
+    // While a ping is pending, the node timeout counts from the time the ping was sent. Any packet
+    // received from the peer after that restarts the timeout.
     let waits = peer.ping_sent.map(|sent| match peer.data_received {
         Some(received) => received.max(sent),
         None => sent,
@@ -265,8 +272,9 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         && unanswered_ping_time(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
-        // Check a node without an address two ticks after its timeout. The first tick flags it
-        // PFAIL, and only the second can flag it FAIL.
+        // For a peer that has lost its address, add a check two ticks after the node timeout
+        // expires. The first tick only flags the peer PFAIL, so a second tick is needed to flag it
+        // FAIL.
         (!peer.has_address()).then(|| peer.address_lost_at + timeout + config.timing.tick * 2),
         peer.redial.not_before(),
         peer.lookups.map(|search| search.next()),
@@ -274,9 +282,9 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         waits.map(|since| since + half),
         waits.map(|since| since + timeout),
         last.map(|at| at + silence_limit),
-        // Check on every tick while this node waits for rosters (last-seen reports from other
-        // nodes) to confirm that the peer is silent. The roster that allows flagging the peer PFAIL
-        // may arrive at any time.
+        // The peer appears silent, and flagging it PFAIL only needs confirmation from the last-seen
+        // times that other nodes report. Such a report can arrive at any time, so check the peer on
+        // every tick.
         others_decide.then(|| now + config.timing.tick / 2),
         waits.is_none().then(|| pong + interval),
         gone.map(|(since, limit)| since.max(peer.data_received.unwrap_or(since)) + limit),

@@ -16,29 +16,34 @@ use shoal_slots::Instant;
 pub struct Timing {
     /// The period of the cron tick.
     pub tick: Duration,
-    /// The number of ticks between two pings to a randomly chosen peer. With
-    /// [`Config::rosters`](crate::Config::rosters) and a short node timeout, the interval may be
-    /// shorter.
+    /// The number of ticks between two pings to a randomly chosen peer. If
+    /// [`Config::rosters`](crate::Config::rosters) is enabled and the node timeout is short, these
+    /// pings may be sent more often, so that last-seen times spread fast enough.
     pub random_ping_ticks: u64,
     /// The number of peers sampled for a random ping; the one with the oldest pong is pinged.
     pub random_ping_draws: u32,
     /// `cluster-ping-interval`: a peer is pinged when its last pong is older than this. `None`
     /// means half the node timeout.
     pub ping_interval: Option<Duration>,
-    /// The maximum reconnect backoff is the node timeout divided by this number. Zero disables the
-    /// backoff and the reconnect rate limit, so that peers are dialed on every tick.
+    /// The divisor that limits the delay between attempts to reconnect to a peer. The longest delay
+    /// is `node_timeout / redial_parts`.
+    ///
+    /// Zero disables both this backoff and the reconnect rate limit. Disconnected peers are then
+    /// dialed on every tick.
     pub redial_parts: u32,
     /// The delay before the first DNS lookup for an unreachable peer. Later lookups back off to one
     /// per node timeout.
     pub search_delay: Duration,
-    /// The minimum handshake timeout, used if the node timeout is shorter.
+    /// The lower bound of the handshake timeout. A handshake expires after the node timeout or
+    /// after this duration, whichever is longer.
     pub handshake_lifetime_min: Duration,
     /// How long a failure report is valid, in node timeouts.
     pub report_validity_timeouts: u32,
     /// How long a primary with slots stays FAIL even if it is reachable again, in node timeouts.
     pub fail_undo_timeouts: u32,
-    /// The lower bound of the rejoin delay. After a minority partition, a primary waits for one
-    /// node timeout, clamped to these bounds, before it serves clients again.
+    /// The minimum time that a primary waits after a minority partition before it serves clients
+    /// again. The actual wait is the node timeout, clamped between this value and
+    /// `rejoin_delay_max`.
     pub rejoin_delay_min: Duration,
     /// The upper bound of the time that a primary waits after a minority partition before it serves
     /// clients again.
@@ -81,7 +86,8 @@ pub(crate) struct Ticker {
     next: Instant,
     /// The number of elapsed periods, including skipped ticks.
     count: u64,
-    /// The value of `count` when the previous tick ran.
+    /// The number of elapsed periods as of the previous tick that ran. Used to detect periodic
+    /// tasks that fell on a skipped tick.
     before: u64,
 }
 
@@ -101,7 +107,7 @@ impl Ticker {
         self.next
     }
 
-    /// Returns the time of the next tick whose count is a multiple of `ticks`.
+    /// Returns the time at which a task that runs every `ticks` ticks is next due.
     pub(crate) fn next_of(&self, ticks: u64, period: Duration) -> Instant {
         let Some(passed) = self.count.checked_rem(ticks) else {
             return self.next;

@@ -32,7 +32,7 @@ pub enum PacketError {
     Truncated {
         /// The declared length.
         claimed: u32,
-        /// The length of the input.
+        /// The actual length of the packet, in bytes.
         have: usize,
     },
     /// The protocol version is not supported.
@@ -46,7 +46,8 @@ pub enum PacketError {
     BodyLength {
         /// The message type.
         kind: u16,
-        /// The length that the counts imply; a lower bound if parsing stopped early.
+        /// The length in bytes that the message should have, given its type and count fields. This
+        /// is a lower bound if parsing stopped early.
         expected: u64,
         /// The actual length.
         got: usize,
@@ -80,7 +81,7 @@ pub enum PacketError {
     /// The extension count is nonzero, but the EXT_DATA flag is not set.
     #[error("header declares {count} extensions, but the EXT_DATA flag is not set")]
     UnflaggedExtensions {
-        /// The count in the header.
+        /// The number of extensions that the header declares.
         count: u16,
     },
     /// An extension's length is below its header size, not a multiple of 8, or above 65535.
@@ -115,8 +116,10 @@ pub enum PacketError {
 }
 
 impl PacketError {
-    /// Returns whether the connection must be closed, because framing is lost or the message is too
-    /// large. Otherwise only this packet is skipped, as in Redis.
+    /// Returns whether the connection must be closed after this error.
+    ///
+    /// An error is fatal if the start of the next message cannot be found, or if the message is too
+    /// large. After any other error, only the faulty packet is skipped, as in Redis.
     #[must_use]
     pub const fn is_fatal(&self) -> bool {
         matches!(

@@ -16,9 +16,11 @@ use super::text::Name;
 /// The size of an extension header, which the length field includes.
 const HEAD_LEN: usize = 8;
 
-/// The maximum extension length in bytes. Redis validates only the low 16 bits of the 32-bit length
-/// field, but uses the full value to find the next extension. A greater length can therefore only
-/// be an attack.
+/// The maximum extension length in bytes.
+///
+/// The length field has 32 bits. Redis validates only the low 16 bits, but uses all 32 to find the
+/// next extension. A length above this limit would bypass that validation, so it can only be an
+/// attack.
 const LENGTH_MAX: u32 = 65535;
 
 const LENGTH: Field<0, 4, HEAD_LEN> = Field::new();
@@ -82,9 +84,11 @@ pub enum Extension {
     ClientIpv6(Name),
     /// The last-seen time of each node (Shoal only).
     Roster(Roster),
-    /// An extension of an unknown type, or of a known type with invalid data. Even a well-behaved
-    /// peer can send invalid data, such as a name that is not UTF-8 or a malformed ID that it only
-    /// relays. The rest of the packet is still valid.
+    /// An extension that could not be parsed, because its type is unknown or its data is invalid.
+    /// The rest of the packet is still valid.
+    ///
+    /// Invalid data does not imply a faulty peer. For example, the peer may have a name that is not
+    /// UTF-8, or may relay a malformed ID from another node.
     Unknown {
         /// The type number.
         kind: u16,

@@ -102,9 +102,11 @@ bitflags! {
         #[doc(hidden)]
         #[deprecated = "renamed to `RECEIVER_ID_IN_MAC`"]
         const NAMED_SEALS = 2;
-        /// Supports [`Extension`](super::Extension)s other than the hostname. Redis and Valkey
-        /// never set this bit. They show support by sending such an extension, or by setting
-        /// EXT_DATA without any extension.
+        /// The sender supports all [`Extension`](super::Extension)s, not just the hostname.
+        ///
+        /// Only Shoal sets this bit. A Redis or Valkey node is known to have the same support once
+        /// it sends an extension other than the hostname, or sets EXT_DATA in a packet without
+        /// extensions.
         const EXTENSIONS = 4;
         /// Bits defined by later Shoal versions.
         const _ = !0;

@@ -11,8 +11,8 @@ use super::message::is_light;
 /// The number of bytes needed to read the length field.
 const LENGTH_END: usize = 8;
 
-/// The number of bytes needed to read the type field, whose top bit shows whether the message has
-/// Valkey's short (light) header.
+/// The number of bytes needed to read a message's type field. The top bit of that field marks
+/// Valkey's 16-byte light header, which lowers the minimum message length.
 const KIND_END: usize = 14;
 
 /// Returns the length of the message at the start of `prefix`, or `None` if more bytes are needed.

@@ -77,13 +77,17 @@ const _: () = {
     assert!(MFLAGS_RESERVED.end() == HEADER_LEN);
 };
 
-/// The sender's state, as carried in the header of every message other than a light one. The
-/// length, type and count fields are omitted, because they are derived from the body.
+/// The sender's state, as carried in the full 2256-byte message header.
+///
+/// This struct omits the header's length, type and count fields, because they are derived from the
+/// body.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Header {
-    /// Client port: the TLS port in a TLS cluster, else the plain one.
+    /// The sender's main client port. It is the TLS port in a TLS cluster, and the plaintext port
+    /// in any other cluster.
     pub port: u16,
-    /// The secondary client port: plaintext in a TLS cluster, otherwise TLS; 0 if none.
+    /// The sender's second client port, or 0 if it has none. It is the plaintext port if `port`
+    /// uses TLS, and the TLS port if `port` is plaintext.
     pub pport: u16,
     /// Bus port.
     pub cport: u16,
@@ -101,7 +105,7 @@ pub struct Header {
     pub primary: Option<NodeId>,
     /// The announced address; if empty, the receiver uses the connection's remote address.
     pub ip: IpText,
-    /// The sender's flags for itself.
+    /// The sender's own node flags, such as primary or replica.
     pub flags: NodeFlags,
     /// The cluster state as seen by the sender.
     pub state: ClusterState,
@@ -114,7 +118,8 @@ pub struct Header {
     pub abilities: Capabilities,
 }
 
-/// The header fields that describe the body: the type, the gossip count and the extension count.
+/// The header fields that describe the body: the message type, the number of gossip entries and the
+/// number of extensions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Envelope {
     pub(crate) kind: u16,

@@ -53,13 +53,14 @@ pub struct GossipEntry {
     pub pong_received: u32,
     /// The node's IP address.
     pub ip: IpText,
-    /// Client port: the TLS port in a TLS cluster.
+    /// The node's main client port. In a TLS cluster, this is the TLS port.
     pub port: u16,
     /// Bus port.
     pub cport: u16,
     /// The sender's flags for the node.
     pub flags: NodeFlags,
-    /// The secondary client port: plaintext in a TLS cluster, otherwise TLS; 0 if none.
+    /// The node's second client port, or 0 if it has none. It is the plaintext port if `port` uses
+    /// TLS, and the TLS port if `port` is plaintext.
     pub pport: u16,
 }
 
@@ -70,8 +71,8 @@ pub struct Heartbeat {
     pub gossip: Vec<GossipEntry>,
     /// The extensions in wire order. At most 65535 are written.
     pub extensions: Vec<Extension>,
-    /// The number of entries skipped during parsing because of a malformed ID or address. They do
-    /// not invalidate the packet, because an honest peer may relay bad data.
+    /// The number of gossip entries that the parser skipped because of a malformed ID or address.
+    /// Such entries do not invalidate the packet, because an honest peer may relay bad data.
     pub malformed: u16,
 }
 
@@ -138,7 +139,8 @@ impl Heartbeat {
         }
     }
 
-    /// Returns both lists, truncated to fit their 16-bit count fields.
+    /// Returns the gossip entries and the extensions to encode. Each list is truncated to 65535
+    /// items, the maximum of its 16-bit count field.
     fn counted(&self) -> (&[GossipEntry], &[Extension]) {
         const MAX: usize = u16::MAX as usize;
         let gossip = self.gossip.get(..MAX).unwrap_or(&self.gossip);

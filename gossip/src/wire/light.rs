@@ -1,5 +1,8 @@
-//! The light messages of Valkey 8: PUBLISH and PUBLISHSHARD with a 16-byte header instead of 2256
-//! bytes. The header has no sender ID, so the receiver must know the link's peer.
+//! Valkey 8's light messages: PUBLISH and PUBLISHSHARD with a 16-byte header instead of the full
+//! 2256-byte header.
+//!
+//! The light header has no sender ID. The receiver must already know which node is at the other end
+//! of the connection.
 
 use bytes::{Bytes, BytesMut};
 
@@ -34,7 +37,7 @@ const _: () = {
     assert!(RESERVED_TOO.end() == LIGHT_HEADER_LEN);
 };
 
-/// A message with the light header.
+/// A Pub/Sub message with Valkey's 16-byte light header instead of the full header.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LightMessage {
     /// A PUBLISH message, sent to every node.

@@ -1,7 +1,8 @@
 //! The packet MAC, which proves that the sender has the cluster secret (`cluster-auth`).
 //!
-//! The MAC is stored in header bytes that Redis and Valkey leave zero and never read. It needs no
-//! negotiation, because a node without support parses the packet as usual.
+//! The MAC is stored in header bytes that Redis and Valkey leave zero and never read. A MAC can
+//! therefore be sent without negotiation: a peer that does not support it parses the packet as
+//! usual.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -9,7 +10,8 @@ use shoal_slots::NodeId;
 
 use super::header::{AUTH_MAC, AUTH_NONCE, HEADER_LEN};
 
-/// A random number that one side draws per connection. Zero means not yet drawn or received.
+/// A random number that each endpoint generates for a new connection, to prevent replays. Zero
+/// means that the nonce has not been generated or received yet.
 pub(crate) type Nonce = u64;
 
 /// The values that a packet's MAC covers in addition to the packet itself. They make the MAC valid
@@ -20,8 +22,9 @@ pub(crate) struct MacContext {
     pub(crate) from_initiator: bool,
     /// The sender's nonce.
     pub(crate) sender: Nonce,
-    /// The receiver's nonce, or zero if the sender has not received it yet. A MAC that covers this
-    /// nonce cannot be a replay from an earlier connection.
+    /// The receiver's nonce, or zero if the sender has not received it yet. The receiver generates
+    /// a new nonce for each connection, so a packet replayed from an earlier connection fails the
+    /// MAC check.
     pub(crate) receiver: Nonce,
     /// The receiver's ID, once the sender knows it.
     pub(crate) receiver_id: Option<NodeId>,

@@ -10,7 +10,8 @@ use super::input::Input;
 use super::light::{LIGHT_BIT, LightMessage};
 use super::packet::Packet;
 
-/// The position of the type field, which is the same in both headers.
+/// The byte range of the message type field. It is the same in the full header and in Valkey's
+/// light header.
 const KIND_AT: core::ops::Range<usize> = 12..14;
 
 /// A cluster bus message.

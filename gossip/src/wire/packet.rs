@@ -30,7 +30,7 @@ pub mod kind {
     pub const AUTH_REQUEST: u16 = 5;
     /// A vote in a failover election.
     pub const AUTH_ACK: u16 = 6;
-    /// A newer slot configuration, sent to a node with a stale claim.
+    /// A slot owner's current slots and configEpoch, sent to a node that still claims one of them.
     pub const UPDATE: u16 = 7;
     /// A replica's request to start a manual failover.
     pub const MF_START: u16 = 8;
@@ -75,7 +75,7 @@ pub enum Body {
     AuthRequest,
     /// A vote in a failover election.
     AuthAck,
-    /// A newer slot configuration, sent to a node with a stale claim.
+    /// A slot owner's current slots and configEpoch, sent to a node that still claims one of them.
     Update(Box<Update>),
     /// A replica's request to start a manual failover.
     MfStart,

@@ -39,7 +39,8 @@ impl Publication {
             .get(header_len..)
             .and_then(<[u8]>::first_chunk::<LENGTHS>);
         let lengths = lengths.ok_or_else(|| wrong(start as u64))?;
-        // Add in 64 bits, because a sum that wraps in 32 bits could match any packet length.
+        // Add the two length fields in 64 bits. In 32 bits, oversized lengths could wrap around and
+        // pass the comparison with the packet length.
         let (channel, message) = (CHANNEL_LEN.get(lengths), MESSAGE_LEN.get(lengths));
         let expected = start as u64 + u64::from(channel) + u64::from(message);
         if expected != packet.len() as u64 {

@@ -19,8 +19,8 @@ use super::field::Field;
 /// address or similar state changes. Revisions are compared only for equality.
 pub(crate) type Revision = [u8; 2];
 
-/// The placeholder [`Revision`] (state version) for a node that does not support the roster
-/// extension, or whose state is unknown.
+/// The [`Revision`] (state version) that a roster lists for a node whose real revision is unknown.
+/// This includes nodes that do not support the roster extension.
 pub(crate) const NO_REVISION: Revision = [0; 2];
 
 /// The age byte for a node that was never seen, or was last seen too long ago to encode.
@@ -35,7 +35,8 @@ impl Unit {
     /// The largest exponent. With a unit of 2^16 ms, one byte can express ages of over four hours.
     const MAX: u8 = 16;
 
-    /// Returns the smallest unit in which an age of `millis` milliseconds fits in one byte.
+    /// Returns the smallest time unit that can encode a last-seen age of `millis` milliseconds in
+    /// one byte.
     pub(crate) const fn for_ages_up_to(millis: u32) -> Self {
         let mut unit = 0;
         while unit < Self::MAX && millis >> unit >= TOO_OLD as u32 {
@@ -64,18 +65,21 @@ const _: () = {
     assert!(RESERVED.end() == HEAD);
 };
 
-/// The last-seen time of each node in the sender's node table.
+/// A Shoal-specific heartbeat extension that reports when each node known to the sender was last
+/// seen.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Roster {
     /// A hash of the node IDs that the sender knows. Roster entries carry no IDs, so a receiver can
     /// use them only if its own node table has the same hash.
     pub members: u64,
-    /// The version number of the sender's own announced state.
+    /// The sender's own state version. The sender increments it when its role, slots or address
+    /// change.
     pub(crate) revision: Revision,
     pub(crate) unit: Unit,
     count: u32,
-    /// One byte per node with the time since it was last seen, followed by two bytes per node with
-    /// its [`Revision`]. Both lists are in node ID order.
+    /// The per-node data, as two consecutive arrays in node ID order. The first array has one byte
+    /// per node: the time since the node was last seen. The second has two bytes per node: its
+    /// [`Revision`] (state version).
     columns: Bytes,
 }
 
@@ -133,7 +137,7 @@ impl Roster {
         HEAD + self.columns.len().next_multiple_of(8)
     }
 
-    /// Writes the data without padding.
+    /// Appends the encoded roster to `out`, without the trailing padding.
     pub(crate) fn write(&self, out: &mut BytesMut) {
         let mut head = [0; HEAD];
         MEMBERS.put(&mut head, self.members);

@@ -11,7 +11,8 @@ use sha2::{Digest, Sha256};
 pub struct ClusterTag(pub(crate) [u8; 5]);
 
 impl ClusterTag {
-    /// Returns the tag for `name`. Two names collide with probability 2^-40.
+    /// Returns the hash of the cluster name `name`. Two different names have the same hash with
+    /// probability 2^-40.
     #[must_use]
     pub fn of_name(name: &str) -> Self {
         if name.is_empty() {

@@ -20,7 +20,7 @@ const fn is_host_char(byte: u8) -> bool {
 /// address, but operators may announce a hostname.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct IpText {
-    /// Always zero-padded, with at least one zero.
+    /// The address text, padded with NUL bytes. There is always at least one NUL.
     bytes: [u8; IP_LEN],
 }
 

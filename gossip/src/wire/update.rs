@@ -23,12 +23,13 @@ const _: () = {
     assert!(SLOTS.end() == UPDATE_LEN);
 };
 
-/// The body of UPDATE: the current slots of one node, sent to a peer that has a stale claim.
+/// The body of an UPDATE message, which lists the current slots of one node. It is sent to a peer
+/// that still claims one of these slots with an older configEpoch.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Update {
-    /// The node's configuration epoch.
+    /// The configEpoch of the node that owns the slots.
     pub config_epoch: Epoch,
-    /// The node.
+    /// The ID of the node that owns the slots.
     pub node: NodeId,
     /// The node's slots.
     pub slots: SlotSet,
