@@ -26,7 +26,7 @@ pub struct AppendOnly {
     pub file: String,
     /// The sync policy (`appendfsync`).
     pub fsync: AppendFsync,
-    /// Whether syncing is suspended while a snapshot is written (`no-appendfsync-on-rewrite`).
+    /// Whether the AOF skips fsync while a snapshot is being written (`no-appendfsync-on-rewrite`).
     pub no_fsync_on_rewrite: bool,
     /// The growth of the AOF since its last rewrite, in percent, that triggers another rewrite.
     /// Zero disables automatic rewrites (`auto-aof-rewrite-percentage`).

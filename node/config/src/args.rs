@@ -1,9 +1,10 @@
-//! The command line of redis-server: `[redis.conf] [-] [--option value …]`.
+//! Parsing of the redis-server command line: `[redis.conf] [-] [--option value …]`.
 //!
-//! Options are converted to configuration lines with quoted values and appended to the file, so
-//! they follow its rules for errors and precedence. The argument after an option name is a value
-//! even if it starts with `--`. The exception is `--save`, which means `save ""` if no value
-//! follows.
+//! Each `--option value` becomes a configuration line with quoted values, which is appended to the
+//! text of the file. Errors and precedence therefore work as they do within a file.
+//!
+//! The argument after an option name is the option's value, even if it starts with `--`. The
+//! exception is `--save`, which means `save ""` if no value follows.
 
 use std::borrow::Cow;
 

@@ -36,8 +36,9 @@ impl ParsedLine {
 
 /// Returns the index of the token that starts a trailing comment, if any.
 ///
-/// A value can also start with `#`, as in `requirepass #secret`. To keep the meaning of valid Redis
-/// files, a token starts a comment only in a position where Redis would reject the line.
+/// A value can also start with `#`, as in `requirepass #secret`. A `#` token therefore starts a
+/// comment only in a position where Redis would reject the line as invalid. Every file that Redis
+/// accepts thus keeps its meaning.
 fn comment_index(found: &Split) -> Option<usize> {
     let name = found.tokens.first()?.bytes.to_ascii_lowercase();
     let first_possible = match name.as_slice() {

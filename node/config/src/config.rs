@@ -88,7 +88,8 @@ impl Config {
         &mut self.directives
     }
 
-    /// Stores a value, which must have been parsed for this option.
+    /// Stores `value` as the value of the option `id`, without validation. The value must match the
+    /// option's syntax.
     pub(crate) fn put(&mut self, id: Id, value: Value) {
         self.values[id.index()] = value;
     }

@@ -30,7 +30,7 @@ pub enum FatalError {
     /// Options conflict with each other. Reported on standard error.
     #[error("\n*** FATAL CONFIG FILE ERROR (Redis {REDIS_VERSION}) ***\n{reason}")]
     Whole {
-        /// A description of the conflict.
+        /// A description of how the options conflict.
         reason: String,
     },
     /// A file cannot be read. Reported in the server log.
@@ -66,8 +66,10 @@ pub enum SetError {
     Loading,
 }
 
-/// Formats the error for an invalid configuration line as Redis does, with the reason last. If the
-/// line is so long that it is truncated, the reason comes first so that it is not overlooked.
+/// Formats the error message for an invalid configuration line.
+///
+/// As in Redis, `reason` normally follows the quoted line. If the line is so long that it must be
+/// truncated, `reason` comes first so that it is not overlooked.
 fn at_line(line: usize, text: &str, reason: &str) -> String {
     let location = format!("Reading the configuration file, at line {line}");
     match truncate(text) {

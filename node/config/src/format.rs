@@ -1,9 +1,10 @@
 //! Option formats. A format defines the syntax of an option in redis.conf, and converts the parsed
-//! value to the option's Rust type.
+//! value to the option's Rust type. In the option table, a format that does not match the declared
+//! type is a compile error.
 //!
-//! An entry of the option table whose type does not match its format fails to compile. [`Kind`] and
-//! [`Value`] are exhaustive public enums and cannot get new variants, so a new format reuses
-//! existing variants with its own `validate` and `decode` functions.
+//! A new format must reuse existing variants of [`Kind`] and [`Value`], with its own `validate` and
+//! `decode` functions. Both enums are public and exhaustive, so adding a variant would be a
+//! breaking change.
 
 use core::time::Duration;
 
@@ -107,8 +108,8 @@ pub(crate) const fn optional_text(check: Check) -> Format<Option<String>> {
     format(Kind::OptionalText(check), Value::string)
 }
 
-/// A text option that is read as `None` if it is empty. This format differs from [`optional_text`]
-/// only in that CONFIG REWRITE keeps the option's line when the value is empty.
+/// The format of a text option that is read as `None` if it is empty. CONFIG REWRITE keeps the line
+/// of such an empty option, whereas it removes the line of an empty [`optional_text`] option.
 pub(crate) const TEXT_OR_NONE: Format<Option<String>> =
     format(Kind::Text(Check::Any), Value::string);
 /// A user name, password or secret. The value is read as bytes, because it need not be UTF-8, and
@@ -145,11 +146,11 @@ structured! {
         Value::List(list) => list.iter().filter_map(|s| UnresolvedAddress::parse(s)).collect();
 }
 
-/// Builds the format of an enumerated option from a list of
+/// Builds the format of an option whose value is one of several keywords. Each item has the form
 /// `keyword = stored number => Rust value`.
 ///
-/// If `=> Rust value` is omitted, the option is read as its keyword string. Keywords can then be
-/// added without adding a variant to a public enum.
+/// If `=> Rust value` is omitted, reading the option returns the keyword as a string. Such an
+/// option can gain keywords later without a new variant in a public enum.
 macro_rules! keywords {
     ($($keyword:literal = $number:literal),+ $(,)?) => { keywords!($($keyword = $number => $keyword),+) };
     ($($keyword:literal = $number:literal => $decoded:expr),+ $(,)?) => {

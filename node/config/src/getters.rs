@@ -24,11 +24,11 @@ pub enum LogLevel {
 /// The clients that may use a restricted feature, as set by options such as `enable-debug-command`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Allowed {
-    /// No client.
+    /// No client may use the feature.
     No,
-    /// Every client.
+    /// Every client may use the feature.
     Yes,
-    /// Clients on this machine.
+    /// Only clients that connect from this machine may use the feature.
     Local,
 }
 
@@ -48,15 +48,15 @@ pub enum DisklessLoad {
 /// The options of a shutdown triggered by a signal.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct ShutdownFlags {
-    /// Save a snapshot even if none is configured.
+    /// Save a snapshot before exiting, even if no `save` conditions are configured.
     pub save: bool,
-    /// Save no snapshot.
+    /// Exit without saving a snapshot.
     pub nosave: bool,
-    /// Do not wait for replicas.
+    /// Exit without waiting for replicas to catch up.
     pub now: bool,
     /// Exit even if saving fails.
     pub force: bool,
-    /// Fail over to a replica first.
+    /// Fail over to a replica before exiting.
     pub failover: bool,
 }
 
@@ -117,9 +117,12 @@ impl Config {
         }
     }
 
-    /// Returns the secrets for authentication on the cluster bus, omitting those that are unset.
-    /// The first is `cluster-auth-secret`, which this node uses to authenticate itself. The second
-    /// is `cluster-auth-other-secret`, which the node also accepts from peers.
+    /// Returns the secrets for authentication on the cluster bus, in this order:
+    ///
+    /// 1. `cluster-auth-secret`, with which this node authenticates itself.
+    /// 2. `cluster-auth-other-secret`, which this node also accepts from peers.
+    ///
+    /// A secret that is unset is omitted.
     #[must_use]
     pub fn cluster_auth_secrets(&self) -> Vec<Vec<u8>> {
         let own = self.read(options::CLUSTER_AUTH_SECRET);
@@ -127,7 +130,8 @@ impl Config {
         own.into_iter().chain(other).collect()
     }
 
-    /// Returns the OOM score adjustments, or `None` if `oom-score-adj` is off.
+    /// Returns the configured values for the process's Linux `oom_score_adj`, or `None` if
+    /// `oom-score-adj` is `no`.
     #[must_use]
     pub fn oom_scores(&self) -> Option<OomScores> {
         let mode = self.read(options::OOM_SCORE_ADJ);
@@ -150,7 +154,8 @@ impl Config {
         })
     }
 
-    /// Returns the CPUs for the thread that writes snapshots and AOF base files.
+    /// Returns the CPU affinity list of the thread that writes snapshots and AOF base files. Uses
+    /// `bgsave_cpulist` if it is set, and falls back to `aof_rewrite_cpulist`.
     #[must_use]
     pub fn snapshot_cpulist(&self) -> Option<String> {
         let bgsave = self.read(options::BGSAVE_CPULIST);

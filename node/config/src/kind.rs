@@ -24,7 +24,7 @@ pub enum Kind {
     /// The working directory. Loading the option calls
     /// [`Host::change_dir`](crate::Host::change_dir).
     Dir,
-    /// Addresses to listen on.
+    /// The addresses to listen on, as in `bind 127.0.0.1 -::1`.
     Bind,
     /// Addresses at which to find cluster members.
     Seeds,
@@ -36,7 +36,7 @@ pub enum Kind {
     OomValues,
     /// The letters that select classes of keyspace notifications in `notify-keyspace-events`.
     Events,
-    /// The primary's host and port.
+    /// The host and port of the primary to replicate, as in `replicaof 10.0.0.1 6379`.
     ReplicaOf,
     /// A list of percentiles, each from 0 to 100.
     Percentiles,
@@ -78,8 +78,8 @@ impl Flags {
     pub const MULTI: Self = Self(16);
     /// CONFIG SET rejects the option while the dataset is loading.
     pub const DENY_LOADING: Self = Self(32);
-    /// CONFIG SET reports a change even if the new value equals the old one. The option is a path,
-    /// such as that of a TLS certificate, and the file may have new contents.
+    /// Setting the option counts as a change even if the value stays the same. Used for paths, such
+    /// as that of a TLS certificate, so that CONFIG SET can reload a file that has new contents.
     pub const VOLATILE: Self = Self(128);
     /// The option is accepted and stored, but Shoal does not implement it, so it has no effect.
     pub const UNIMPLEMENTED: Self = Self(64);

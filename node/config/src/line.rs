@@ -74,8 +74,9 @@ pub(crate) fn split(line: &[u8]) -> Split {
                 at = end;
             }
             None => {
-                // The unmatched quote may be an apostrophe in a trailing comment, as in `#don't`.
-                // Record the `#`, so that the caller can still recognize the comment.
+                // This token has an unmatched quote, which may be just an apostrophe in a trailing
+                // comment such as `#don't`. Keep the token's leading `#`, so that the caller can
+                // still recognize the comment.
                 if first == b'#' {
                     tokens.push(Token {
                         bytes: b"#".to_vec(),

@@ -1,8 +1,11 @@
-//! Loading of redis.conf: line by line, expanding includes in place, up to the first invalid line.
+//! The loader for redis.conf. It applies the file line by line, expands `include` directives in
+//! place, and stops at the first invalid line.
 //!
-//! The [`Host`] reads the files. Open files are kept on an explicit stack, so an include cycle is
-//! an error rather than a stack overflow. Unlike Redis, the loader also accepts a trailing
-//! ` # comment` with a warning, and limits lines to 1 MiB.
+//! The caller supplies file contents through the [`Host`] trait. The loader tracks nested includes
+//! without recursion, so an include cycle is an error rather than a stack overflow.
+//!
+//! Unlike Redis, the loader accepts a trailing ` # comment` with a warning, and limits lines to 1
+//! MiB.
 
 use shoal_slots::ClusterAuth;
 
@@ -284,11 +287,12 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Returns whether a command already has the name `name`. `rename-command` rejects such a name
-    /// as the new name.
+    /// Returns whether `name` already names a command, so that `rename-command` cannot use it as a
+    /// new name.
     ///
-    /// The default [`Host::knows_command`] returns `true` for every name. This method detects that
-    /// default by asking for a name that cannot exist, and then ignores the host's answers.
+    /// A host that does not implement [`Host::knows_command`] reports every name as an existing
+    /// command. Such a host is detected by querying an impossible name, and its answers are
+    /// ignored.
     fn is_command_name_taken(&self, name: &[u8], renamed_away: bool, renamed_to: bool) -> bool {
         let host_checks_names = !self.host.knows_command(b"no such command");
         renamed_to || (host_checks_names && self.host.knows_command(name) && !renamed_away)
@@ -335,8 +339,8 @@ impl Loader<'_> {
         }
         let databases = self.config.read(options::DATABASES);
         if cluster && databases > 1 {
-            // Warn only if the operator has changed `databases`. Unlike Redis, do not warn about
-            // overriding the default of 16.
+            // Warn only if the operator has changed `databases`. Redis also warns when cluster mode
+            // overrides the default of 16, but Shoal does not.
             if !self.config.has_default(Id::DATABASES) {
                 self.warnings.push(format!(
                     "WARNING: Changing databases number from {databases} to 1 since we are in cluster mode"

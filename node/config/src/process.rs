@@ -1,14 +1,15 @@
 //! Options for the operating system process: CPU affinity, OOM score and syslog.
 
-/// The OOM score adjustments. The kernel's OOM killer prefers processes with higher scores.
+/// The values for the process's Linux `oom_score_adj`, by replication role. The kernel's OOM killer
+/// prefers processes with higher values.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct OomScores {
-    /// Whether `primary` and `replica` are added to the OOM score adjustment with which the process
-    /// started, instead of replacing it.
+    /// Whether `primary` and `replica` are offsets from the `oom_score_adj` that the process had at
+    /// startup. If `false`, they are absolute values.
     pub relative: bool,
-    /// The adjustment while the node is a primary.
+    /// The `oom_score_adj` value to use while the node is a primary.
     pub primary: i32,
-    /// The adjustment while the node is a replica.
+    /// The `oom_score_adj` value to use while the node is a replica.
     pub replica: i32,
 }
 

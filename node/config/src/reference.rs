@@ -1,7 +1,8 @@
-//! Generates the option reference of the manual from the option table, and checks that the
-//! committed page is current.
+//! Generates the manual's page of configuration options from the option table, and checks that the
+//! committed page is up to date.
 //!
-//! This is a unit test because the descriptions and the options of newer servers are not public.
+//! The generator is a unit test because it needs private data: the description of each option, and
+//! the list of options that only newer Redis and Valkey versions have.
 
 use std::{env, fs};
 

@@ -14,9 +14,9 @@ use crate::text::{normalize_lines, read_text};
 use crate::value::{BufferLimit, Value, show};
 
 pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
-    // If the old file cannot be decoded, its lines are kept as comments. Its line endings must
-    // still be normalized. Otherwise the next load could find a line break inside a comment, and
-    // parse the rest as configuration.
+    // Normalize the line endings even if the old file cannot be decoded. The lines of such a file
+    // are kept as comments. A leftover line break inside a comment would make the next load parse
+    // the text after it as configuration.
     let old = read_text(old).unwrap_or_else(|_| normalize_lines(old).into());
     let mut rewriter = Rewriter::read(&old);
     for spec in options::all() {
@@ -138,9 +138,9 @@ fn rewrite_save(name: &[u8], points: &[(u64, u64)], rewriter: &mut Rewriter) {
 
 /// Writes the three `client-output-buffer-limit` lines, one for each class of client.
 ///
-/// All three classes are written even if only one has changed. Existing lines are overwritten in
-/// order, regardless of their class, so omitting a class would shift the others to different lines
-/// on each rewrite.
+/// All three lines are written even if only one class has changed. The rewriter overwrites the
+/// option's existing lines in order, regardless of their class. If a class were omitted, the other
+/// classes would move to different lines on each rewrite.
 fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, rewriter: &mut Rewriter) {
     for (class, limit) in ["normal", "replica", "pubsub"].iter().zip(limits) {
         let (hard, soft) = (

@@ -26,8 +26,8 @@ pub(crate) struct Rewriter {
     lines: Vec<Vec<u8>>,
     /// The lines of the old file that have not been overwritten yet, by option or directive name.
     unused: BTreeMap<Vec<u8>, VecDeque<OldLine>>,
-    /// The options and directives whose current values have been written. Any of their old lines
-    /// that were not overwritten are obsolete, and are blanked at the end.
+    /// The names of the options and directives that have been rewritten. Any remaining line of the
+    /// old file with one of these names is obsolete, and is blanked when the rewrite finishes.
     pub(crate) processed: BTreeSet<Vec<u8>>,
     has_marker: bool,
 }
@@ -75,8 +75,11 @@ impl Rewriter {
         self.lines.push(line.to_vec());
     }
 
-    /// Replaces the next old line that sets `name` with `line`, keeping the old line's trailing
-    /// comment. If no such line is left, appends `line` only if `force` is set.
+    /// Writes `line` over the next line of the old file that sets the option `name`. The old line's
+    /// trailing comment is kept.
+    ///
+    /// If the old file has no such line left, `force` determines whether `line` is appended or
+    /// dropped.
     pub(crate) fn write_line(&mut self, name: &[u8], mut line: Vec<u8>, force: bool) {
         match self.unused.get_mut(name).and_then(VecDeque::pop_front) {
             Some(OldLine { index, comment }) => {

@@ -26,7 +26,7 @@ pub struct SetContext {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Update {
-    /// The option.
+    /// The ID of the option that changed.
     pub id: Id,
     /// The name or alias that the caller used.
     pub name: &'static str,
@@ -87,10 +87,12 @@ fn resolve_options<'a>(
     Ok(assignments)
 }
 
-/// Applies the rules that are specific to CONFIG SET.
+/// Adjusts or rejects a parsed value, for the options that CONFIG SET treats specially.
 ///
-/// Clamps `hz` and `repl-backlog-size` to their limits. Rejects `activedefrag yes`, as a Redis
-/// build without defragmentation does. In a configuration file, that setting only causes a warning.
+/// `hz` and `repl-backlog-size` are clamped to their limits.
+///
+/// `activedefrag yes` is rejected, as in a Redis build without defragmentation. In a configuration
+/// file, the same setting only causes a warning.
 fn adjust(id: Id, old: &Value, new: Value) -> Result<Value, String> {
     match (id, &new) {
         (Id::ACTIVEDEFRAG, Value::Bool(true)) if new != *old => Err(NO_DEFRAG.to_owned()),

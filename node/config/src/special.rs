@@ -14,8 +14,8 @@ const EVENT_CLASSES: &[u8] = b"g$lshzxetdnKEm";
 /// The bits of the notification classes that the letter `A` enables: `g$lshzxetd`. New-key (`n`)
 /// and key-miss (`m`) events are excluded.
 const ALL_EVENTS: u32 = (1 << 10) - 1;
-/// The bit of the new-key notification class `n`. As in Redis, CONFIG GET omits the letter `n` when
-/// its reply contains `A`.
+/// The bit of the keyspace notification class `n` (new keys). As in Redis, CONFIG GET leaves out
+/// `n` whenever it shows the alias `A`, although `A` does not include `n`.
 const NEW_EVENTS: u32 = 1 << 10;
 
 /// Names of the client classes with output limits; `replica` is accepted for `slave`.
@@ -74,7 +74,8 @@ pub(crate) fn save(args: &[&[u8]], old: Option<&Value>) -> Parsed {
     Ok(Value::SavePoints(points))
 }
 
-/// Parses `client-output-buffer-limit replica 256mb 64mb 60`. Other classes keep their limits.
+/// Parses the arguments of `client-output-buffer-limit`, such as `replica 256mb 64mb 60`. Client
+/// classes that the arguments omit keep their limits from `old`.
 pub(crate) fn buffer_limits(args: &[&[u8]], old: Option<&Value>) -> Parsed {
     let mut limits = match old {
         Some(Value::BufferLimits(limits)) => *limits,
@@ -147,7 +148,7 @@ pub(crate) fn events(arg: &[u8]) -> Parsed {
     Ok(Value::Events(bits))
 }
 
-/// Returns the letters of the enabled event classes, with `A` expanded.
+/// Returns one letter for each keyspace notification class in `bits`. Never uses the alias `A`.
 pub(crate) fn event_letters(bits: u32) -> Vec<u8> {
     let letters = EVENT_CLASSES.iter().enumerate();
     let set = letters.filter(|(index, _)| bits & (1 << index) != 0);

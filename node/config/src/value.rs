@@ -12,7 +12,8 @@ use crate::special;
 pub enum Value {
     /// `yes` or `no`.
     Bool(bool),
-    /// An integer, a size in bytes, a file mode or, stored as a negative number, a percentage.
+    /// An integer, a size in bytes, a file mode or a percentage. A percentage is stored as a
+    /// negative number.
     Number(i128),
     /// The number that [`Kind::Enum`] assigns to the chosen keyword. For an option with several
     /// keywords, the bitwise OR of their numbers.
@@ -25,12 +26,14 @@ pub enum Value {
     SavePoints(Vec<(u64, u64)>),
     /// The output buffer limits of normal clients, replicas and subscribers, in this order.
     BufferLimits([BufferLimit; 3]),
-    /// OOM score adjustments for a primary, a replica and a child process.
+    /// The three values of `oom-score-adj-values`: the Linux `oom_score_adj` for a primary, a
+    /// replica and a child process.
     OomValues([i32; 3]),
-    /// The enabled classes of keyspace notifications. Bit 0 is `g`, and the higher bits follow the
-    /// order of the class letters `g$lshzxetdnKEm`.
+    /// The enabled classes of `notify-keyspace-events`, as a bit set. Bit `i` stands for the letter
+    /// at index `i` of `g$lshzxetdnKEm`.
     Events(u32),
-    /// The primary's host and port.
+    /// The host and port of this node's primary (`replicaof`), or `None` if the node is not a
+    /// replica.
     Primary(Option<(Vec<u8>, u16)>),
     /// A list of percentiles, each from 0 to 100.
     Percentiles(Vec<f64>),
@@ -75,11 +78,14 @@ pub struct BufferLimit {
     pub soft_seconds: u64,
 }
 
-/// Parses the arguments of an option.
+/// Parses the arguments of an option into its new value.
 ///
-/// `old` is the option's previous value. `client-output-buffer-limit` keeps the classes of `old`
-/// that the arguments omit. `save` appends to `old` unless `replaces_old` is set, because the
-/// `save` lines of a file accumulate.
+/// Two options also depend on `old`, the option's previous value:
+///
+/// - `client-output-buffer-limit` keeps the old limits of client classes that `args` omits.
+/// - `save` appends to the old conditions, because the `save` lines of a file accumulate.
+///
+/// With `replaces_old`, `save` discards the old conditions instead.
 pub(crate) fn parse(
     spec: &Definition,
     args: &[&[u8]],
@@ -197,8 +203,8 @@ fn parse_enum(spec: &Definition, names: &[(&str, u32)], args: &[&[u8]]) -> Resul
     }
 }
 
-/// Formats the value of an enumerated option: the keyword whose number is `value` or, if `value`
-/// combines several flags, their keywords separated by spaces.
+/// Converts the stored number of an enumerated option back to its keyword. If `value` combines
+/// several flags, returns their keywords separated by spaces.
 pub(crate) fn enum_name(names: &[(&'static str, u32)], value: u32) -> String {
     if let Some((name, _)) = names.iter().find(|(_, number)| *number == value) {
         return (*name).into();
