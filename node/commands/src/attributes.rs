@@ -21,16 +21,17 @@ bitflags! {
         const ALLOW_PAUSED = 1 << 2;
         /// Fails if cluster mode is off.
         const CLUSTER_ONLY = 1 << 3;
-        /// The command only reads the state of the node. The node's own metrics and health probes
-        /// may therefore run the command even while client commands would be refused.
+        /// The node's own metrics endpoint and health probes may run this command internally, even
+        /// while commands from clients are refused. This is safe because the command only reads the
+        /// state of the node.
         const INTERNAL_QUERY = 1 << 4;
-        /// The command is used as a health check, like `PING`. While a disk error makes the node
-        /// reject writes, the node rejects this command too, so that monitoring notices the error.
+        /// Clients use the command as a health check, like `PING`. The command fails while a disk
+        /// error prevents writes, so that monitoring notices the error.
         const HEALTH_CHECK = 1 << 5;
         /// Executed immediately inside `MULTI` instead of being queued.
         const NOT_QUEUED = 1 << 6;
-        /// The command is queued inside `MULTI` even if `maxmemory` is exceeded, when other
-        /// commands are rejected with an OOM error.
+        /// The command can be queued inside `MULTI` even while `maxmemory` is exceeded. Other
+        /// commands receive an OOM error in that state.
         const QUEUED_WHEN_OOM = 1 << 7;
         /// Executes the queued transaction.
         const RUNS_TRANSACTION = 1 << 8;
@@ -46,23 +47,24 @@ bitflags! {
         const RESTORES_FUNCTIONS = 1 << 13;
         /// Not allowed in scripts, although the command lacks the flag `noscript`.
         const DENY_SCRIPT = 1 << 14;
-        /// The command is not allowed in a script that is replayed from the replication stream or
-        /// the AOF. Its result arrives asynchronously, and a replayed script cannot wait for that
-        /// result.
+        /// The command is rejected inside a script that is replayed from the replication stream or
+        /// the AOF. The command completes asynchronously, and a replayed script cannot wait for it.
         const DENY_REPLAYED_SCRIPT = 1 << 15;
-        /// The command blocks only if the request has the option `BLOCK`. Redis 7.0 forbids
-        /// blocking commands in scripts, but allows commands of this kind.
+        /// The command blocks only if the request has the option `BLOCK`, as for `XREAD`. Scripts
+        /// may therefore call it even under the Redis 7.0 rule that forbids blocking commands in
+        /// scripts.
         const OPTIONAL_BLOCKING = 1 << 16;
-        /// A scripting command, such as `EVAL`, that can appear in the replication stream or the
-        /// AOF. Redis before 7.0 propagates such commands unchanged, so a node must be able to
-        /// replay them.
+        /// The node can replay this scripting command, such as `EVAL`, from the replication stream
+        /// or the AOF. Redis before 7.0 writes the script call itself there, rather than the
+        /// script's effects.
         const REPLAYED = 1 << 17;
         /// Sent by a primary to ask one of its replicas to take over.
         const STARTS_FAILOVER = 1 << 18;
         /// Sent by a primary to replicate the migration state or the owner of a slot.
         const SETS_SLOT = 1 << 19;
-        /// The command walks the keyspace, like `SCAN`, and may expire unrelated keys on the way.
-        /// These deletions are independent, so they are replicated without `MULTI` and `EXEC`.
+        /// The command iterates over the keyspace, like `SCAN`, and deletes the expired keys that
+        /// it finds. These deletions need not be atomic, so they are replicated without `MULTI` and
+        /// `EXEC`.
         const SCANS_KEYS = 1 << 20;
         /// Selects the database of the connection.
         const SELECTS_DATABASE = 1 << 21;
@@ -96,8 +98,9 @@ bitflags! {
         const SUBSCRIBES_CHANNELS = 1 << 33;
         /// Subscribes to the patterns in its arguments.
         const SUBSCRIBES_PATTERNS = 1 << 34;
-        /// The command is usually fast, although it lacks the flag `fast`. The server may time
-        /// several such commands together, instead of reading the clock for each one.
+        /// The command is usually fast, although it lacks the flag `fast`. For latency statistics,
+        /// the server may measure a batch of such commands as a whole, which saves reading the
+        /// clock for each one.
         const QUICK = 1 << 35;
         /// All arguments are secret, as for `AUTH`, and are redacted in the slow log and `MONITOR`.
         const SECRET_ARGS = 1 << 36;
@@ -110,8 +113,8 @@ bitflags! {
         /// The arguments are those of `MIGRATE`. The credentials after `AUTH` and `AUTH2` are
         /// redacted in the slow log and `MONITOR`.
         const SECRET_MIGRATE_OPTIONS = 1 << 39;
-        /// The request contains another command with its arguments, as `ACL DRYRUN` does. The inner
-        /// command starts at the last required argument of the outer command.
+        /// The command takes another command as its trailing arguments, as in
+        /// `ACL DRYRUN user GET key`. The name of the inner command is the last required argument.
         const WRAPS_COMMAND = 1 << 40;
     }
 }

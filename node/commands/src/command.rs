@@ -21,7 +21,8 @@ pub struct Command<H: 'static = ()> {
     pub acl: AclCategories,
     /// The key specifications, which locate the keys among the arguments.
     pub key_specs: &'static [KeySpec],
-    /// A function that locates the keys if `key_specs` cannot do so reliably.
+    /// A function that locates the keys in a request. Set only for commands whose keys `key_specs`
+    /// cannot locate reliably.
     pub key_finder: Option<KeyFinder>,
     /// The Redis version that added the command.
     pub since: &'static str,
@@ -36,7 +37,8 @@ pub struct Command<H: 'static = ()> {
     pub tips: &'static [&'static str],
     /// The changes to the command, as (version, description) pairs.
     pub history: &'static [(&'static str, &'static str)],
-    /// The version that deprecated the command, and the replacement.
+    /// For a deprecated command, the Redis version that deprecated it and the command to use
+    /// instead.
     pub deprecated: Option<(&'static str, &'static str)>,
     /// Whether the command is meant to be sent by servers rather than by clients.
     pub internal: bool,
@@ -152,7 +154,7 @@ impl<H: Copy> Command<H> {
         Self { arguments, ..self }
     }
 
-    /// Sets the subcommands of a command that can also run without one.
+    /// Sets the subcommands. The parent command can still be executed without a subcommand.
     #[must_use]
     pub const fn subcommands(self, subcommands: &'static [Self]) -> Self {
         Self {

@@ -100,8 +100,8 @@ macro_rules! entries {
 
 crate::full_table!(entries);
 
-/// The attributes of each command, indexed like the command table. Attributes declared on a
-/// container command, such as `CLUSTER`, apply to its subcommands instead.
+/// The attributes of each command, indexed like the command table. A container command such as
+/// `CLUSTER` has no attributes itself: each of its subcommands inherits the ones declared on it.
 pub(crate) static ATTRIBUTES: [Attributes; COMMAND_COUNT] = {
     let mut all = [Attributes::empty(); COMMAND_COUNT];
     let (mut number, mut inherited) = (0, Attributes::empty());
@@ -188,9 +188,11 @@ impl Entry {
         }
     }
 
-    /// Returns the ACL categories that the entry lists or, if it lists none, the category of its
-    /// command group. A container command such as `CLIENT` gets no default category, because only
-    /// its subcommands can be executed.
+    /// Returns the command's ACL categories. If the table entry lists none, the default is the
+    /// category of the command's group, such as `@hash`.
+    ///
+    /// A container command such as `CLIENT` gets no default, because only its subcommands can be
+    /// executed.
     const fn categories(&self, is_container: bool) -> AclCategories {
         if !self.acl.is_empty() {
             return AclCategories::named(self.acl);
@@ -239,11 +241,11 @@ const fn subcommands(container: usize) -> usize {
     next - container - 1
 }
 
-/// The syntax strings of all command table entries, concatenated and converted to lowercase. The
-/// space before a subcommand is replaced by `|`, as in `config|get`.
+/// The backing storage for the lowercase names of commands and keywords. Const code cannot
+/// allocate, so each name is a slice of this text.
 ///
-/// Const code cannot allocate, so the lowercase names of commands and keywords are slices of this
-/// text.
+/// The text is the concatenation of all syntax strings in the command table, in lowercase. The
+/// space before a subcommand is replaced by `|`, as in `config|get`.
 static LOWERCASE: [u8; lowercase_len()] = {
     let mut text = [0; lowercase_len()];
     let (mut number, mut at) = (0, 0);
@@ -270,8 +272,8 @@ const fn lowercase_len() -> usize {
     len
 }
 
-/// The parsed arguments of all commands. `ranges[i]` locates the top-level arguments of command `i`
-/// in `arguments`, as a start index and a count.
+/// The parsed argument descriptions of all commands. `ranges[i]` is the (start index, count) of the
+/// top-level arguments of command `i` within `arguments`.
 struct AllArguments<const N: usize> {
     arguments: Arguments<N>,
     ranges: [(usize, usize); COMMAND_COUNT],
@@ -314,7 +316,8 @@ const fn lowercase(start: usize, end: usize) -> &'static str {
     }
 }
 
-/// Returns the name of the command whose syntax starts at offset `at` in [`LOWERCASE`].
+/// Returns the lowercase name of the command at index `number`, such as `config|get`. `at` is the
+/// offset of the command's syntax string in [`LOWERCASE`].
 const fn name(number: usize, at: usize) -> &'static str {
     let mut end = at;
     while end < at + ENTRIES[number].syntax.len() && LOWERCASE[end] != b' ' {
@@ -405,7 +408,8 @@ const fn arguments_of(number: usize) -> &'static [ArgSpec] {
     ARGUMENTS.arguments.slice(first, count)
 }
 
-/// Returns the minimum number of request arguments needed to match `arguments[from..]`.
+/// Returns the minimum number of arguments that a request needs to satisfy the argument
+/// descriptions `arguments[from..]`.
 const fn min_len(arguments: &[ArgSpec], mut from: usize) -> usize {
     let mut count = 0;
     while from < arguments.len() {

@@ -133,9 +133,10 @@ bitflags! {
     }
 }
 
-/// Implements formatting and parsing of flag names for a bitflags type. The list maps each flag to
-/// its name in the reply to `COMMAND`. Formatting omits the flags that are given after the
-/// `but for` keyword.
+/// Implements the conversion between a bitflags type and the flag names in the reply to `COMMAND`.
+///
+/// The `FLAG => "name"` list gives the name of each flag. The flags after `but for` are hidden:
+/// they can be parsed, but are never listed.
 macro_rules! names {
     ($flags:ty, $prefix:literal, but for $hidden:expr, [$($flag:ident => $name:literal),+ $(,)?]) => {
         impl $flags {

@@ -29,7 +29,8 @@ impl<'a> Glob<'a> {
     #[inline]
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        // As in Redis, empty text matches only `*` and the empty pattern; even `**` fails.
+        // As in Redis, an empty text matches only two patterns: `*` and the empty pattern. Even
+        // `**` does not match it.
         let empty_mismatch = text.is_empty() && !self.pattern.is_empty();
         self.matches_all || (!empty_mismatch && matches(self.pattern, text))
     }
@@ -92,8 +93,10 @@ fn match_one(pattern: &[u8], p: usize, byte: u8) -> Option<usize> {
     }
 }
 
-/// Matches a byte against the character class at `start`. Returns the result and the position after
-/// the class. An unclosed class extends to the end of the pattern.
+/// Matches `byte` against the `[…]` character class whose contents begin at offset `start`. An
+/// unclosed class extends to the end of the pattern.
+///
+/// Returns whether the byte matches, and the offset in `pattern` after the class.
 fn match_class(pattern: &[u8], start: usize, byte: u8) -> (bool, usize) {
     let mut p = start;
     let negated = pattern.get(p) == Some(&b'^');

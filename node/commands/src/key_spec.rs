@@ -23,13 +23,15 @@ pub enum BeginSearch {
     Unknown,
     /// The keys begin at a fixed position.
     Index(u16),
-    /// The key is the argument after the last occurrence of an option, such as `STORE` in `SORT`.
-    /// Without the option, there is no key. `COMMAND` has no notation for this kind of search.
+    /// The key is the value of an option, such as `STORE` in `SORT`. If the option is repeated, the
+    /// last occurrence counts. If it is absent, there is no key.
+    ///
+    /// The key specifications that `COMMAND` reports cannot express this search method.
     Option {
         /// The name of the option, matched case-insensitively.
         word: &'static str,
-        /// The command's other options, each with the number of values that it takes. The search
-        /// skips these values, so that it does not mistake one for the option `word`.
+        /// The command's other options, as (name, number of values) pairs. The search skips the
+        /// values of these options, because a value may be spelled like `word`.
         others: &'static [(&'static str, u16)],
     },
     /// The keys begin after a keyword.
@@ -46,7 +48,7 @@ pub enum BeginSearch {
 pub enum FindKeys {
     /// The keys cannot be determined from the arguments.
     Unknown,
-    /// Every `step`-th argument up to `last` is a key.
+    /// The keys form a range that ends at `last`, with one key every `step` arguments.
     Range {
         /// The position of the last key. A non-negative value is an offset from the first key. A
         /// negative value counts from the end of the request, where -1 is the last argument.
@@ -117,7 +119,8 @@ impl KeySpec {
         }
     }
 
-    /// Returns whether the key may be absent, as for a destination that follows `STORE`.
+    /// Returns whether a valid request may omit this key. That is the case for a destination key
+    /// that follows a keyword, such as `STORE`.
     pub(crate) const fn is_optional(&self) -> bool {
         matches!(self.begin, BeginSearch::Keyword { .. }) && self.flags.contains(KeyFlags::OW)
     }

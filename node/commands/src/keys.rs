@@ -118,7 +118,8 @@ impl<'a> Iterator for Keys<'a> {
                 return Some(KeyPosition { index, key, rule });
             }
             self.rules = later;
-            // An optional key, such as a `STORE` destination, may be absent from the request.
+            // Advance to the next key specification. It may find no keys, because a request can
+            // omit an optional key such as a `STORE` destination.
             self.span = locate(later.first()?, self.args).unwrap_or(Span::EMPTY);
         }
     }

@@ -17,9 +17,10 @@ struct Bucket<H: 'static> {
     command: &'static Command<H>,
 }
 
-/// A lowercase command name, reduced to its length and its first and last eight bytes so that it
-/// can be compared as three integers. This identifies a name of up to 16 bytes; a longer name also
-/// needs a full comparison.
+/// A command name packed into three integers for fast comparison: its first eight bytes, its last
+/// eight bytes and its length. The bytes are in lowercase.
+///
+/// These integers identify a name of up to 16 bytes. A longer name also needs a full comparison.
 #[derive(Clone, Copy, Debug)]
 struct PackedName {
     first: u64,
@@ -106,9 +107,11 @@ impl PackedName {
     }
 }
 
-/// Encodes a name of fewer than eight bytes as one integer. Different names of the same length give
-/// different integers. A name of four to seven bytes is stored as its first four and its last four
-/// bytes, which overlap.
+/// Packs a name of fewer than eight bytes into one integer, which is unique among names of the same
+/// length.
+///
+/// A name of four to seven bytes is read as two overlapping halves: its first four bytes and its
+/// last four bytes.
 #[inline]
 const fn pack_short(name: &[u8]) -> u64 {
     match (name.first_chunk::<4>(), name.last_chunk::<4>(), name) {

@@ -44,9 +44,11 @@ impl<const N: usize> Arguments<N> {
 pub(crate) struct SyntaxParser<'a, const N: usize> {
     /// The storage to which the parsed arguments are appended.
     pub(crate) into: &'a mut Arguments<N>,
-    /// The static variable in which the contents of `into` are stored after parsing. A block or
-    /// choice refers to its children as a slice of this variable. `None` in the first pass, which
-    /// only counts arguments.
+    /// The static that will hold the parsed arguments once parsing is complete. A block or choice
+    /// needs a `'static` slice of its children, so it points into this static rather than into
+    /// `into`.
+    ///
+    /// `None` in the first pass, which only counts arguments.
     pub(crate) destination: Option<&'static Arguments<N>>,
     pub(crate) entry: &'static Entry,
     /// The command's syntax string in lowercase. Argument names are slices of this string, such as
@@ -59,8 +61,8 @@ pub(crate) struct SyntaxParser<'a, const N: usize> {
 }
 
 impl<const N: usize> SyntaxParser<'_, N> {
-    /// Parses the sequence of arguments in the byte range `at..end` of the syntax string. Returns
-    /// the index in `into` of the first parsed argument, and the number of arguments.
+    /// Parses the sequence of arguments in the byte range `at..end` of the syntax string, and
+    /// appends them to `self.into`. Returns their position there as (start index, count).
     pub(crate) const fn list(&mut self, mut at: usize, end: usize) -> (usize, usize) {
         let (first, count) = (self.into.len, self.count(at, end));
         self.into.len += count;
@@ -167,8 +169,9 @@ impl<const N: usize> SyntaxParser<'_, N> {
             arg.key_spec = Some(rule as u8);
             self.next_key_spec += 1;
         } else if matches!(arg.kind, ArgKind::Pattern) && self.key_spec_count > 1 {
-            // Only SORT and SORT_RO have both patterns and several key specifications. Their BY and
-            // GET patterns share specification 1, and the STORE key of SORT uses specification 2.
+            // This is the BY or GET pattern of SORT or SORT_RO, because no other command has both a
+            // pattern and several key specifications. Both patterns use the specification at index
+            // 1. The next key, the STORE destination of SORT, uses index 2.
             arg.key_spec = Some(1);
             self.next_key_spec = 2;
         }
