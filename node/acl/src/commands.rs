@@ -14,8 +14,8 @@ use crate::user::Policy;
 pub(crate) struct AllowedCommands {
     /// Whether every command is allowed, which makes further checks unnecessary.
     all: bool,
-    /// Whether the rules start from `+@all` rather than `-@all`. Such rules also allow commands
-    /// that later versions add.
+    /// Whether the rules start from `+@all` rather than `-@all`. After `+@all`, commands that a
+    /// later server version adds are allowed by default.
     starts_with_all: bool,
     allowed_commands: CommandSet,
     /// Exceptions that allow a denied command if it has a specific first argument, as in the rule
@@ -189,8 +189,8 @@ impl AllowedCommands {
 
     /// Returns the command rules that `ACL LIST` shows.
     ///
-    /// With `policy.as_7_0`, omits the rules that have no effect. Redis 7.0 never shows such rules,
-    /// because it derives its output from the set of allowed commands.
+    /// When imitating Redis 7.0 (`policy.as_7_0`), omits the rules that have no effect. Redis 7.0
+    /// never shows such rules, because it derives its output from the set of allowed commands.
     fn displayed_rules(&self, policy: Policy) -> Vec<&CommandRule> {
         if !policy.as_7_0 {
             return self.rules.iter().collect();

@@ -24,11 +24,12 @@ impl Default for Databases {
 }
 
 impl Databases {
-    /// Checks a request against the `allowed` databases. Returns `None` if the request is allowed,
-    /// and otherwise the index of the first argument that names a denied database.
+    /// Checks whether a request accesses only the `allowed` databases. Returns `None` if it does.
     ///
-    /// The index is 0 if no argument is at fault: the selected database is denied, or the command
-    /// accesses all databases and one of them is denied.
+    /// If an argument names a denied database, returns the index of the first such argument.
+    ///
+    /// Returns `Some(0)` for a denial that no argument causes. Either the selected database is
+    /// denied, or the command accesses all databases and one of them is denied.
     pub(crate) fn first_denied(
         self,
         spec: &Command<impl Sized>,
@@ -51,11 +52,11 @@ impl Databases {
         (!allows).then_some(0)
     }
 
-    /// Returns the databases that the request's arguments name, as in `SELECT 1` or `MOVE key 2`.
-    /// Each pair is the argument index and the database.
+    /// Returns the databases that a request names, as in `SELECT 1` or `MOVE key 2`. The result is
+    /// a list of (argument index, database) pairs.
     ///
-    /// The list is empty if any of these arguments is not a valid database, so that the command
-    /// itself reports that error.
+    /// If any of these arguments is not a valid database, the list is empty. The client then
+    /// receives the command's own error for the invalid argument, rather than a permission error.
     fn database_arguments(
         self,
         spec: &Command<impl Sized>,

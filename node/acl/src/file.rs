@@ -91,9 +91,9 @@ impl Users {
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let mut user = User::new(name, self.policy);
         if name == b"default" {
-            // Apply `reset` before the rules of the `default` user, because that user already
-            // exists when the configuration is applied. A reset user can differ from a new user in
-            // the flag `sanitize-payload`.
+            // The `default` user already exists when the configuration is applied, so it must be
+            // reset rather than created. The difference is visible: `reset` always sets the flag
+            // `sanitize-payload`, which a new user may lack.
             user.apply(b"reset", self.policy)
                 .map_err(|error| error.to_string())?;
         }
@@ -149,8 +149,10 @@ fn read_line(
     loaded.insert(name.to_vec(), user);
 }
 
-/// Applies the rules of one line of the ACL file. Every unknown command is reported. Of all other
-/// errors only the first is reported, because it may be the cause of the later ones.
+/// Applies the rules of one line of the ACL file to `user`, and adds any errors to `errors`.
+///
+/// Every unknown command name is reported. Other errors may result from an earlier error, so only
+/// the first of them is reported.
 fn apply_all(
     user: &mut User,
     rules: &[Vec<u8>],

@@ -71,9 +71,11 @@ pub struct Selector {
 }
 
 impl Selector {
-    /// Creates a selector that allows no commands and no keys. All channels are allowed if
-    /// `open_channels` is set. All databases are allowed, so that rules without `db=` work as they
-    /// do in servers without database permissions.
+    /// Creates a selector that allows no commands and no keys. `open_channels` determines whether
+    /// it allows all channels or none.
+    ///
+    /// The selector allows all databases. ACL rules without `db=` therefore keep the meaning that
+    /// they have in servers without database permissions.
     pub(crate) fn new(open_channels: bool) -> Self {
         let mut allow_all = AllowAll::DATABASES;
         allow_all.set(AllowAll::CHANNELS, open_channels);
@@ -375,8 +377,8 @@ impl Selector {
             out.extend_from_slice(&channels);
             out.push(b' ');
         }
-        // Write database rules only if databases are restricted. Omitting the default, `alldbs`,
-        // keeps the rules loadable by servers without database permissions.
+        // Omit the default rule `alldbs`, because a server without database permissions could not
+        // load it. Write database rules only if databases are restricted.
         if !self.allows_all_databases() {
             if self.databases.is_empty() {
                 out.extend_from_slice(b"resetdbs");

@@ -216,8 +216,10 @@ impl User {
         self.flags = (self.flags | on) - off;
     }
 
-    /// Applies the `reset` rule, which restores the state of a new user and sets the flag
-    /// `sanitize-payload`. A new user lacks that flag if the policy imitates Redis 7.0.
+    /// Applies the ACL rule `reset`, which restores the state of a new user.
+    ///
+    /// The rule always sets the flag `sanitize-payload`, even in Redis 7.0 compatibility mode,
+    /// where a new user lacks that flag.
     fn reset(&mut self, policy: Policy) {
         let name = core::mem::take(&mut self.name);
         *self = Self::new(&name, policy);
