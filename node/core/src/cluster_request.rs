@@ -17,8 +17,8 @@ const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 /// A parsed `CLUSTER` subcommand. Node IDs are kept as the client typed them, because error replies
 /// quote them.
 ///
-/// This enum never gains variants. A new subcommand is sent as its own variant of
-/// [`ToControl`](crate::ToControl), with a [`Ticket`] for the reply.
+/// This enum is public and exhaustive, so it cannot gain variants. To add a subcommand, add a
+/// variant to [`ToControl`](crate::ToControl) instead, with a [`Ticket`] that identifies the reply.
 #[derive(Clone, Debug)]
 pub enum ClusterRequest {
     /// `CLUSTER ADDSLOTS` or `ADDSLOTSRANGE`, with the slots to assign to this node.
@@ -29,14 +29,14 @@ pub enum ClusterRequest {
     FlushSlots,
     /// `CLUSTER SETSLOT`.
     SetSlot {
-        /// The arguments after `CLUSTER SETSLOT`. They stay unparsed for two reasons: a replica
-        /// must reject the command before it validates them, and a primary replicates them
-        /// unchanged.
+        /// The unparsed arguments after `CLUSTER SETSLOT`. Parsing is deferred for two reasons. A
+        /// replica must reject the command before it validates the arguments. A primary forwards
+        /// the arguments to its replicas unchanged.
         args: Vec<Bytes>,
         /// The number of keys that this node has in the slot.
         keys_here: u64,
-        /// Whether the command has already been sent to this node's replicas, or does not need to
-        /// be. If `false`, the control plane may have it replicated before executing it.
+        /// Whether the command can be executed without first sending it to this node's replicas.
+        /// `true` if it has already been sent, or if it need not be replicated.
         replicas_know: bool,
     },
     /// `CLUSTER SLOTIMPORT BEGIN`: another node starts an atomic slot migration to this node.
@@ -53,7 +53,8 @@ pub enum ClusterRequest {
     /// `CLUSTER SLOTIMPORT COMMIT`: the source node of the named slot migration has paused writes
     /// and sent all keys, so this node can take ownership of the slots.
     CommitImport(String),
-    /// `CLUSTER GETSLOTMIGRATIONS`, with the migrations that this node is or was the source of.
+    /// `CLUSTER GETSLOTMIGRATIONS`, with the current and past slot migrations from this node to
+    /// other nodes.
     GetSlotMigrations(Vec<SlotMigration>),
     /// `CLUSTER MEET`.
     Meet {
@@ -142,8 +143,8 @@ impl ClusterRequest {
     }
 }
 
-/// A [`ClusterRequest`] with the context that the control plane needs. The client is blocked until
-/// the reply arrives.
+/// A [`ClusterRequest`] that the data plane sends to the control plane, together with the client
+/// and node state needed to execute it. The client is blocked until the reply arrives.
 #[derive(Clone, Debug)]
 pub struct ClusterCall {
     pub(crate) ticket: Ticket,
@@ -152,7 +153,8 @@ pub struct ClusterCall {
     pub(crate) version: Version,
     /// Whether the client uses TLS, and is therefore shown TLS ports.
     pub(crate) tls: bool,
-    /// Whether the client is on another network, so that `cluster-outside-host` applies.
+    /// Whether the client is outside the nodes' own network. Replies to such a client show
+    /// `cluster-outside-host` instead of the nodes' usual addresses.
     pub(crate) outside: bool,
     /// The number of keys on this node.
     pub(crate) keys: u64,
@@ -160,7 +162,8 @@ pub struct ClusterCall {
 }
 
 impl ClusterCall {
-    /// Returns the ticket to echo in [`ToData::AdminReply`](crate::ToData::AdminReply).
+    /// Returns the ticket that identifies this request. The control plane must include it in its
+    /// [`ToData::AdminReply`](crate::ToData::AdminReply).
     #[must_use]
     pub const fn ticket(&self) -> Ticket {
         self.ticket
@@ -173,8 +176,10 @@ impl ClusterCall {
     }
 }
 
-/// The parsed subcommand, or the text of the error reply. The parsers in this file receive the
-/// arguments after the subcommand name, and rely on the caller to have checked the arity.
+/// The result of parsing a `CLUSTER` subcommand. `Err` holds the text of the error reply.
+///
+/// Each parser receives the arguments after the subcommand name. The caller must already have
+/// checked the arity.
 pub(crate) type Parsed = Result<ClusterRequest, String>;
 
 /// Parses the arguments of `CLUSTER ADDSLOTS`.
