@@ -1,35 +1,39 @@
 //! Defragments the memory of hash tables after they have grown.
 //!
-//! A table stores its entry pointers in *cell arrays*, and frees the old array whenever it grows.
-//! In cluster mode, thousands of small tables grow at different times, so freed arrays are
-//! interleaved with live ones and the allocator cannot release any page. This wastes about 50% on
-//! top of the live arrays. Compaction reallocates the live arrays, which packs them into the gaps
-//! and frees whole pages.
+//! A hash table stores its buckets in *cell arrays*, and frees the old array whenever it grows. In
+//! cluster mode, thousands of small tables grow at different times. Freed arrays then lie between
+//! live ones, so the allocator cannot return any page to the OS. The wasted memory is about 50% of
+//! the size of the live arrays.
+//!
+//! Compaction reallocates the live arrays. The allocator places the new arrays in the gaps, which
+//! leaves other pages completely free.
 
 use crate::table::{Cells, Table};
 
-/// Minimum total size in bytes of a database's hash table buckets (cell arrays) for compaction to
-/// run.
+/// A database is defragmented only if the bucket arrays of its hash tables total at least this many
+/// bytes.
 const MIN_BYTES: usize = 1 << 20;
-/// Fixed cost of visiting a table, in bytes of the compaction budget. It applies even if the table
-/// has no memory to move.
+/// Number of bytes that are charged to the defragmentation budget for each hash table visited, in
+/// addition to the bytes moved. Without this charge, visiting empty tables would be free.
 const PER_TABLE: usize = 64;
 
 /// The state of an incremental compaction pass over all tables of a database.
 #[derive(Debug, Default)]
 pub(crate) struct Compaction {
-    /// The table and the segment at which to resume, if a pass is in progress.
+    /// The position at which defragmentation resumes, as
+    /// `(table index, segment within that table)`. `None` if no pass is in progress.
     next: Option<(usize, usize)>,
-    /// Total size of the cell arrays at the start of the last pass, in bytes.
+    /// Total size in bytes of the hash tables' bucket arrays when the last defragmentation pass
+    /// started.
     bytes_before: usize,
 }
 
 impl Compaction {
-    /// Continues the current compaction pass by reallocating about `budget` bytes of hash table
-    /// cell arrays. Returns the old arrays for the caller to free.
+    /// Defragments `tables` incrementally, by moving about `budget` bytes of their bucket arrays to
+    /// new allocations. Returns the old arrays for the caller to free.
     ///
-    /// `cell_bytes` is the total size of all cell arrays. A new pass starts only if that size has
-    /// changed enough since the last pass.
+    /// `cell_bytes` is the total size of all bucket arrays. After a pass over all tables, the next
+    /// pass starts only once that size has changed enough (see `is_due`).
     pub(crate) fn advance(
         &mut self,
         tables: &mut [Table],
@@ -56,14 +60,15 @@ impl Compaction {
         old_cells
     }
 
-    /// Returns `true` if a new compaction pass should start. That requires `cell_bytes` to be at
-    /// least [`MIN_BYTES`], and to have changed by more than 1/16 since the last pass started.
+    /// Returns `true` if a new defragmentation pass should start. `cell_bytes` is the total size of
+    /// the hash tables' bucket arrays. It must be at least [`MIN_BYTES`], and must have changed by
+    /// more than 1/16 since the last pass started.
     const fn is_due(&self, cell_bytes: usize) -> bool {
         cell_bytes >= MIN_BYTES && cell_bytes.abs_diff(self.bytes_before) > cell_bytes / 16
     }
 }
 
-/// Returns the total size of the cell arrays in bytes.
+/// Returns the total size in bytes of these hash table bucket arrays.
 pub(crate) fn bytes_of(cells: &[Cells]) -> usize {
     cells.iter().map(|cells| size_of_val(&**cells)).sum()
 }

@@ -15,7 +15,9 @@ use crate::keyspace::{Access, Keyspace, Location};
 use crate::long_double::LongDouble;
 use crate::numbers::parse_int;
 
-/// Maximum string length in a command from the primary, which has already applied its own limit.
+/// Maximum string length in bytes for commands from the primary. It overrides a lower
+/// `proto-max-bulk-len`, because a replica must accept strings that the primary has already
+/// accepted.
 const LEN_MAX_FROM_PRIMARY: usize = 4 << 30;
 
 /// The execution context of one command.
@@ -118,7 +120,8 @@ impl<'a> Ctx<'a> {
         int_of(self.arg(index))
     }
 
-    /// Parses a non-negative count. A non-integer yields the same error as a negative value.
+    /// Parses the argument at `index` as a non-negative integer. Returns the same "must be
+    /// positive" error for a non-integer as for a negative value.
     pub(crate) fn positive_arg(&self, index: usize) -> Result<u64, ErrorReply> {
         parse_int(self.arg(index))
             .and_then(|count| u64::try_from(count).ok())
@@ -135,7 +138,8 @@ impl<'a> Ctx<'a> {
         Ok(count)
     }
 
-    /// Blocks the command if that is allowed, and otherwise writes a null reply.
+    /// Requests that the client be blocked on the keys in `on`. If the command may not block, as in
+    /// a script, writes a null reply instead.
     pub(crate) fn block(&mut self, on: BlockOn) {
         if self.may_block() {
             self.blocking = Blocking::Wanted(Box::new(on));
@@ -155,7 +159,8 @@ impl<'a> Ctx<'a> {
         matches!(self.blocking, Blocking::Scripted)
     }
 
-    /// Wakes the clients that are blocked on an existing key, which has received new data.
+    /// Wakes the clients that are blocked on `key`. Call this after adding data to a key that
+    /// already exists.
     pub(crate) fn signal(&mut self, key: &[u8]) {
         if self.keyspace.has_interests() {
             let hash = self.keyspace.hasher.hash(key);

@@ -111,7 +111,9 @@ impl Databases {
         }
     }
 
-    /// Makes the snapshot write this entry next, if the entry is huge and not yet written.
+    /// Moves the entry at `location` to the front of the snapshot's queue, so that a command
+    /// waiting to modify the entry can run soon. Applies only to a very large value that the
+    /// snapshot has yet to write.
     pub(crate) fn prioritize(&mut self, location: Location) {
         let entry = location.position.and_then(|position| {
             let table = self.all.get(location.db)?.table(location.table)?;
@@ -122,10 +124,11 @@ impl Databases {
         }
     }
 
-    /// Removes a whole table in constant time and returns its number of keys.
+    /// Removes one of a database's hash tables in constant time, and returns the table's number of
+    /// keys.
     ///
-    /// If a snapshot in progress has yet to write the table, the snapshot keeps it until it is
-    /// written. Otherwise, the table goes straight to the lazy-free queue.
+    /// The table normally goes to the lazy-free queue. If a snapshot in progress still has to write
+    /// the table, the snapshot takes ownership of it instead.
     pub(crate) fn detach(
         &mut self,
         db: usize,
@@ -177,10 +180,11 @@ impl Databases {
         exist
     }
 
-    /// Moves the snapshot in progress from `old` to `self`, which replaces `old`.
+    /// Takes over the snapshot in progress from `old`, the databases that `self` replaces. The
+    /// snapshot continues to write the old data, and ignores the data in `self`.
     ///
-    /// The caller must have cleared `old`, which hands its unwritten tables to the snapshot. The
-    /// snapshot then writes only those tables, and ignores the data in `self`.
+    /// The caller must have cleared `old` first. Clearing gives the snapshot ownership of the
+    /// tables that it has not yet written.
     pub(crate) fn take_over_from(&mut self, old: &mut Self) {
         self.snapshot = old.snapshot.take();
         if let Some(snapshot) = &mut self.snapshot {
@@ -205,9 +209,9 @@ impl Databases {
         Some((snapshot, &self.all))
     }
 
-    /// Starts the snapshot that the closure creates. The closure receives the databases and an
-    /// unused mark number. The snapshot uses that number to label the entries that it must skip
-    /// (see [`Marks`]).
+    /// Starts a snapshot, which the `snapshot` closure creates from the databases and a number that
+    /// no entry is marked with. The snapshot marks an entry with that number to record that the
+    /// entry must be skipped (see [`Marks`]).
     pub(crate) fn begin(&mut self, snapshot: impl FnOnce(&[Database], u8) -> Snapshot) {
         let mark = self.marks.begin(&self.all);
         self.snapshot = Some(Box::new(snapshot(&self.all, mark)));
@@ -220,8 +224,9 @@ impl Databases {
         Some(snapshot)
     }
 
-    /// Returns `true` if entries may carry a snapshot mark. That is the case during a snapshot, and
-    /// after an aborted one, which does not clear its marks.
+    /// Returns `true` if some entries may be marked as already handled by a snapshot. Such marks
+    /// exist while a snapshot is in progress. They also remain after an aborted snapshot, which
+    /// does not clear them.
     pub(crate) const fn may_have_marks(&self) -> bool {
         self.marks.may_be_left()
     }

@@ -21,7 +21,7 @@ use crate::keyspace::{Access, Keyspace};
 use crate::options::Options;
 use crate::value::Kind;
 
-/// Marker that is added for a key with a TTL. The expiry time is not part of the digest.
+/// Bytes that are hashed into the digest if a key has a TTL. The expiry time itself is not hashed.
 const EXPIRES: &[u8] = b"!!expire!!";
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,7 +36,7 @@ impl Digest {
         }
     }
 
-    /// Adds an item whose order affects the digest.
+    /// Hashes `bytes` into the digest, so that the result depends on the order of the calls.
     fn mix(&mut self, bytes: &[u8]) {
         self.xor(bytes);
         self.0 = Sha1::digest(self.0).into();

@@ -51,13 +51,14 @@ pub struct Effects {
     pub wanted_events: EventClass,
     /// The recorded keyspace events.
     pub events: Vec<KeyEvent>,
-    /// Set if the command rejected a serialized value as corrupt, as `RESTORE` can. In that case,
-    /// `propagation` is never `Verbatim`.
+    /// Describes the corrupt value, if the command rejected a serialized value, as `RESTORE` can.
+    /// Such a command is never propagated verbatim.
     pub damaged: Option<DamagedValue>,
 }
 
 impl Effects {
-    /// Creates an empty set of effects.
+    /// Creates an empty set of effects. `enabled` selects whether changes are recorded for
+    /// propagation to replicas and the AOF.
     #[must_use]
     pub fn new(enabled: bool) -> Self {
         Self {
@@ -83,7 +84,8 @@ impl Effects {
         self.dirty += count;
     }
 
-    /// Records a corrupt value and suppresses propagation.
+    /// Records that the command rejected a serialized value as corrupt. The command is then not
+    /// propagated to replicas or the AOF.
     pub(crate) fn damaged(&mut self, damage: Option<DamagedValue>) {
         self.damaged = damage;
         self.propagation = Propagation::Nothing;

@@ -99,8 +99,10 @@ impl Keyspace {
         self.entry(location).is_some_and(Entry::has_expiry)
     }
 
-    /// Deletes `key` if it has expired, even on a replica. Returns whether the key was deleted, or
-    /// `None` if it does not exist or has no TTL.
+    /// Deletes `key` if it has expired, even on a replica.
+    ///
+    /// Returns `Some(true)` if the key was deleted, and `Some(false)` if it has not expired yet.
+    /// Returns `None` if the key does not exist or has no TTL.
     pub fn expire_key(
         &mut self,
         db: usize,
@@ -168,7 +170,8 @@ impl Keyspace {
         }
     }
 
-    /// Advances the cycle to the next table of its database that has keys with a TTL.
+    /// Advances the active expiry cycle past any hash tables that have no key with a TTL. Returns
+    /// the index of the table to scan, or `None` at the end of the current database.
     fn next_expiring_table(&mut self) -> Option<usize> {
         let db = self.databases.get(self.cycle.db)?;
         let table = db.next_with(self.cycle.table, KeyFilter::Expiring)?;
@@ -179,7 +182,8 @@ impl Keyspace {
         Some(table)
     }
 
-    /// Advances the cycle to the next database.
+    /// Advances the active expiry cycle to the next database. First updates the finished database's
+    /// average TTL from the samples in `ttls`.
     fn end_of_database(&mut self, ttls: &mut TtlSamples) {
         self.record_ttls(core::mem::take(ttls));
         self.cycle = CyclePosition {

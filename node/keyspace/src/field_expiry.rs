@@ -15,8 +15,8 @@ use crate::table::END;
 
 /// Approximate number of fields of a large hash that are checked in one step.
 const FIELDS_PER_STEP: usize = 64;
-/// Reading this many fields without a TTL costs one unit of the expiry budget. Active expiry has to
-/// read such fields in a small hash, which has no index of its TTLs.
+/// Number of hash fields without a TTL that active expiry may skip for one unit of its work budget.
+/// Skipping takes time in a small hash, where every field must be read to find those with a TTL.
 const SKIPPED_PER_UNIT: usize = 32;
 
 /// The position at which the field expiry cycle resumes.
@@ -39,15 +39,16 @@ pub(crate) struct FieldCycle {
 pub struct FieldCycleReport {
     /// The database index.
     pub db: usize,
-    /// The work done, as the number of fields and hashes checked.
+    /// The work done, in units of the expiry budget. Checking a field costs one unit, and removing
+    /// it costs another. Searching for hashes with field TTLs also counts.
     pub checked: usize,
     /// Number of fields that were removed.
     pub expired: usize,
 }
 
 impl FieldCycleReport {
-    /// Returns `true` if `expired` exceeds `percent` percent of `checked`, in which case the cycle
-    /// should run again soon.
+    /// Returns `true` if active expiry of hash fields is falling behind and should run again soon.
+    /// That is the case if `expired` is more than `percent` percent of `checked`.
     #[must_use]
     pub const fn is_behind(&self, percent: usize) -> bool {
         self.expired * 100 > self.checked * percent
@@ -69,10 +70,13 @@ impl Keyspace {
         (0..self.databases.len()).any(|db| self.hashes_with_field_ttls(db) > 0)
     }
 
-    /// Removes expired hash fields, resuming a scan over all hashes with field TTLs.
+    /// Removes expired hash fields. Each call continues an incremental scan over all hashes with
+    /// field TTLs, and does about `budget` units of work.
     ///
-    /// The caller must propagate `effects` in the database [`FieldCycleReport::db`]. Does nothing
-    /// on a replica, which receives the deletions from its primary.
+    /// The caller must propagate the deletions in `effects` to replicas and the AOF, in the
+    /// database given by [`FieldCycleReport::db`].
+    ///
+    /// Does nothing on a replica, which receives the deletions from its primary.
     pub fn expire_fields(
         &mut self,
         now: UnixMillis,
@@ -106,7 +110,8 @@ impl Keyspace {
         report
     }
 
-    /// Collects the next few hashes with field TTLs. Returns `false` at the end of the database.
+    /// Scans for the next few hashes with field TTLs, and queues their keys for expiry. If the
+    /// current database has no more, advances the scan to the next database and returns `false`.
     fn find_hashes_with_field_ttls(&mut self) -> bool {
         let cycle = &mut self.field_cycle;
         let db = self.databases.get(cycle.db);
@@ -134,8 +139,10 @@ impl Keyspace {
         true
     }
 
-    /// Removes the expired fields of a hash, and returns the numbers of checked and of removed
-    /// fields. For a large hash, checks only some fields and queues the key again for the rest.
+    /// Removes the expired fields of the hash at `key`. Returns `(fields checked, fields removed)`.
+    ///
+    /// A large hash is processed in parts: its key is queued again until all fields have been
+    /// checked.
     fn expire_fields_of(
         &mut self,
         key: Vec<u8>,
@@ -143,8 +150,8 @@ impl Keyspace {
         effects: &mut Effects,
     ) -> (usize, usize) {
         let access = Access {
-            // Look up the key as a command from the primary would. That keeps expired fields
-            // visible, so that they can be removed.
+            // Expired fields must be visible here, so that they can be removed. A normal lookup
+            // hides them, but a lookup for a command from the primary does not.
             from_primary: true,
             ..Access::plain(self.field_cycle.db, now)
         };
@@ -164,8 +171,8 @@ impl Keyspace {
                                 expired.push(entry.key().to_vec());
                             }
                         });
-                    // Count at least one field per scan step, so that steps that find no field with
-                    // a TTL still use up the budget.
+                    // Charge at least one unit of the expiry budget per scan step. Without this
+                    // minimum, steps that find no field with a TTL would be free.
                     checked = checked.max(before + 1);
                 }
             }

@@ -60,8 +60,10 @@ pub struct StringInfo {
 }
 
 impl Keyspace {
-    /// Returns the sizes of a string key. Returns `None` if the key does not exist, and
-    /// `Some(None)` if its value is not a string stored inside the entry, or is integer-encoded.
+    /// Returns the sizes of a string key and its value, for `DEBUG SDSLEN`.
+    ///
+    /// Returns `None` if the key does not exist. Returns `Some(None)` if the value is a collection,
+    /// an integer-encoded string, or a string so long that it has its own allocation.
     #[must_use]
     pub fn string_info(&self, db: usize, key: &[u8]) -> Option<Option<StringInfo>> {
         let entry = self.raw_entry(db, key)?;
@@ -92,8 +94,10 @@ impl Keyspace {
         })
     }
 
-    /// Returns the hash table statistics of a collection. Returns `None` if the key does not exist,
-    /// and `Some(None)` if its encoding has no hash table.
+    /// Returns the hash table statistics of the collection at `key`, as text.
+    ///
+    /// Returns `None` if the key does not exist. Returns `Some(None)` if the value's encoding is
+    /// neither `hashtable` nor `skiplist`.
     #[must_use]
     pub fn inspect_table(&self, db: usize, key: &[u8]) -> Option<Option<String>> {
         let entry = self.raw_entry(db, key)?;

@@ -16,7 +16,8 @@ pub(crate) struct KeyInterest {
     blocked: u32,
     /// Number of clients that watch the key.
     watched: u32,
-    /// Whether the key is already in the queue of ready keys.
+    /// Whether the key is already queued as *ready*, which means that the clients blocked on it are
+    /// about to be retried.
     pub(crate) is_ready: bool,
 }
 
@@ -64,7 +65,8 @@ impl KeyInterest {
     }
 }
 
-/// The keys that clients are blocked on or watch, with reference counts.
+/// The keys that clients are blocked on or `WATCH`. Each key has a count of its blocked clients and
+/// of its watching clients.
 #[derive(Debug, Default)]
 pub(crate) struct InterestTable {
     record: HashTable<KeyInterest>,
@@ -110,7 +112,8 @@ impl InterestTable {
         });
     }
 
-    /// Applies `change` to the record of a key, and removes the record if both counts are zero.
+    /// Applies `change` to the key's counts of blocked and watching clients. Removes the key from
+    /// the table if both counts are then zero.
     fn change<R: Default>(
         &mut self,
         hash: u64,
@@ -129,7 +132,8 @@ impl InterestTable {
         result
     }
 
-    /// Returns the keys that match the predicate, sorted.
+    /// Returns the blocked-on or watched keys for which `filter(db, key)` returns `true`, in sorted
+    /// order.
     pub(crate) fn names(&self, filter: impl Fn(usize, &[u8]) -> bool) -> Vec<KeyName> {
         let all = self.record.iter();
         let chosen = all.filter(|record| filter(record.db, &record.key));
@@ -138,7 +142,8 @@ impl InterestTable {
         names
     }
 
-    /// Rebuilds the table for a keyspace with a different hasher.
+    /// Rehashes all keys with `hasher`. This is needed to move the table to another keyspace,
+    /// because each keyspace has its own hash seed.
     pub(crate) fn rehashed(self, hasher: &KeyHasher) -> Self {
         let mut record = HashTable::with_capacity(self.record.len());
         for one in self.record {

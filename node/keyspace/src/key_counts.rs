@@ -7,9 +7,11 @@
 
 use crate::entry::Entry;
 
-/// Number of adjacent tables in a *group*. Key counts are summed per group and per block.
+/// Number of adjacent hash tables in a *group*. A database keeps one key count per group, so that a
+/// search can skip a group without checking each of its tables.
 pub(crate) const GROUP: usize = 8;
-/// Number of adjacent tables in a *block*, which consists of 16 groups.
+/// Number of adjacent hash tables in a *block*, which is 16 groups of 8 tables. A database keeps
+/// one key count per block, so that a search can skip a whole block at once.
 pub(crate) const BLOCK: usize = 128;
 
 /// Selects the keys that a count or a scan covers.
@@ -57,7 +59,8 @@ impl Count {
     }
 }
 
-/// The key counts of a database: in total, per block of 128 tables, and per group of 8 tables.
+/// The key counts of a database, whose keys are spread over one hash table per cluster slot. Holds
+/// the total, a sum for each *block* of 128 tables, and a sum for each *group* of 8 tables.
 #[derive(Debug)]
 pub(crate) struct KeyCounts {
     blocks: Box<[Count]>,
@@ -90,8 +93,9 @@ impl KeyCounts {
         }
     }
 
-    /// Adds a signed delta to a table's number of hashes with field TTLs. Marked cold, because few
-    /// datasets have such hashes.
+    /// Adjusts the number of hashes with field TTLs by `timed`, which may be negative. `table` is
+    /// the index of the table that holds their keys. Marked cold, because few datasets have such
+    /// hashes.
     #[cold]
     pub(crate) fn change_field_ttl_count(&mut self, table: usize, timed: i32) {
         let (block, group) = (table / BLOCK, table / GROUP);
@@ -105,9 +109,9 @@ impl KeyCounts {
         }
     }
 
-    /// Starting at index `table`, skips all groups of 8 tables that have no key matching `filter`.
-    /// Returns the first table index that was not skipped. That table may still have no matching
-    /// key, because the counts cover whole groups.
+    /// Returns the first table index at or after `table` that may have a key matching `filter`.
+    /// Keys are counted only per group of 8 tables, so the caller must still check the returned
+    /// table itself.
     pub(crate) fn skip_empty(&self, table: usize, filter: KeyFilter) -> Option<usize> {
         let mut table = table;
         loop {
@@ -124,8 +128,11 @@ impl KeyCounts {
         }
     }
 
-    /// Finds the group of 8 tables that holds the `nth` key matching `filter`. Returns the index of
-    /// the group's first table, and the key's index among the group's matching keys.
+    /// Locates the `nth` key that matches `filter`, to within a group of 8 tables. Returns
+    /// `(table, offset)`:
+    ///
+    /// - `table` is the index of the group's first table.
+    /// - `offset` is the number of matching keys in the group that precede the wanted key.
     pub(crate) fn group_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
         let (block, left) = walk(&self.blocks, nth, filter)?;
         let first = block * (BLOCK / GROUP);
@@ -134,8 +141,9 @@ impl KeyCounts {
     }
 }
 
-/// Treats `counts` as the sizes of consecutive ranges of keys. Returns the index of the range that
-/// contains the `nth` key, and the key's offset within that range.
+/// Finds the element of `counts` that covers the `nth` key matching `filter`. Each element counts
+/// the keys of a consecutive range of tables. Returns `(index in counts, offset of the key within
+/// that range)`.
 fn walk(counts: &[Count], nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
     let mut left = nth;
     for (at, count) in counts.iter().enumerate() {

@@ -57,7 +57,8 @@ impl KeyspaceConfig {
         (self.tables() * size_of::<Table>()) as u64 * u64::from(self.databases.max(1))
     }
 
-    /// Returns the number of tables in each database.
+    /// Returns the number of hash tables in each database: one per slot in cluster mode, and
+    /// otherwise one.
     fn tables(&self) -> usize {
         if self.cluster {
             usize::from(SLOT_COUNT)
@@ -106,7 +107,8 @@ pub(crate) struct Location {
 }
 
 impl Access {
-    /// Returns the context for a lookup outside of a command.
+    /// Returns the parameters for a key lookup outside of a command handler, such as one by active
+    /// expiry.
     pub(crate) const fn plain(db: usize, now: UnixMillis) -> Self {
         Self {
             db,
@@ -142,13 +144,15 @@ pub struct Keyspace {
     /// Large input buffers of the current command. A string value can keep a reference to one of
     /// them instead of copying its bytes.
     pub(crate) shared_input: SharedInput,
-    /// A payload that was deserialized in advance for the next `RESTORE`.
+    /// The value for the next `RESTORE`, if it was deserialized incrementally before the command
+    /// runs.
     pub(crate) prepared_restore: Option<IncrementalRestore>,
-    /// A payload that was serialized in advance for the next `DUMP`.
+    /// The payload for the next `DUMP`, if it was serialized incrementally before the command runs.
     pub(crate) prepared_dump: Option<Box<IncrementalDump>>,
     pub(crate) cycle: crate::expiry::CyclePosition,
     pub(crate) field_cycle: crate::field_expiry::FieldCycle,
-    /// The keys that clients are blocked on, watch or track, and the pending changes of those keys.
+    /// The keys that clients are blocked on, `WATCH` or cache (`CLIENT TRACKING`). Also queues
+    /// changes to those keys until they are reported.
     pub(crate) signals: Signals,
     pub(crate) evictor: crate::eviction::Evictor,
 }
@@ -196,17 +200,19 @@ impl Keyspace {
         self.replica = replica;
     }
 
-    /// Shares the input buffer of the next commands with the keyspace, so that a large string can
-    /// be stored without copying. `None` releases the buffer.
+    /// Lets the next commands store a large string by referencing `input` instead of copying from
+    /// it. `input` is the buffer that holds the commands' arguments. Pass `None` to release the
+    /// buffer.
     ///
-    /// A string avoids the copy only if it makes up nearly all of the buffer, which it then keeps
-    /// alive. Sharing pays off only for buffers of several megabytes.
+    /// A stored string keeps the whole buffer alive, so the copy is avoided only if the string
+    /// makes up nearly all of the buffer. Sharing is worthwhile only for buffers of several
+    /// megabytes.
     pub fn share_input(&mut self, input: Option<Bytes>) {
         self.shared_input.set(input);
     }
 
-    /// Like [`Self::share_input`], but shares additional buffers. Use this for large arguments that
-    /// have their own allocations.
+    /// Lets the next commands store large `arguments` without copying them. Use this in addition to
+    /// [`Self::share_input`] for arguments that have their own allocations.
     pub fn share_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
         self.shared_input.add(arguments);
     }
@@ -460,8 +466,8 @@ impl Keyspace {
         location
     }
 
-    /// Like [`Self::find`], for write commands. Deletes an expired key even on a writable replica,
-    /// because the new value must replace it.
+    /// Looks up a key for a write command. Unlike [`Self::find`], deletes an expired key even on a
+    /// writable replica, because the new value must replace it.
     #[inline]
     pub(crate) fn find_for_write(
         &mut self,
@@ -532,7 +538,8 @@ impl Keyspace {
         location
     }
 
-    /// Like [`Self::peek`], but emits no `keymiss` event. Used by `OBJECT`.
+    /// Looks up a key for `OBJECT`. Counts a hit or a miss, but does not update the LRU or LFU
+    /// clock or emit a `keymiss` event.
     pub(crate) fn inspect(
         &mut self,
         access: Access,
@@ -543,7 +550,8 @@ impl Keyspace {
         self.entry(location)
     }
 
-    /// Like [`Self::inspect`], but returns the location for repeated access.
+    /// Looks up a key as [`Self::inspect`] does, but returns the key's location instead of its
+    /// entry. The caller can then access the entry repeatedly without another lookup.
     pub(crate) fn inspect_location(
         &mut self,
         access: Access,

@@ -133,7 +133,8 @@ impl LazyFreeQueue {
         self.enqueue_if_large(group, bytes);
     }
 
-    /// Queues the old, empty hash table allocations that remain after defragmentation.
+    /// Queues the old bucket arrays of hash tables for freeing, after defragmentation has moved
+    /// their contents to new arrays.
     pub(crate) fn lazy_free_cells(&mut self, cells: Vec<Cells>) {
         if !cells.is_empty() {
             let amount = Amount {
@@ -144,8 +145,9 @@ impl LazyFreeQueue {
         }
     }
 
-    /// Frees a small `CLIENT TRACKING` table immediately, and queues a large one. The table is not
-    /// part of the dataset, so it is not counted in the pending objects or bytes.
+    /// Frees the table of keys for `CLIENT TRACKING`: immediately if it is small, and lazily if it
+    /// is large. The table is not part of the dataset, so it is excluded from the lazy-free
+    /// statistics.
     pub(crate) fn lazy_free_tracking(&mut self, table: TrackingTable) {
         if table.count() > LARGE {
             self.enqueue(Object::Value(Box::new(table)), Amount::default());
@@ -203,7 +205,10 @@ enum Object {
 
 impl Job {
     /// Frees about `budget` keys or elements. Returns the unused budget, which is nonzero only if
-    /// the job is complete. Large values in a table are moved to `large` instead of being freed.
+    /// the job is complete.
+    ///
+    /// When freeing a table of keys, any large value is moved to `large`, so that the caller can
+    /// free it incrementally.
     fn free_some(&mut self, budget: usize, counters: &Counters, large: &mut Vec<Value>) -> usize {
         let mut freed = Amount::default();
         let left = match &mut self.object {
@@ -276,7 +281,8 @@ impl Counters {
         self.bytes.fetch_sub(amount.bytes, ORDER);
     }
 
-    /// Moves an amount from the pending totals to the freed total.
+    /// Records that objects were freed. Subtracts them from the pending object and byte counts, and
+    /// adds them to the count of freed objects.
     fn record_freed(&self, freed: Amount) {
         self.remove_pending(freed);
         self.freed_objects.fetch_add(freed.objects, ORDER);

@@ -121,13 +121,15 @@ impl Keyspace {
     }
 }
 
-/// Returns `true` if the value is large enough to be migrated in chunks. Hashes with field TTLs are
-/// never split, because no single command adds fields with different TTLs.
+/// Returns `true` if the value should be migrated in chunks, which requires it to be large. A hash
+/// with field TTLs is never split: each chunk is one command, and no command can add fields with
+/// different TTLs.
 fn can_dump_in_chunks(entry: &Entry) -> bool {
     entry.memory() >= SPLIT_MIN && !entry.has_field_ttls()
 }
 
-/// Returns the chunk of `text` that starts at `from`, and the position of the next chunk.
+/// Returns the chunk of `text` that starts at byte `from`, and a cursor for the next chunk. The
+/// cursor is `None` after the last chunk.
 fn string_chunk(text: &[u8], from: usize) -> (&[u8], Option<Next>) {
     let end = from.saturating_add(CHUNK_SIZE).min(text.len());
     let chunk = text.get(from..end).unwrap_or_default();
@@ -140,7 +142,8 @@ fn first_text(entry: &Entry) -> (Vec<u8>, Option<Next>) {
     (payload::string(chunk, PORTABLE_VERSION, false), next)
 }
 
-/// Returns a `DUMP` payload with the first elements of a collection, and the next position.
+/// Serializes the first chunk of a large collection as a `DUMP` payload. Also returns a cursor for
+/// the next chunk, if elements remain. Returns `None` for a stream, which is never split.
 fn first_parts(whole: LargeValue<'_>) -> Option<(Vec<u8>, Option<Next>)> {
     let mut parts = Vec::new();
     let mut next = Some(whole.first());
@@ -162,7 +165,8 @@ fn first_parts(whole: LargeValue<'_>) -> Option<(Vec<u8>, Option<Next>)> {
     Some((payload, next.map(Next::Part)))
 }
 
-/// Writes a command that appends the next elements, and returns the next position.
+/// Writes the next chunk of a large collection to `out`, as a command such as `HSET` or `RPUSH`.
+/// Returns a cursor for the following chunk, or `None` after the last one.
 fn add_parts(
     whole: LargeValue<'_>,
     from: PartCursor,

@@ -18,7 +18,8 @@ pub struct Options {
     pub list_max_listpack_size: i64,
     /// `list-compress-depth`: accepted, but inner nodes are never compressed.
     pub list_compress_depth: usize,
-    /// `DEBUG QUICKLIST-PACKED-THRESHOLD`: minimum size of an element that gets its own list node.
+    /// `DEBUG QUICKLIST-PACKED-THRESHOLD`: a list element of at least this many bytes is stored in
+    /// a quicklist node of its own.
     pub list_packed_threshold: usize,
     /// `set-max-intset-entries`: an intset with more members is converted to another encoding.
     pub set_max_intset_entries: usize,

@@ -11,8 +11,8 @@ pub(crate) fn plain(value: f64) -> Vec<u8> {
 
 /// Formats a distance with four decimal places.
 pub(crate) fn four_places(value: f64) -> Vec<u8> {
-    // Convert the value to an integer number of ten-thousandths. On overflow, the result is
-    // `i64::MIN`, as with a C cast on x86.
+    // Multiply by 10,000 and round, so that the four decimal places become an integer's last
+    // digits. An overflow yields `i64::MIN`, as a C cast does on x86.
     let scaled = (value * 10_000.0).round_ties_even();
     let units = if scaled.abs() < 9.3e18 && scaled as i64 != i64::MAX {
         scaled as i64

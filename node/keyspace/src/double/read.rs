@@ -41,8 +41,8 @@ pub(crate) fn parse_weight(text: &[u8]) -> Option<f64> {
     parse_limit(text).filter(|_| read_prefix(text).is_none_or(|read| !read.out_of_range))
 }
 
-/// Skips leading whitespace and parses the number after it. The length in the result includes the
-/// whitespace.
+/// Parses the number at the start of `text`, after any whitespace. The `len` of the result is the
+/// number of bytes consumed, including that whitespace.
 fn read_prefix(text: &[u8]) -> Option<DoublePrefix> {
     let is_space = |byte: &&u8| matches!(byte, b' ' | b'\t' | b'\n' | b'\x0b' | b'\x0c' | b'\r');
     let spaces = text.iter().take_while(is_space).count();

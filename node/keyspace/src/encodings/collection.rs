@@ -70,7 +70,7 @@ impl Keyspace {
     /// Modifies the metadata of an existing collection, such as the consumer groups of a stream.
     ///
     /// Unlike a normal write, this neither aborts transactions that `WATCH` the key nor invalidates
-    /// client-side caches. The change is reported only to a migration in progress.
+    /// client-side caches. The key is recorded as modified only for a key migration in progress.
     pub(crate) fn update_metadata<C: Collection, R: Default>(
         &mut self,
         location: Location,
@@ -86,8 +86,11 @@ impl Keyspace {
         .0
     }
 
-    /// Calls `change` on an existing collection, and `record_change` to record the key as modified.
-    /// Returns the result of `change`, and whether the collection is now empty.
+    /// Calls `change` to modify an existing collection. Returns `(result of change, whether the
+    /// collection is now empty)`.
+    ///
+    /// `record_change` is called first, to record the key as modified, unless nothing is observing
+    /// key changes.
     fn edit_collection<C: Collection, R: Default>(
         &mut self,
         location: Location,
@@ -111,8 +114,8 @@ impl Keyspace {
                 Some((result, collection.is_empty()))
             })
         });
-        // Return the default result if `change` was not called because the value has another type.
-        // Callers check the type first, so this should not happen.
+        // `changed` holds no result if the key is missing or has another type. Callers check both
+        // first, so the default should never be returned.
         changed.flatten().flatten().unwrap_or_default()
     }
 

@@ -33,7 +33,8 @@ impl Access {
 }
 
 impl Keyspace {
-    /// Returns the context for building a collection that is not yet stored under a key.
+    /// Returns the hasher and the encoding limits for building a collection that is not yet stored
+    /// under a key. No hash field counts as expired in this context.
     pub(crate) const fn edit_context(&self) -> EditContext<'_> {
         EditContext {
             hasher: &self.hasher,

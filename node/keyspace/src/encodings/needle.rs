@@ -14,8 +14,8 @@ const PREFIX_LEN: usize = 16;
 pub(super) struct EncodedNeedle<'a> {
     element: EncodedElement<'a>,
     first: u128,
-    /// A mask for the bytes of `first` that are in use. It excludes the padding if the encoded
-    /// element is shorter than [`PREFIX_LEN`].
+    /// A mask that selects the element's bytes in `first`. An encoded element shorter than
+    /// [`PREFIX_LEN`] is padded with zeros, which the comparison must ignore.
     mask: u128,
 }
 

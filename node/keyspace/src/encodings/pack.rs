@@ -36,7 +36,7 @@ pub(crate) struct PackRef<'a> {
 /// A key-value pair that [`PackRef::find_pair`] found, with its byte offsets in the buffer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pair<'a> {
-    /// The byte offset of the key.
+    /// The byte offset of the pair's key in the buffer.
     pub(crate) key_at: usize,
     /// The byte offset of the value.
     pub(crate) value_at: usize,
@@ -62,8 +62,8 @@ impl<'a> PackRef<'a> {
 
     /// Returns `true` if there are more than `elements` elements.
     ///
-    /// Each element takes at least one byte, so a buffer of at most `elements` bytes needs no
-    /// counting.
+    /// The buffer's length is checked first, because counting can take linear time. Each element
+    /// takes at least one byte, so a short buffer cannot hold that many.
     #[inline]
     pub(crate) fn has_more_than(self, elements: usize) -> bool {
         self.bytes.len() > elements && self.len() > elements
@@ -148,8 +148,8 @@ impl<'a> PackRef<'a> {
 
 /// A string to search for among decoded listpack elements.
 ///
-/// A listpack stores numeric strings as integers, so the string is parsed once up front instead of
-/// at every comparison.
+/// A listpack stores numeric strings as integers. The needle therefore parses its string as an
+/// integer once, so that each comparison with an integer element needs no parsing.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Needle<'a> {
     text: &'a [u8],
@@ -216,8 +216,8 @@ impl Pack {
 
     /// Returns `true` if there are more than `elements` elements.
     ///
-    /// Each element takes at least one byte, so a buffer of at most `elements` bytes needs no
-    /// counting.
+    /// The buffer's length is checked first, because counting can take linear time. Each element
+    /// takes at least one byte, so a short buffer cannot hold that many.
     #[inline]
     pub(crate) fn has_more_than(&self, elements: usize) -> bool {
         self.bytes.len() > elements && self.len() > elements

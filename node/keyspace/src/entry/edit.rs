@@ -42,14 +42,15 @@ impl Entry {
         old
     }
 
-    /// Returns `true` if the allocation is worth reusing for the layout `shape`: it is large
-    /// enough, and at most about half of it would be unused.
+    /// Returns `true` if this entry's allocation should be reused for the new layout `shape`. The
+    /// allocation must be large enough, and must not be left more than about half empty.
     pub(super) fn can_reuse_for(&self, shape: Shape) -> bool {
         self.fits(shape) && shape.end() + 2 * STEP >= self.capacity() / 2
     }
 
-    /// Replaces this entry with `new`, which has the same key. Carries over the hash tag bits in
-    /// the pointer, the LRU or LFU clock and the snapshot mark.
+    /// Replaces this entry with `new`, which has the same key. Keeps the old entry's metadata: the
+    /// cached bits of the key's hash, the LRU or LFU clock, and the mark that makes a snapshot skip
+    /// the entry.
     pub(super) fn replace_with(&mut self, mut new: Self) {
         new.set_tag(self.tag());
         new.set_clock(self.clock());
@@ -68,7 +69,8 @@ impl Entry {
         self.write_expiry(expiry);
     }
 
-    /// Moves the key and the value to a new allocation that is large enough for the layout `room`.
+    /// Moves the key and the value to a new allocation. `room` is the layout that the entry is
+    /// about to grow into, and determines the allocation's size.
     fn reallocate(&mut self, room: Shape) {
         let boxed = self.take_boxed();
         let expiry = self.expiry();
@@ -81,8 +83,10 @@ impl Entry {
         self.replace_with(new);
     }
 
-    /// Zero-extends a string to `new_len` bytes if it is shorter, and copies `data` to offset `at`.
-    /// The data must end within `new_len`. The encoding becomes `raw`.
+    /// Writes `data` into a string value at offset `at`. A string shorter than `new_len` bytes is
+    /// first padded with zeros to that length. The encoding becomes `raw`.
+    ///
+    /// `at + data.len()` must not exceed `new_len`.
     pub(crate) fn edit_string(&mut self, new_len: usize, at: usize, data: &[u8]) {
         if let Some(Value::String(text)) = self.boxed_mut() {
             return text.edit(|text| edit_vec(text, new_len, at, data));
@@ -166,8 +170,8 @@ impl Entry {
         Self::new(key, payload, self.expiry())
     }
 
-    /// Returns the entry's inline value as a [`Payload`], from which another entry can be created.
-    /// Must not be called on a boxed value, for which it returns an empty string.
+    /// Returns the value as a [`Payload`], from which another entry can be created. The value must
+    /// be stored inside the entry. A boxed value yields an empty string instead.
     fn inline_payload(&self) -> Payload<'_> {
         match self.view() {
             View::Int(value) => Payload::Int(value),
@@ -178,11 +182,11 @@ impl Entry {
         }
     }
 
-    /// Applies `change` to the value and returns its result. Returns `None` without calling
-    /// `change` if the value is a string that is stored inside the entry.
+    /// Calls `change` to modify the value, and returns the result of `change`. Returns `None`
+    /// without calling `change` if the value is a string that is stored inside the entry.
     ///
-    /// A collection that is stored inside the entry is first copied to `scratch`, a reusable
-    /// buffer. Afterwards, the value is stored inside the entry if it is small enough, and boxed
+    /// A small collection that is stored inside the entry is edited in `scratch`, a reusable
+    /// buffer. The edited collection is copied back into the entry if it fits, and is boxed
     /// otherwise.
     pub(crate) fn update_value<R>(
         &mut self,
@@ -210,8 +214,9 @@ impl Entry {
         Some(result)
     }
 
-    /// Moves a boxed collection back into the entry once it has shrunk to half of `PACK_MAX`. The
-    /// margin keeps a collection near the limit from moving back and forth.
+    /// Moves a collection from its own allocation back into the entry, if it has shrunk to half of
+    /// `PACK_MAX` bytes. Moving at `PACK_MAX` itself would make a collection near that size move in
+    /// and out repeatedly.
     fn try_inline(&mut self) {
         let packed = self.boxed_mut().and_then(|value| value.packed());
         if packed.is_none_or(|(_, bytes)| bytes.len() > PACK_MAX / 2) {
@@ -244,8 +249,8 @@ fn edit_vec(text: &mut Vec<u8>, new_len: usize, at: usize, data: &[u8]) {
     text[at..][..data.len()].copy_from_slice(data);
 }
 
-/// Makes a deep copy. The copy keeps the hash bits in its pointer, so that it can take the same
-/// position in a cloned hash table.
+/// Makes a deep copy, including the cached bits of the key's hash. A cloned hash table needs those
+/// bits to find the copy.
 impl Clone for Entry {
     fn clone(&self) -> Self {
         let mut copy = self.copied(self.key());

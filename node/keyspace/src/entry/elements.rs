@@ -5,9 +5,11 @@ use shoal_rdb::listpack::{EncodedElement, bare};
 use super::{Entry, PACK_MAX, PackKind, Payload, Shape, View};
 
 impl Entry {
-    /// Replaces the collection element at byte offset `at` with `text`. Returns `true` on success,
-    /// or if the element already equals `text`. Returns `false` and changes nothing if the
-    /// collection is not stored inside the entry, or would become too large for it.
+    /// Replaces the element at byte offset `at` of a small collection with `text`, in place.
+    /// Returns `true` if the element equals `text` afterwards.
+    ///
+    /// The edit is possible only if the collection is stored inside the entry and still fits there.
+    /// If it is not possible, nothing changes.
     pub(crate) fn replace_element(&mut self, at: usize, text: &[u8]) -> bool {
         let elements = match self.view() {
             View::Packed(_, elements) => elements,
@@ -29,7 +31,9 @@ impl Entry {
         self.splice(end, 0, &texts.map(EncodedElement::new))
     }
 
-    /// Replaces `old` bytes at offset `at` with the elements `new`.
+    /// Replaces `old` bytes at offset `at` of an inline collection with the elements `new`. Returns
+    /// `false` and changes nothing if the value is not an inline listpack-encoded collection, or
+    /// would exceed `PACK_MAX` bytes.
     fn splice(&mut self, at: usize, old: usize, new: &[EncodedElement<'_>]) -> bool {
         let View::Packed(kind, elements) = self.view() else {
             return false;

@@ -145,7 +145,8 @@ enum Repr {
     Raw = 1,
     Int = 2,
     Boxed = 3,
-    /// The elements of a small hash inside the entry. Each [`PackKind`] has such a variant.
+    /// A small hash whose fields and values are stored inside the entry. The other `Packed*`
+    /// variants do the same for the other kinds of small collection.
     PackedHash = 4,
     PackedList = 5,
     PackedSet = 6,

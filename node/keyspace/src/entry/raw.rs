@@ -39,8 +39,8 @@ struct Header {
     clock: Cell<[u8; 3]>,
     mark: Cell<u8>,
     repr: Repr,
-    /// The sizes of the entry. They are all zero if the entry has a [`WideHeader`], which then
-    /// holds the actual sizes.
+    /// The key length, the value length and the allocation size, in one byte each. An entry that
+    /// needs larger numbers stores them in a [`WideHeader`], and sets these to zero.
     sizes: Sizes<u8>,
 }
 
@@ -90,8 +90,9 @@ impl Entry {
         let shape = Shape::new(key.len(), payload.len(), expiry.is_some());
         let mut units = size_class(shape.end() + spare) / STEP;
         if !shape.wide {
-            // Cap `units` at 255, because the compact header stores it in one byte. The cap affects
-            // only the spare room: an entry with this header needs at most 526 bytes.
+            // The compact header stores the allocation size in one byte, so cap it at 255 units of
+            // 16 bytes. That reduces only spare capacity, because an entry with this header needs
+            // at most 526 bytes.
             units = units.min(u8::MAX.into());
         }
         assert!(shape.end() <= units * STEP, "entry size overflows");
@@ -101,8 +102,9 @@ impl Entry {
             handle_alloc_error(layout)
         };
         if base.addr().get() & !ADDRESS != 0 {
-            // Treat this as an allocation failure. The address has bits set that the entry's
-            // pointer reserves for hash bits and flags.
+            // This address is unusable, so treat it as an allocation failure. An entry stores hash
+            // bits and flags in the top and bottom bits of its pointer, so those bits of the
+            // address must be zero.
             handle_alloc_error(layout);
         }
         let mut header = Header {
@@ -154,8 +156,8 @@ impl Entry {
     /// Prefetches the start of the entry, which takes one or two cache lines.
     #[inline]
     pub(crate) fn prefetch(&self) {
-        /// Byte offset of the second prefetch. A typical entry, with a 16-byte key and a 16-byte
-        /// value, is longer than this and may straddle two cache lines.
+        /// Byte offset of a second prefetch, for entries that span two cache lines. A typical
+        /// entry, with a 16-byte key and a 16-byte value, extends past this offset.
         const NEXT: usize = 32;
         prefetch(self.base());
         prefetch(self.at::<u8>(NEXT));
@@ -203,8 +205,9 @@ impl Entry {
         }
     }
 
-    /// Returns `true` if the entry can take the layout `shape` without reallocating: the allocation
-    /// is large enough, and the header keeps its form (compact or wide).
+    /// Returns `true` if the entry can change to the layout `shape` without reallocating. The
+    /// allocation must be large enough, and `shape` must use the same header size as the entry does
+    /// now.
     #[inline]
     pub(super) fn fits(&self, shape: Shape) -> bool {
         shape.wide == self.is_wide() && shape.end() <= self.capacity()
@@ -234,10 +237,12 @@ impl Entry {
         }
     }
 
-    /// Writes the value and its representation. Leaks a boxed value that the entry still owns.
+    /// Writes `payload` as the entry's value, and records the kind of value in the header. If the
+    /// old value is boxed, it is leaked.
     ///
     /// # Safety
-    /// The value of the current shape must start at `offset` and be `payload.len()` bytes long.
+    /// The entry's current layout must place the value at `offset`, with a length of
+    /// `payload.len()` bytes.
     #[inline]
     unsafe fn write_payload(&mut self, offset: usize, payload: Payload<'_>) {
         // SAFETY: the caller guarantees room for `payload.len()` bytes at `offset`. Each arm writes
@@ -256,30 +261,31 @@ impl Entry {
         }
     }
 
-    /// Copies `bytes` to `offset`.
+    /// Copies `bytes` into the entry's allocation at `offset`.
     ///
     /// # Safety
-    /// The destination must be the key or the value of the current shape.
+    /// The destination range must be the key or the value in the entry's current layout.
     #[inline]
     unsafe fn copy_in(&mut self, offset: usize, bytes: &[u8]) {
         // SAFETY: the destination is in bounds, and `&mut self` rules out an overlap with `bytes`.
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.at(offset), bytes.len()) }
     }
 
-    /// Returns the 16 bits of the key's hash that are stored in the pointer.
+    /// Returns the entry's *tag*: 16 bits of the key's hash, which are cached in the unused top
+    /// bits of the entry's pointer.
     #[inline]
     pub(crate) fn tag(&self) -> u16 {
         (self.0.addr().get() >> TAG_SHIFT) as u16
     }
 
-    /// Returns the tagged pointer as an integer. It is never zero, and its top 16 bits are bits of
-    /// the key's hash.
+    /// Returns the entry's pointer as an integer, which is never zero. The top 16 bits are not part
+    /// of the address, but cache 16 bits of the key's hash.
     #[inline]
     pub(crate) fn pointer_bits(&self) -> usize {
         self.0.addr().get()
     }
 
-    /// Sets the hash bits in the pointer.
+    /// Caches 16 bits of the key's hash (the *tag*) in the unused top bits of the entry's pointer.
     #[inline]
     pub(crate) fn set_tag(&mut self, tag: u16) {
         // SAFETY: the mask selects only the top 16 bits, which are neither address bits nor the
@@ -287,10 +293,12 @@ impl Entry {
         unsafe { self.set_pointer_bits(usize::MAX << TAG_SHIFT, usize::from(tag) << TAG_SHIFT) }
     }
 
-    /// Replaces the bits of the pointer that `mask` selects.
+    /// Sets the bits of the entry's pointer that `mask` selects to those of `bits`.
     ///
     /// # Safety
-    /// `mask` must not select address bits. Changing [`EXPIRES`] changes the shape.
+    /// `mask` must select only flag or hash bits, never address bits. The [`EXPIRES`] flag
+    /// determines the offsets of the key and the value, so a caller that changes it must also move
+    /// them.
     #[inline]
     unsafe fn set_pointer_bits(&mut self, mask: usize, bits: usize) {
         let change = |address: usize| (address & !mask) | (bits & mask);
@@ -304,15 +312,16 @@ impl Entry {
         self.0.addr().get() & EXPIRES != 0
     }
 
-    /// Returns `true` if the value is a hash with field TTLs, as last determined by
-    /// [`Self::update_field_ttl_flag`]. Reads a flag in the pointer, not the allocation.
+    /// Returns `true` if the value is a hash with field TTLs. The answer comes from a flag bit in
+    /// the entry's pointer, so the allocation is not read. [`Self::update_field_ttl_flag`] keeps
+    /// that flag up to date.
     #[inline]
     pub(crate) fn has_field_ttls(&self) -> bool {
         self.0.addr().get() & FIELD_TTLS != 0
     }
 
-    /// Checks whether the value is a hash with field TTLs, and caches the result in a flag of the
-    /// pointer.
+    /// Returns `true` if the value is a hash with field TTLs. Also caches the answer in a flag bit
+    /// of the entry's pointer, for `has_field_ttls`.
     #[inline]
     pub(crate) fn update_field_ttl_flag(&mut self) -> bool {
         let timed = match self.repr() {
@@ -321,7 +330,8 @@ impl Entry {
             _ => false,
         };
         if timed != self.has_field_ttls() {
-            // SAFETY: this flag is neither an address bit nor `EXPIRES`.
+            // SAFETY: `FIELD_TTLS` is not an address bit. It is not `EXPIRES` either, so the
+            // entry's layout does not change.
             unsafe { self.set_pointer_bits(FIELD_TTLS, usize::from(timed) * FIELD_TTLS) };
         }
         timed
@@ -370,15 +380,16 @@ impl Entry {
         self.header().clock.set([low, middle, high]);
     }
 
-    /// Returns the snapshot mark. A snapshot skips the entries whose mark equals its own number,
-    /// because they are already written or were created after it began.
+    /// Returns the entry's snapshot mark. Each snapshot has a number, and skips the entries that
+    /// are marked with that number. An entry is marked once the snapshot has written it, or if it
+    /// was created after the snapshot began.
     #[inline]
     pub(crate) fn mark(&self) -> u8 {
         self.header().mark.get()
     }
 
-    /// Sets the mark that makes a snapshot skip this entry. Takes a shared reference, because a
-    /// snapshot has only read access to the entries.
+    /// Marks the entry with a snapshot's number, so that this snapshot skips the entry. Takes
+    /// `&self` because a snapshot has only read access to the entries.
     #[inline]
     pub(crate) fn set_mark(&self, mark: u8) {
         self.header().mark.set(mark);
@@ -413,7 +424,9 @@ impl Entry {
             Repr::PackedSet => packed(PackKind::Set),
             Repr::PackedInts => packed(PackKind::Ints),
             Repr::PackedZset => packed(PackKind::Zset),
-            // SAFETY: the value points to a box that the entry owns, and `&self` borrows it.
+            // SAFETY: a boxed value is a valid pointer to a `Value` that the entry owns. The
+            // returned reference borrows `self`, so the `Value` cannot change or be freed
+            // meanwhile.
             Repr::Boxed => View::Boxed(unsafe { &*value.cast::<*mut Value>().read_unaligned() }),
         }
     }
@@ -423,11 +436,13 @@ impl Entry {
             return None;
         }
         let value = self.at::<*mut Value>(self.shape().value_at());
-        // SAFETY: the value points to a box that the entry owns, and `&mut self` borrows it.
+        // SAFETY: a boxed value is a valid pointer to a `Value` that the entry owns. The returned
+        // reference borrows `self` mutably, so it is unique.
         Some(unsafe { &mut *value.read_unaligned() })
     }
 
-    /// Takes the boxed value out of the entry, leaving the integer 0.
+    /// Takes a boxed value out of the entry, and leaves the integer 0 as a placeholder. Returns
+    /// `None` if the value is not boxed.
     pub(crate) fn take_boxed(&mut self) -> Option<Box<Value>> {
         if self.repr() != Repr::Boxed {
             return None;
@@ -442,11 +457,11 @@ impl Entry {
         }
     }
 
-    /// Replaces the value and the expiry in place. Call [`Self::take_boxed`] first, or a boxed
-    /// value leaks.
+    /// Replaces the value and the expiry in place. If the old value is boxed, the caller must first
+    /// remove it with [`Self::take_boxed`], or it leaks.
     ///
     /// # Panics
-    /// Panics if the resulting shape does not [fit](Self::fits).
+    /// Panics if the new value and expiry do not [fit](Self::fits) the entry's allocation.
     #[inline]
     pub(super) fn overwrite(&mut self, payload: Payload<'_>, expiry: Option<i64>) {
         let old = self.shape();

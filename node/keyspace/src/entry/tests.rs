@@ -216,7 +216,7 @@ fn boxed_value_survives_copy_and_rename_and_is_freed_once() {
     assert!(taken.is_some() && renamed.take_boxed().is_none());
 }
 
-/// Checks the memory per key, excluding its share of the table.
+/// Checks the size of an entry's own allocation. The hash table's overhead per key is not included.
 #[test]
 fn small_entry_takes_at_most_48_bytes() {
     assert_eq!(make(&[b'k'; 16], &[b'v'; 16], None).memory(), 48);

@@ -26,7 +26,8 @@ use sampling::BATCH_SIZE;
 
 /// Number of sampling rounds without a candidate before eviction falls back to a scan.
 const ROUNDS: usize = 4;
-/// Maximum number of steps of the fallback scan per call.
+/// Maximum number of hash table scan steps in one call of `Keyspace::evict`. Eviction scans the
+/// tables only if random sampling finds no evictable key.
 const SWEEP_STEPS: usize = 1024;
 
 /// The result of one call of [`Keyspace::evict`].
@@ -41,7 +42,8 @@ pub enum Eviction {
     },
     /// Evictable keys exist, but are so rare that none was found in bounded time. Call again.
     Searching,
-    /// The policy allows no key to be evicted.
+    /// No key can be evicted. Either the policy is `noeviction`, or no key is eligible for
+    /// eviction.
     Nothing,
 }
 

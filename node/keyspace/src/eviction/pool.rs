@@ -15,7 +15,8 @@ pub(super) struct Candidate {
     pub(super) key: Vec<u8>,
 }
 
-/// Candidates in the order of their scores, the best last.
+/// The best eviction candidates found so far, sorted by ascending score. The last candidate is
+/// evicted first.
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     candidates: Vec<Candidate>,
@@ -49,7 +50,8 @@ impl Pool {
         self.candidates.pop()
     }
 
-    /// Empties the pool, for example because scores of different policies are not comparable.
+    /// Removes all eviction candidates. This is needed when the policy or the set of exempt slots
+    /// changes, which makes the candidates invalid.
     pub(crate) fn clear(&mut self) {
         self.candidates.clear();
     }

@@ -9,11 +9,12 @@ use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 use crate::table::{END, POSITION_BITS, Table};
 
-/// Number of random hash table cells that are probed for each sample, before sampling falls back to
-/// [`search`]. Most cells hold an entry, so few probes are needed.
+/// Maximum number of random hash table buckets that are tried for one sample. If none holds a
+/// matching key, sampling falls back to the slower `search`. Most buckets hold a key, so few tries
+/// are needed.
 const PROBES: usize = 4;
-/// [`search`] picks at random among this many consecutive matching entries. Always taking the first
-/// match would be biased toward entries that follow many non-matching ones.
+/// Number of consecutive matching keys that `search` collects before it picks one at random. Taking
+/// the first match instead would favor keys that follow a long run of non-matching keys.
 const NEIGHBORS: usize = 4;
 
 /// Maximum number of entries that are sampled in one batch.
@@ -36,7 +37,8 @@ struct Source<'k> {
 }
 
 impl<'k> Source<'k> {
-    /// Picks a table, weighted by its number of matching keys. `total` is the sum of the weights.
+    /// Picks a random hash table, with a probability proportional to its number of keys that match
+    /// `filter`. `total` is the number of matching keys in all databases.
     fn draw(
         databases: &'k [Database],
         filter: KeyFilter,
@@ -104,8 +106,8 @@ pub(super) fn sample<'k>(
     samples
 }
 
-/// Returns a random entry of `table` that matches `filter`. This is the slower fallback for when
-/// probing random cells has found no match.
+/// Returns a random entry of `table` that matches `filter`, by scanning from a random position.
+/// This is slower than trying random buckets, so it is used only after those tries have failed.
 fn search<'t>(table: &'t Table, filter: KeyFilter, rng: &mut Pcg64Mcg) -> Option<&'t Entry> {
     if filter == KeyFilter::All {
         return table.random(rng);
@@ -113,8 +115,8 @@ fn search<'t>(table: &'t Table, filter: KeyFilter, rng: &mut Pcg64Mcg) -> Option
     let wanted = NEIGHBORS.min(table.count(filter));
     let mut position = rng.next_u64() >> (64 - POSITION_BITS);
     let (mut seen, mut chosen) = (0, None);
-    // The scan skips the table segments that have no matching entry, so the loop ends after a few
-    // steps.
+    // This loop needs only a few steps even if matches are rare, because `scan_filtered` skips the
+    // parts of the table that have no matching entry.
     while seen < wanted {
         position = table.scan_filtered(position % END, filter, &mut |entry| {
             seen += 1;

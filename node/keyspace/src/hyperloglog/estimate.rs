@@ -4,10 +4,11 @@
 
 use super::REGISTERS;
 
-/// Number of hash bits in which trailing zeros are counted. Ertl's HyperLogLog paper calls this
-/// `q`.
+/// Number of bits of an element's 64-bit hash that remain after the 14-bit register index. A
+/// register's value comes from the trailing zeros in these bits. Ertl's HyperLogLog paper calls
+/// this number `q`.
 const ZEROS_MAX: usize = 50;
-/// 0.5 / ln 2.
+/// The bias correction constant α of the HyperLogLog estimator, 0.5 / ln 2.
 const ALPHA: f64 = 0.721_347_520_444_481_7;
 
 /// Estimates the cardinality from the histogram of register values.
@@ -22,8 +23,9 @@ pub(super) fn cardinality(histogram: &[u32; 64]) -> u64 {
     round(ALPHA * m * m / z)
 }
 
-/// Rounds the estimate to an integer as Redis does on x86, where an overflow yields `i64::MIN`. An
-/// overflow needs crafted register values, which `PFADD` never produces.
+/// Rounds the estimated cardinality to an integer. An estimate too large for an `i64` yields
+/// `i64::MIN`, as in Redis on x86. Only a crafted HyperLogLog string can cause that overflow;
+/// `PFADD` cannot.
 fn round(estimate: f64) -> u64 {
     if estimate < i64::MAX as f64 {
         estimate.round() as u64

@@ -79,7 +79,8 @@ pub(crate) struct Hll<'a> {
 }
 
 impl<'a> Hll<'a> {
-    /// Returns `None` if the header or the length is invalid.
+    /// Interprets a string value as a HyperLogLog. Returns `None` if its header or its length is
+    /// invalid.
     pub(crate) fn new(text: &'a [u8]) -> Option<Self> {
         let (header, body) = text.split_first_chunk::<HEADER>()?;
         let encoding = match header[AT_ENCODING] {
@@ -155,13 +156,14 @@ pub(crate) struct HllMut<'a> {
 }
 
 impl<'a> HllMut<'a> {
-    /// Returns `None` if the header or the length is invalid.
+    /// Interprets a string value as a mutable HyperLogLog. Returns `None` if its header or its
+    /// length is invalid.
     pub(crate) fn new(text: &'a mut Vec<u8>, sparse_max: usize) -> Option<Self> {
         Hll::new(text)?;
         Some(Self { text, sparse_max })
     }
 
-    /// Returns the encoding of an empty HyperLogLog.
+    /// Returns the string value of an empty HyperLogLog, in the sparse encoding.
     pub(crate) fn empty_text() -> Vec<u8> {
         let mut text = vec![0; HEADER];
         text[..MAGIC.len()].copy_from_slice(MAGIC);
@@ -192,8 +194,8 @@ impl<'a> HllMut<'a> {
         Ok(dense::raise(&mut self.text[HEADER..], index, value))
     }
 
-    /// Overwrites this HyperLogLog's registers with `registers`. No register may decrease, so the
-    /// caller must have merged this HyperLogLog into `registers` first.
+    /// Overwrites this HyperLogLog's registers with `registers`. Each new value must be at least
+    /// the old one. The caller ensures that by first merging this HyperLogLog into `registers`.
     pub(crate) fn raise_all(&mut self, registers: &Registers) -> Result<(), Corrupt> {
         for (index, value) in registers.filled() {
             if self.encoding() == Encoding::Dense {

@@ -59,8 +59,8 @@ pub(super) fn runs(body: &[u8]) -> impl Iterator<Item = Run> + use<'_> {
     })
 }
 
-/// Checks that the runs cover every register exactly once, and returns each run with the index of
-/// its first register.
+/// Returns the runs of a sparse HyperLogLog, each with the index of its first register. Fails if
+/// the run lengths do not add up to the number of registers.
 pub(super) fn checked_runs(
     body: &[u8],
 ) -> Result<impl Iterator<Item = (usize, Run)> + use<'_>, Corrupt> {
@@ -96,9 +96,9 @@ struct Found {
     first: usize,
 }
 
-/// Raises register `index` to `value`, unless the register is already that high. `text` is the
-/// whole HyperLogLog string, including the header. Returns `NoRoom` instead of growing it beyond
-/// `bytes_max` bytes.
+/// Sets register `index` to `value` if that increases the register. `text` is the whole HyperLogLog
+/// string, including the header. Returns `NoRoom` if `text` would grow beyond `bytes_max` bytes, or
+/// if the sparse encoding cannot represent `value`.
 pub(super) fn raise(
     text: &mut Vec<u8>,
     index: usize,

@@ -114,7 +114,7 @@ fn estimate_is_within_six_standard_errors() {
         hll.add(&element.to_le_bytes()).unwrap();
     }
     let estimate = Hll::new(&text).unwrap().count().unwrap();
-    // Six times the standard error, 1.04 / sqrt(16384).
+    // The standard error is 1.04 / sqrt(16384), or 0.81%. Allow six times that, which is 4.9%.
     assert!(estimate.abs_diff(200_000) < 200_000 * 49 / 1000);
     let mut union = Registers::new();
     Hll::new(&text).unwrap().merge_into(&mut union).unwrap();

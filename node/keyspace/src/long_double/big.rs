@@ -88,7 +88,7 @@ impl Big {
             .then_with(|| self.0.iter().rev().cmp(other.0.iter().rev()))
     }
 
-    /// Subtracts a number that is not larger.
+    /// Subtracts `other` from `self`. `other` must not be greater than `self`.
     fn subtract(&mut self, other: &Self) {
         let mut borrow = 0i64;
         for (i, digit) in self.0.iter_mut().enumerate() {
@@ -100,8 +100,10 @@ impl Big {
         self.trim();
     }
 
-    /// Returns the quotient, which must be shorter than 128 bits, and whether there is a remainder.
-    /// Bitwise long division suffices because the quotient is short.
+    /// Divides `self` by `divisor`. Returns the quotient, and `true` if the remainder is not zero.
+    ///
+    /// The quotient must be shorter than 128 bits. For so few bits, simple bit-by-bit long division
+    /// is fast enough.
     pub(super) fn divide(&self, divisor: &Self) -> (u128, bool) {
         let mut rest = self.clone();
         let mut quotient = 0;

@@ -17,7 +17,7 @@ const FRACTION_DIGITS: usize = 17;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct LongDouble {
     negative: bool,
-    /// The highest bit is set, unless the number is zero.
+    /// The normalized mantissa: its highest bit is set, unless the number is zero.
     mantissa: u64,
     /// The value is `mantissa * 2^exponent`.
     exponent: i32,
@@ -51,7 +51,8 @@ impl LongDouble {
         }
     }
 
-    /// Rounds `value * 2^exponent` to the nearest number, ties to even.
+    /// Rounds `value * 2^exponent` to the nearest `LongDouble`. A tie is rounded to the even
+    /// mantissa.
     fn round(negative: bool, value: u128, exponent: i32) -> Self {
         if value == 0 {
             return Self {

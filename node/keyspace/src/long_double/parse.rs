@@ -49,7 +49,8 @@ fn split_point(text: &[u8], is_digit: impl Fn(u8) -> bool) -> Option<(Vec<u8>, i
     (!digits.is_empty()).then_some((digits, places))
 }
 
-/// Splits off the exponent that `letter` introduces. Huge exponents saturate, because they yield
+/// Splits a number into its digits and its exponent. `letter` is the separator: `e` for decimal and
+/// `p` for hexadecimal numbers. The exponent is clamped to ±1,000,000, because larger ones yield
 /// zero or infinity anyway.
 fn split_exponent(text: &[u8], letter: u8) -> Option<(&[u8], i64)> {
     let Some(at) = text

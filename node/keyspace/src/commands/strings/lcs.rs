@@ -9,8 +9,9 @@ use crate::ctx::Ctx;
 use crate::error_reply::ErrorReply;
 use crate::numbers::parse_int;
 
-/// Size in bytes of one cell of the dynamic programming table in Redis. Shoal needs less memory,
-/// but uses this size to reject the same oversized inputs as Redis.
+/// Size in bytes of one cell of the LCS table in Redis. Redis rejects inputs whose table would be
+/// too large. Shoal needs less memory, but computes the limit with this size so that it rejects the
+/// same inputs.
 const REDIS_CELL_BYTES: u64 = 4;
 
 /// Implements `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]`.
@@ -119,8 +120,9 @@ impl Options {
 struct Paths {
     /// The length of the longest common subsequence.
     len: u32,
-    /// One bit per table cell, which gives the backtracking direction where the strings differ. A
-    /// set bit skips a byte of the first string, and a clear bit skips a byte of the second.
+    /// The backtracking direction for each cell of the LCS table, as one bit. The bit is used when
+    /// the two strings differ at that cell: 1 means skip a byte of the first string, and 0 means
+    /// skip a byte of the second.
     up: Vec<u64>,
     width: usize,
 }

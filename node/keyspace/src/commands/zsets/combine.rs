@@ -71,7 +71,8 @@ pub(super) enum Operation {
     Difference,
 }
 
-/// Describes one command of the ZUNION, ZINTER and ZDIFF family, so that they can share a parser.
+/// The syntax of one command of the ZUNION, ZINTER and ZDIFF family. All of these commands share
+/// one parser, which this struct configures.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
     pub(super) name: &'static str,
@@ -162,8 +163,8 @@ impl Request {
         sources.collect()
     }
 
-    /// Computes the union, intersection or difference. Even a small result uses the tree encoding,
-    /// because the listpack encoding would turn a score of -0 into 0.
+    /// Computes the union, intersection or difference. The result always uses the tree encoding,
+    /// even if it is small. The listpack encoding would change a score of -0 to 0.
     pub(super) fn combine(&self, ctx: &Ctx<'_>) -> Result<ZsetTree, ErrorReply> {
         let (mut sources, context) = (self.sources(ctx), ctx.keyspace.edit_context());
         if self.form.operation != Operation::Difference {

@@ -25,8 +25,8 @@ impl End {
         }
     }
 
-    /// Returns the name of the non-blocking command that is sent to replicas for a pop from this
-    /// end.
+    /// Returns `ZPOPMIN` or `ZPOPMAX`, the command that is propagated to replicas for a pop from
+    /// this end of the sorted set.
     pub(super) const fn command(self) -> &'static [u8] {
         match self {
             Self::Min => b"ZPOPMIN",

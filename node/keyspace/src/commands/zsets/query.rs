@@ -16,7 +16,8 @@ pub(super) enum By {
     Lex,
 }
 
-/// Describes one command of the ZRANGE family, so that they can share a parser.
+/// The syntax of one command of the ZRANGE family. All of these commands share one parser, which
+/// this struct configures.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
     /// Argument index of the source key.

@@ -51,7 +51,8 @@ fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Returns the next cursor and one page of members with their scores.
+/// Performs one `ZSCAN` call on a large sorted set. Returns the next cursor, which is 0 at the end,
+/// and the matching members with their scores.
 fn scan_tree<'t>(
     tree: &'t ZsetTree,
     cursor: u64,

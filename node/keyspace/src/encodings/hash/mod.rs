@@ -253,8 +253,11 @@ impl Hash {
         }
     }
 
-    /// Converts a listpack-encoded hash to a hash table if `field` or `value` is longer than
-    /// `hash-max-listpack-value`, or if the buffer would exceed its hard size limit.
+    /// Prepares for setting `field` to `value`, by converting a listpack-encoded hash to a hash
+    /// table in these cases:
+    ///
+    /// - `field` or `value` is longer than `hash-max-listpack-value`.
+    /// - The listpack buffer would exceed its hard size limit.
     pub(crate) fn make_room_for(&mut self, field: &[u8], value: &[u8], context: EditContext<'_>) {
         let max = context.options.hash_max_listpack_value;
         let pack = match self {

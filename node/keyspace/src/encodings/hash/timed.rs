@@ -43,8 +43,8 @@ impl<'a> TimedRef<'a> {
         self.0.len() / ELEMENTS_PER_FIELD
     }
 
-    /// Iterates over the fields. Each item has the field's byte offset in the buffer, its name, and
-    /// its value with the expiry time.
+    /// Iterates over the hash's fields as `(byte offset in the buffer, name, value and expiry
+    /// time)`.
     fn triples(self) -> impl Iterator<Item = (usize, Element<'a>, Field<'a>)> {
         let mut elements = self.0.iter();
         core::iter::from_fn(move || {

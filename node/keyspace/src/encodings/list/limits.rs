@@ -58,9 +58,9 @@ impl Limits {
         )
     }
 
-    /// Returns `true` if a listpack of `bytes` total bytes and `count` elements is within half the
-    /// limits. This is the threshold for converting a quicklist back to a listpack, and for merging
-    /// sparse nodes.
+    /// Returns `true` if a listpack of `bytes` total bytes and `count` elements is at most half of
+    /// the node size limit. A quicklist must shrink this far to become a listpack again. Two sparse
+    /// nodes are merged only if the result is this small.
     pub(super) const fn is_within_half(&self, bytes: usize, count: usize) -> bool {
         bytes <= self.bytes / 2 && count <= self.count / 2
     }
@@ -71,9 +71,9 @@ impl Limits {
         len >= self.plain
     }
 
-    /// Returns [`SAFE_BYTES`] if `list-max-listpack-size` limits the element count. Returns
-    /// `usize::MAX` if the option limits the size in bytes, because no additional size limit is
-    /// needed then.
+    /// Returns a safety limit on a node's size in bytes, for when `list-max-listpack-size` limits
+    /// only the element count. Returns `usize::MAX` if that option already limits the size in
+    /// bytes.
     const fn safe_bytes(&self) -> usize {
         if self.bytes == usize::MAX {
             SAFE_BYTES

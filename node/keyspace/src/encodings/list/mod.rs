@@ -209,9 +209,9 @@ impl List {
             Self::Listpack(node) => {
                 *self = Self::Quicklist(Quicklist::of_node(core::mem::take(node)))
             }
-            // Fast path: skip computing the exact listpack size if an upper bound fits. A listpack
-            // is at most twice as large as a `Pack`, because it only adds a length after each
-            // element.
+            // Fast path: check the limit against twice the buffer's size, instead of computing the
+            // exact listpack size. A listpack only adds a length after each element of a `Pack`, so
+            // it is at most twice as large.
             Self::Pack(pack) if !exceeds(2 * pack.as_bytes().len() + limits::FRAME, pack.len()) => {
             }
             Self::Pack(pack) => {
@@ -223,8 +223,8 @@ impl List {
         }
     }
 
-    /// Converts a tiny list from [`Self::Pack`] to [`Self::Listpack`] if adding `text` would exceed
-    /// [`PACKED_LIST_MAX`].
+    /// Prepares for adding the element `text`. Converts the list from the compact `Pack` encoding
+    /// to `Listpack` if the list could then exceed `PACKED_LIST_MAX` bytes.
     #[inline]
     fn unpack_for(&mut self, text: &[u8]) {
         if let Self::Pack(pack) = self

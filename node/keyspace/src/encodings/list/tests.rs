@@ -235,7 +235,8 @@ fn removing_most_elements_releases_memory() {
         "{} of {full}",
         list.heap_bytes()
     );
-    // Removing most elements of each node makes the sparse nodes merge.
+    // Fill a list and then remove seven of every eight elements. The nearly empty nodes that remain
+    // must be merged.
     let mut list = List::default();
     for number in 0..100_000 {
         let text = if number % 8 == 0 { "kept" } else { "gone" };

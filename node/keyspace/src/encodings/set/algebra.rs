@@ -78,7 +78,8 @@ pub(crate) fn difference(sets: &[Option<SetRef<'_>>], context: EditContext<'_>) 
     let all: usize = others.iter().map(|set| set.len()).sum();
     let lookup_cost = first.len().saturating_mul(others.len() + 1) / 2;
     if lookup_cost <= all.saturating_add(first.len()) {
-        // Check large sets first, because they are the most likely to contain a member.
+        // The lookups for a member stop at the first set that contains it. Put the largest sets
+        // first, because they are the most likely to contain it.
         others.sort_by_key(|set| Reverse(set.len()));
         difference_by_lookup(first, &others, context)
     } else {

@@ -121,8 +121,9 @@ impl Set {
         matches!(self, Self::Table(table) if table.len() > 64)
     }
 
-    /// Prepares for a command that adds `count` members: converts the set to a hash table up front
-    /// if `count` exceeds the limit of the current encoding. As in Redis, duplicates count too.
+    /// Prepares for a command that adds `count` members, including duplicates. As in Redis, the set
+    /// is converted to a hash table up front if `count` exceeds the entry limit of its intset or
+    /// listpack encoding. Does nothing when emulating Redis 7.0.
     pub(crate) fn prepare_for_insert(&mut self, count: usize, context: EditContext<'_>) {
         let options = context.options;
         let max = match self {

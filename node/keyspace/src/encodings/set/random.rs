@@ -92,10 +92,11 @@ impl Set {
     /// Removes `count` random members and passes each to `popped`. `count` must be less than the
     /// size of the set.
     ///
-    /// If only a few members of a hash table will remain, they are moved to a new set, which is
-    /// cheaper than removing all the others. The old table is then returned for the caller to free.
-    /// The threshold for this and the new set's encoding match Redis, because clients can see the
-    /// encoding.
+    /// If nearly all members of a hash table are popped, it is cheaper to move the remaining
+    /// members to a new set. In that case, the old table is returned for the caller to free.
+    ///
+    /// Rebuilding the set can change its `OBJECT ENCODING`, so it happens under the same condition
+    /// as in Redis and yields the same encoding.
     pub(crate) fn pop_some<R: Rng>(
         &mut self,
         count: usize,

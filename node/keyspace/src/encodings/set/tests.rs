@@ -201,14 +201,14 @@ fn set_difference_is_intset_when_built_by_lookup_but_listpack_when_built_by_remo
         Some(set.as_ref())
     }
     let (first, x) = (&first, &x);
-    // With one set to subtract, the difference looks up each member and adds only those that
-    // remain. The string "x" is never added, so the result is an intset.
+    // When one set is subtracted, `difference` starts with an empty result and adds the members
+    // that remain. The string "x" is never added, so the result is an intset.
     assert_eq!(
         encoding(&difference(&[view(first), view(x)], context)),
         "ints"
     );
-    // With many small sets to subtract, the difference copies the first set and removes members.
-    // The copy starts out with the string "x", so the result is not an intset.
+    // When many small sets are subtracted, `difference` instead copies the first set and removes
+    // members from the copy. The copy initially contains the string "x", so it is not an intset.
     let many: Vec<_> = [view(first)]
         .into_iter()
         .chain((0..9).map(|_| view(x)))

@@ -50,8 +50,9 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Returns the number of listpack elements that the remaining field-value pairs occupy: one per
-    /// pair if the entry stores only values, and otherwise two.
+    /// Returns the number of listpack elements in the remaining field-value pairs. A pair normally
+    /// takes two elements. It takes only one, the value, if the entry shares the field names in the
+    /// node's header.
     pub(super) const fn elements(&self) -> usize {
         match self.master {
             Some(_) => self.left,

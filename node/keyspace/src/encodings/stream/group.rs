@@ -40,8 +40,8 @@ pub(crate) struct Consumer {
 pub(crate) struct Group {
     /// The ID of the last delivered entry.
     pub(crate) last_id: StreamId,
-    /// The group's logical read position, which `XINFO GROUPS` reports as `entries-read`. `None` if
-    /// it is unknown.
+    /// The `entries-read` counter of `XINFO GROUPS`: the number of entries ever added to the stream
+    /// up to the group's last delivered ID. `None` if that number is unknown.
     pub(crate) entries_read: Option<u64>,
     pending: BTreeMap<StreamId, Pending>,
     names: BTreeMap<Arc<[u8]>, ConsumerKey>,

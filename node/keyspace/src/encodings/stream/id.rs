@@ -27,7 +27,7 @@ pub(crate) const fn previous(id: StreamId) -> Option<StreamId> {
     }
 }
 
-/// A parsed stream ID, which may be incomplete.
+/// A parsed stream ID. Its sequence number may be omitted (`ms`) or a wildcard (`ms-*`).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Parsed {
     pub(crate) ms: u64,
@@ -98,10 +98,11 @@ fn digits(text: &[u8]) -> Option<u64> {
     })
 }
 
-/// Parses an unsigned integer with the leniency of C's `strtoull`, which accepts leading
-/// whitespace, a sign and leading zeros, and wraps negative values around.
+/// Parses an unsigned integer as leniently as C's `strtoull`. Leading whitespace, a sign and
+/// leading zeros are accepted, and a negative value wraps around.
 ///
-/// As in Redis, a negative integer in canonical form, such as `-3`, is rejected, but `-03` wraps.
+/// There is one exception, as in Redis: a plain negative integer such as `-3` is rejected. An
+/// unusual spelling such as `-03` still wraps around.
 fn unsigned_as_in_c(text: &[u8]) -> Option<u64> {
     if crate::numbers::parse_int(text).is_some_and(|number| number < 0) {
         return None;

@@ -3,9 +3,9 @@
 //! `entries-read` counts all entries ever added to the stream up to the group's last delivered ID,
 //! including entries that were removed later. It is normally incremented for each entry read.
 //!
-//! Incrementing would skip entries that were removed before the group read them, so in that case
-//! the counter becomes unknown. When the group reaches the stream's first or last entry, the
-//! counter can be derived from the stream's metadata again.
+//! If entries were removed before the group read them, incrementing would leave them uncounted. The
+//! counter then becomes unknown. It becomes known again when the group reaches the stream's first
+//! or last entry, whose position can be computed from the stream's metadata.
 
 use super::group::Group;
 use super::id::{self, StreamId};
@@ -57,11 +57,14 @@ impl Metadata {
         group.entries_read.filter(|_| !trimmed && !deleted)
     }
 
-    /// Returns the number of entries that were ever added with an ID of at most `id`, or `None` if
-    /// that number is unknown. It is known if:
+    /// Returns the number of entries that were ever added with an ID of at most `id`, including
+    /// deleted ones. The metadata determines this number only in these cases:
     ///
-    /// - `id` is the stream's last ID, or is below it and the stream is empty, or
-    /// - `id` is at or before the first entry, and `XDEL` has left no gap after that entry.
+    /// - `id` is the stream's last ID.
+    /// - The stream is empty, and `id` is below its last ID.
+    /// - `id` is at or before the first entry, and `XDEL` has deleted nothing after that entry.
+    ///
+    /// Returns `None` if the number is unknown.
     fn entries_up_to(&self, id: StreamId) -> Option<u64> {
         if self.entries_added == 0 {
             return Some(0);

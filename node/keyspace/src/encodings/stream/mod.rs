@@ -63,8 +63,9 @@ impl Stream {
         self.nodes.heap_bytes() + self.group_bytes
     }
 
-    /// Prefetches the memory that an append will access into the CPU cache, following one pointer
-    /// per call: the stream itself at `step` 0, then its last node. Returns `true` if steps remain.
+    /// Prefetches the memory that `XADD` will access into the CPU cache, in two calls. `step` 0
+    /// prefetches the `Stream` struct, and step 1 prefetches its last node. Returns `true` if
+    /// another step remains.
     pub(crate) fn prefetch(&self, step: usize) -> bool {
         if step == 0 {
             prefetch_all(self);
@@ -155,7 +156,8 @@ impl Stream {
         self.metadata.first_id = first.map_or(id::MIN, |entry| entry.id);
     }
 
-    /// Sets the metadata, for `XSETID` and loading. The last ID must not be below any entry's ID.
+    /// Replaces the stream's metadata, for `XSETID` and for loading from RDB. `metadata.last_id`
+    /// must be at least the highest ID in the stream.
     pub(crate) const fn set_metadata(&mut self, metadata: Metadata) {
         self.metadata = metadata;
     }

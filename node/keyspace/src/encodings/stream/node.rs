@@ -147,8 +147,9 @@ impl Node {
             header.live.saturating_sub(count),
             header.deleted.saturating_add(count),
         );
-        // Update the last entry first. Rewriting an integer can change its encoded size, which
-        // would invalidate the offsets of the entries after it.
+        // Rewrite the flags from the last entry to the first. A rewrite can change the encoded size
+        // of the flags, which shifts all later entries. In this order, the offsets still to be used
+        // remain valid.
         for (flags, at) in entries.iter().rev() {
             self.0.replace_number(*at, flags | DELETED)?;
         }

@@ -16,7 +16,8 @@ pub(super) struct NodeEntries<'a> {
 }
 
 impl<'a> NodeEntries<'a> {
-    /// Creates an iterator that starts at the current position of `elements`.
+    /// Creates an iterator over a stream node's entries, starting at the current position of
+    /// `elements`. `from` is the node's base ID, to which the stored IDs are relative.
     pub(super) fn new(
         from: StreamId,
         header: Option<Header<'a>>,
@@ -94,8 +95,9 @@ impl<'a> Iterator for NodeEntriesBack<'a> {
         let elements = &mut self.0.elements;
         let count = usize::try_from(number(elements.back()?)?).ok()?;
         if count == 0 {
-            // The iteration has passed the first entry and reached the zero that ends the node's
-            // header. An entry cannot end in zero, because its element count is always positive.
+            // No entry is left: this zero is the last element of the node's header. It cannot be
+            // the end of an entry, because each entry ends with its element count, which is
+            // positive.
             return None;
         }
         elements.skip_back(count)?;

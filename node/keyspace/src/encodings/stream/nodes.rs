@@ -14,7 +14,8 @@ use super::node::Node;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeLimits {
-    /// `stream-node-max-bytes`, or zero for the maximum size of a listpack.
+    /// Maximum size of a node in bytes (`stream-node-max-bytes`). If zero, only the hard size limit
+    /// of a listpack applies.
     pub(crate) bytes: usize,
     /// Maximum number of entries per node (`stream-node-max-entries`), or zero for no limit.
     /// Entries that are marked as deleted count too.
@@ -32,7 +33,8 @@ pub(super) struct Nodes {
     bytes: usize,
 }
 
-/// Overhead per node in bytes, assuming that B-tree nodes are two thirds full.
+/// Estimated memory in bytes that each stream node takes in the `BTreeMap`. The factor 3/2 assumes
+/// that the map's own nodes are two thirds full.
 const NODE_BYTES: usize = (size_of::<(StreamId, Node)>() * 3).div_ceil(2);
 
 pub(super) type Forward<'a> = std::iter::Chain<
@@ -117,8 +119,8 @@ impl Nodes {
     /// node starts small, because the stream may stay small.
     fn first_capacity(&self, text_len: usize) -> usize {
         const SMALL: usize = 64;
-        /// Maximum capacity in bytes that is reserved based on the previous node's size. It equals
-        /// the default of `stream-node-max-bytes`.
+        /// Cap on the bytes reserved for a new node when its size is predicted from the previous
+        /// node. The cap equals the default of `stream-node-max-bytes`.
         const MAX: usize = 4096;
         let predecessor = self.last.as_ref().map_or(0, |(_, node)| node.heap_bytes());
         predecessor.clamp(SMALL, MAX).max(text_len + SMALL)

@@ -19,7 +19,8 @@ impl Stream {
 
     /// Returns the ID and the listpack of each node whose ID is at least `start`.
     pub(crate) fn nodes_from(&self, start: StreamId) -> impl Iterator<Item = (StreamId, &[u8])> {
-        // The first node returned by `forward` may begin before `start`.
+        // `forward` starts with the node that covers `start`. That node's own ID may be lower than
+        // `start`, so it may have to be filtered out.
         let nodes = self
             .nodes
             .forward(start)

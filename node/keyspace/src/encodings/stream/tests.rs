@@ -92,7 +92,7 @@ impl Model {
         there
     }
 
-    /// Returns the number of entries that exact trimming would delete.
+    /// Returns the number of entries that `XTRIM` without `~` would delete.
     fn old(&self, keep: Keep) -> u64 {
         match keep {
             Keep::Length(max) => (self.entries.len() as u64).saturating_sub(max),
@@ -187,8 +187,9 @@ proptest! {
                     if trim.approximate {
                         prop_assert!(deleted <= old);
                         prop_assert!(trim.limit == 0 || deleted <= trim.limit);
-                        // Approximate trimming removes only whole nodes, so it may keep extra
-                        // entries. Without a LIMIT, the surplus must be smaller than one node.
+                        // Approximate trimming removes only whole nodes, so it may delete fewer
+                        // entries than exact trimming (`old`). Without a LIMIT, the difference must
+                        // be less than one node's entries.
                         let rest = LIMITS.entries as u64;
                         prop_assert!(trim.limit > 0 || old - deleted < rest);
                     } else {
@@ -331,8 +332,8 @@ fn node_is_removed_when_all_entries_are_deleted() {
         assert!(stream.delete(StreamId { ms, seq: 0 }));
     }
     assert_eq!((stream.node_count(), stream.metadata().length), (2, 14));
-    // With the third node removed, the second node is the last one. It is already full, so the next
-    // append must create a new node.
+    // The deletions removed the third node. The second node is full, so the next append must create
+    // a third node again.
     let fields = vec![(b"f".to_vec(), b"v".to_vec())];
     stream
         .append(StreamId { ms: 30, seq: 0 }, pairs(&fields), LIMITS)

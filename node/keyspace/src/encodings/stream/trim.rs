@@ -60,8 +60,8 @@ impl Stream {
         }
     }
 
-    /// Trims part of the first node, whose base ID is `from`, by marking the entries that `keep`
-    /// excludes as deleted.
+    /// Trims within the stream's first node, whose base ID is `from`. The entries that `MAXLEN` or
+    /// `MINID` (`keep`) requires to be removed are only marked as deleted, and stay in the node.
     fn trim_within(&mut self, keep: Keep, from: StreamId) {
         let old = self.nodes.node_of(from).map(|(_, node)| {
             let live = node.entries(from).filter(|entry| !entry.is_deleted());
@@ -78,8 +78,9 @@ impl Stream {
 
     pub(super) fn mark_deleted(&mut self, from: StreamId, entries: &[(i64, usize)]) {
         let marked = Nodes::edit(&mut self.nodes, from, |node| node.mark_deleted(entries));
-        // Marking entries fails only if the listpack is full. That cannot happen, because a node
-        // always has room for the few bytes by which its header counters can grow.
+        // Marking entries as deleted can lengthen the entry counts in the node's header by a few
+        // bytes. That fails only if the listpack is at its maximum size, and a node never gets so
+        // large.
         debug_assert!(matches!(marked, None | Some(Ok(()))));
         self.metadata.length = self.metadata.length.saturating_sub(entries.len() as u64);
     }

@@ -86,11 +86,12 @@ impl Zset {
         matches!(self, Self::Tree(tree) if tree.len() > 64)
     }
 
-    /// Converts the sorted set to a tree before `count` members are added, if Redis would convert
-    /// it to a skiplist at this point. `count` includes duplicates.
+    /// Prepares for a command that adds `count` members, including duplicates. Converts the sorted
+    /// set from the listpack to the tree encoding in the cases in which Redis converts it to a
+    /// skiplist up front.
     ///
-    /// `first_len` is the length in bytes of the first new member. It is checked only if the set is
-    /// empty.
+    /// `first_len` is the length in bytes of the first new member. If the set is empty, this length
+    /// is checked against `zset-max-listpack-value`.
     pub(crate) fn prepare_for_insert(
         &mut self,
         count: usize,

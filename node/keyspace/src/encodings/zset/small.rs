@@ -32,8 +32,8 @@ pub(super) fn pairs<'a>(pack: PackRef<'a>) -> impl Iterator<Item = (Element<'a>,
         .map(|(member, score)| (member, score::of(score)))
 }
 
-/// Returns all (member, score) pairs of untrusted input, or `None` if a score is invalid or
-/// missing.
+/// Parses the elements of an unvalidated sorted set into (member, score) pairs. Returns `None` if a
+/// score is invalid or missing.
 pub(super) fn checked_pairs(pack: PackRef<'_>) -> Option<Vec<(Element<'_>, f64)>> {
     let checked = |(member, score)| Some((member, score::checked(score)?));
     let even = pack.len().is_multiple_of(2);

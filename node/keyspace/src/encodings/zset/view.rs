@@ -71,11 +71,13 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
-    /// Returns the ranks of the members within a score range or a lexicographical range.
+    /// Returns the ranks of the members within a score range or a lexicographical range. The
+    /// closures define the range:
     ///
-    /// For the listpack encoding, each member is tested with `below` and `not_above`. For the tree
-    /// encoding, `seek(tree, true)` must return the start rank, and `seek(tree, false)` the end
-    /// rank.
+    /// - `below` returns `true` for a member before the range (listpack encoding).
+    /// - `not_above` returns `true` for a member that is not after the range (listpack encoding).
+    /// - `seek` returns the start rank if passed `true`, and the end rank otherwise (tree
+    ///   encoding).
     fn between(
         self,
         below: impl Fn(&[u8], f64) -> bool,

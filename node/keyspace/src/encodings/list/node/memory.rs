@@ -47,9 +47,12 @@ impl Node {
         self.memory.get_mut(from..from + new).unwrap_or_default()
     }
 
-    /// Chooses which elements to shift to open a gap of `more` bytes: those before the gap
-    /// (`End::Left`) or those after it (`End::Right`). Prefers the side with fewer bytes to move,
-    /// and reallocates if there is not enough room.
+    /// Chooses how to open a gap of `more` bytes in the node. Returns `End::Left` to shift the
+    /// `before` bytes that precede the gap, or `End::Right` to shift the `after` bytes that follow
+    /// it.
+    ///
+    /// Prefers the side with fewer bytes to move. Reallocates the buffer if there is not enough
+    /// room.
     #[inline]
     fn side_for(&mut self, before: usize, after: usize, more: usize) -> End {
         let (left, right) = (self.start, self.memory.len() - self.end);
@@ -72,8 +75,8 @@ impl Node {
     /// Reallocates the buffer so that at least `more` bytes are free on `side`. If `both` is set,
     /// the spare room is divided between the two sides; otherwise, `side` gets all of it.
     fn make_room(&mut self, side: End, more: usize, both: bool) {
-        /// The default size limit of a node in bytes. As long as a node fits this limit, its buffer
-        /// does not grow beyond it.
+        /// Cap on the buffer's capacity in bytes, which applies as long as the elements fit within
+        /// it. It equals the default size limit of a list node (`list-max-listpack-size -2`).
         const DEFAULT_NODE_BYTES: usize = 8192;
         let len = self.end - self.start;
         let needed = len + more;

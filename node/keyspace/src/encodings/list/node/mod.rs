@@ -297,8 +297,9 @@ impl Node {
     }
 }
 
-/// Extracts the number from a decoding result. `first_element` returns the element's size there,
-/// and `last_element` returns its start offset.
+/// Returns the second item of a decoded `(element, number)` pair. The number is the element's
+/// encoded size if the pair came from `first_element`, and its start offset if it came from
+/// `last_element`.
 fn size(found: (Element<'_>, usize)) -> usize {
     found.1
 }

@@ -47,7 +47,8 @@ impl Quicklist {
         }
     }
 
-    /// Inserts an element at a position, which may be just past the last element of its node.
+    /// Inserts an element at `position`, which is a node and an index within that node. The index
+    /// may equal the node's length, to insert after the node's last element.
     fn insert_at(&mut self, position: Position, side: End, text: &[u8], limits: &Limits) {
         let Position { node: at, index } = position;
         let len = self.nodes.get(at).map_or(0, Node::len);
@@ -73,10 +74,12 @@ impl Quicklist {
         self.len += 1;
     }
 
-    /// Inserts an element into the middle of a full node by splitting the node at `position`.
+    /// Inserts an element into the middle of a full node, by splitting the node in two at
+    /// `position`.
     ///
-    /// The element joins the first half if `side` is `End::Left`, and the second half otherwise. If
-    /// that half has no room, the element gets a new node between the halves.
+    /// `side` selects the new node that receives the element: `End::Left` for the first,
+    /// `End::Right` for the second. If that node has no room, the element gets a node of its own
+    /// between the two.
     fn insert_between_halves(
         &mut self,
         position: Position,
@@ -226,8 +229,9 @@ impl Quicklist {
     }
 }
 
-/// Returns `true` if two nodes can be merged: both must be listpack-encoded rather than plain, and
-/// `allowed` must accept their combined size in bytes and element count.
+/// Returns `true` if two list nodes can be merged. A *plain* node, which holds one large unencoded
+/// element, is never merged. `allowed` receives the merged size in bytes and the merged element
+/// count, and must return `true`.
 fn can_merge(a: &Node, b: &Node, allowed: impl Fn(usize, usize) -> bool) -> bool {
     let bytes = a.listpack_bytes() + b.as_bytes().len();
     !a.is_plain() && !b.is_plain() && allowed(bytes, a.len() + b.len())

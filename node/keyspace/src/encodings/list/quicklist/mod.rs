@@ -90,8 +90,8 @@ impl Quicklist {
         self.len += 1;
     }
 
-    /// Pushes an element into a new node at `end`. Releases the spare capacity of the previous end
-    /// node, which will receive no more pushes.
+    /// Adds a new node with the element `text` at the head or the tail of the list. The node that
+    /// was at that end will receive no more pushes, so its spare capacity is released.
     fn push_node(&mut self, end: End, text: &[u8], limits: &Limits) {
         self.edit(self.outer_index(end), Node::fit);
         let at = match end {

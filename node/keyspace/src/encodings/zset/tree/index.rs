@@ -71,7 +71,8 @@ impl Index {
         self.directory.get(at as usize).copied().unwrap_or(0) as usize
     }
 
-    /// Prefetches the [`Segment`] struct of the sub-table that holds `hash`, but not its buckets.
+    /// Prefetches the metadata of the segment (sub-table) that holds `hash` into the CPU cache.
+    /// `prefetch_buckets` prefetches the segment's contents.
     pub(super) fn prefetch_segment(&self, hash: u64) {
         if let Some(segment) = self.segments.get(self.segment_of(stored_bits(hash))) {
             prefetch(core::ptr::from_ref(segment));
@@ -131,8 +132,8 @@ impl Index {
             self.directory = doubled.collect();
             self.depth = depth;
         }
-        // Update the directory, so that every hash prefix that moved to the new segment (`sibling`)
-        // maps to it.
+        // The directory maps each hash prefix to a segment. Point the prefixes of the moved members
+        // at the new segment, `sibling`.
         let start = (first >> (32 - self.depth)) as usize;
         let width = 1 << (self.depth - depth);
         if let Some(slots) = self.directory.get_mut(start..start + width) {
@@ -154,8 +155,8 @@ impl Index {
     /// Performs one step of `ZSCAN`: calls `f` for a few members, starting at `cursor`. Returns the
     /// next cursor, or [`END`] if the scan is complete.
     ///
-    /// Members are returned in hash order, which resizing the index does not change. A full scan
-    /// therefore returns every member that is present from its start to its end.
+    /// A full scan returns every member that stays in the set throughout the scan. This holds even
+    /// if the index is resized, because members are visited in the order of their hashes.
     pub(super) fn scan(&self, cursor: u64, f: impl FnMut(Handle)) -> u64 {
         let Ok(hash) = u32::try_from(cursor) else {
             return END;

@@ -44,8 +44,10 @@ impl ZsetTree {
         self.members.bytes() + self.index.bytes() + self.order.bytes()
     }
 
-    /// Prefetches the memory that a lookup of the member with this hash will access. Each call,
-    /// with `step` counting up from 0, follows one more pointer. Returns `true` if steps remain.
+    /// Prefetches the memory that a lookup of the member with this hash will access.
+    ///
+    /// Call this repeatedly, with `step` counting up from 0, until it returns `false`. Each step
+    /// follows a pointer that the previous step brought into the CPU cache.
     pub(crate) fn prefetch(&self, hash: u64, step: usize) -> bool {
         match step {
             0 => prefetch_all(self),
@@ -91,15 +93,18 @@ impl ZsetTree {
             })
     }
 
-    /// Returns the rank of the first member for whose score `before` returns `false`, like
-    /// `slice::partition_point`.
+    /// Finds a rank by binary search on the scores, like `slice::partition_point`. `before` must
+    /// return `true` for exactly the scores that precede the wanted rank.
     #[inline]
     pub(crate) fn seek_score(&self, mut before: impl FnMut(f64) -> bool) -> usize {
         self.order.seek(|item| before(item.score))
     }
 
-    /// Returns the rank of the first member for which `before` returns `false`, like
-    /// `slice::partition_point`. This is for lexicographical ranges, so all scores must be equal.
+    /// Finds a rank by binary search on the member strings, like `slice::partition_point`. `before`
+    /// must return `true` for exactly the members that precede the wanted rank.
+    ///
+    /// All scores must be equal, as for `ZRANGEBYLEX`, because only then are the members in
+    /// lexicographical order.
     pub(crate) fn seek_text(&self, mut before: impl FnMut(&[u8]) -> bool) -> usize {
         self.order
             .seek(|item| before(self.members.text(item.handle)))

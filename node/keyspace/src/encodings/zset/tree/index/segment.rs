@@ -116,9 +116,9 @@ impl Segment {
         self.len += 1;
     }
 
-    /// Inserts an item so that the table stays sorted by hash, shifting larger hashes forward by
-    /// one bucket. Returns `false` if probing reaches the end of the table without finding a free
-    /// bucket.
+    /// Inserts an item at its position in hash order. To make room, the following items move one
+    /// bucket toward the end, up to the next empty bucket. Returns `false` if no empty bucket
+    /// follows.
     fn try_insert(&mut self, bucket: Bucket) -> bool {
         let start = self.ideal_bucket(bucket.hash());
         let Some(run) = self.buckets.get_mut(start..) else {
@@ -179,8 +179,9 @@ impl Segment {
         }
     }
 
-    /// Empties the bucket at `at` by backward-shift deletion. The items after it move back by one
-    /// bucket, up to the first empty bucket or the first item that no collision has displaced.
+    /// Removes the item in bucket `at`, and closes the gap by moving the following items back by
+    /// one bucket. Moving stops at an empty bucket, or at an item that is already in the bucket
+    /// where probing for it starts.
     fn shift_back(&mut self, at: usize) {
         let rest = self.buckets.get(at + 1..).unwrap_or_default();
         let displaced = |(i, bucket): &(usize, &Bucket)| {
@@ -222,9 +223,10 @@ impl Segment {
         segment
     }
 
-    /// Performs one scan step: finds the lowest stored hash that is at least `from`, and calls `f`
-    /// for each member with that hash. Returns the hash at which the scan continues, which may
-    /// belong to the next segment.
+    /// Performs one step of `ZSCAN`, which visits members in hash order. Finds the lowest stored
+    /// hash that is at least `from`, and calls `f` for each member with that hash.
+    ///
+    /// Returns the `from` for the next step. That hash may belong to the next segment of the index.
     pub(super) fn scan(&self, from: u32, mut f: impl FnMut(Handle)) -> u64 {
         let shift = 32 - self.depth;
         let end = ((u64::from(from) >> shift) + 1) << shift;
@@ -258,8 +260,8 @@ const fn max_items(buckets: usize) -> usize {
     regular - regular / 10
 }
 
-/// Returns the smallest table size, in buckets, that holds `len` items. Only sizes that
-/// [`next_size`] produces are considered.
+/// Returns the number of buckets to allocate for `len` items. This is the first size in the growth
+/// sequence (see [`next_size`]) that is large enough.
 const fn buckets_for(len: usize) -> usize {
     let mut buckets = BUCKETS_MIN + OVERFLOW_BUCKETS;
     while max_items(buckets) < len {

@@ -31,15 +31,16 @@ impl Handle {
     }
 }
 
-/// Maximum number of slab pages. A `u32` member ID can address 2^24 pages, but the last one is left
-/// unused: the hash index stores `ID + 1`, which must not overflow.
+/// Maximum number of slab pages. A `u32` member ID can address 2^24 pages of 256 slots. The last
+/// page is not used, because the hash index stores `ID + 1`, which would overflow for the highest
+/// ID.
 const PAGES_MAX: usize = (1 << 24) - 1;
 
 #[derive(Clone, Debug)]
 pub(super) struct Members {
     pages: Vec<Page>,
-    /// For each size class, the first page in a linked list of the slab pages that have a free
-    /// slot.
+    /// The heads of the lists of slab pages that have a free slot. There is one linked list per
+    /// size class, and each head is a page index.
     open: [u32; SIZES],
     /// Memory usage of all pages, in bytes.
     bytes: usize,
@@ -82,8 +83,8 @@ impl Members {
         Some(Handle::new(number as usize, slot))
     }
 
-    /// Returns the index of a slab page of this size class that has a free slot, adding a page if
-    /// necessary.
+    /// Returns the index of a slab page that has room for a member of size class `class`. Allocates
+    /// a new page if all pages of that class are full.
     fn open_page(&mut self, class: usize) -> Option<u32> {
         let open = self.open.get(class).copied().filter(|&page| page != NONE);
         if open.is_some() {

@@ -4,8 +4,8 @@
 pub(super) const SLOTS: usize = 256;
 /// The step between the slab's size classes: every slot size is a multiple of this many bytes.
 const STEP: usize = 8;
-/// The largest slot size in bytes. A slot stores its member's length in one byte, so longer members
-/// are allocated separately.
+/// Maximum size of a slab slot in bytes. The limit exists because a slot stores its member's length
+/// in one byte. A member that does not fit gets its own allocation.
 const SLOT_MAX: usize = 256;
 /// Number of size classes. Class 0 is for long members, which are allocated separately.
 pub(super) const SIZES: usize = SLOT_MAX / STEP + 1;
@@ -41,8 +41,8 @@ pub(super) struct Page {
 enum Body {
     /// Contiguous slots. The buffer grows on demand, up to 256 slots.
     Slots(Vec<u8>),
-    /// Storage for members that are too long for a slab slot, with one allocation per member. When
-    /// a member is freed, its allocation is replaced by a two-byte link to the next free index.
+    /// Members that are too long for a slab slot, each in its own allocation. The entry of a
+    /// removed member holds two bytes instead: the index of the next free entry.
     Long(Vec<Box<[u8]>>),
 }
 
@@ -147,9 +147,9 @@ impl Page {
             Body::Slots(slots) => {
                 let count = slots.len() / size;
                 if slots.capacity() < slots.len() + size {
-                    // Grow the buffer by 50% at a time. Allocating all 256 slots at once would
-                    // waste memory in a small sorted set, which has a page for each size class that
-                    // it uses.
+                    // Grow the page by 50% at a time instead of allocating all 256 slots at once.
+                    // Even a small sorted set can have a page for each size class, so full-size
+                    // pages would waste memory.
                     let more = (count / 2).max(4).min(SLOTS - count);
                     slots.reserve_exact(more * size);
                 }

@@ -12,8 +12,8 @@ pub(super) const CAPACITY: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Branch {
-    /// The score of the first member in each child's subtree. `handles` holds the IDs of the same
-    /// members. Together, the two arrays form the node's search keys.
+    /// The score of the first member in each child's subtree. A search compares against these first
+    /// members to choose a child. `handles` holds their member IDs.
     scores: ArrayVec<f64, CAPACITY>,
     handles: ArrayVec<Handle, CAPACITY>,
     pub(super) counts: ArrayVec<u32, CAPACITY>,
@@ -72,11 +72,11 @@ impl Branch {
         self.children.get(at)
     }
 
-    /// Finds the child that a search must descend into, which is the last child whose first member
-    /// satisfies `before`.
+    /// Chooses the child in which a search continues: the last child for whose first member
+    /// `before` returns `true`. Returns `None` if there is no such child.
     ///
-    /// Returns `(skipped, child)`, where `skipped` is the number of members in all earlier
-    /// children. Returns `None` if no child qualifies.
+    /// The result is `(skipped, child)`, where `skipped` is the number of members in all earlier
+    /// children.
     #[inline]
     pub(super) fn seek(&self, before: &mut impl FnMut(Item) -> bool) -> Option<(usize, &Node)> {
         let (mut low, mut high) = (0, self.len());

@@ -35,8 +35,8 @@ impl Leaf {
         self.handles.as_slice()
     }
 
-    /// Returns the index of the first member for which `before` returns `false`, like
-    /// `slice::partition_point`.
+    /// Finds an index in this leaf by binary search, like `slice::partition_point`. `before` must
+    /// return `true` for exactly the members that precede the wanted index.
     #[inline]
     pub(super) fn seek(&self, mut before: impl FnMut(Item) -> bool) -> usize {
         let (mut low, mut high) = (0, self.len());
@@ -87,9 +87,9 @@ impl Leaf {
         })
     }
 
-    /// Tries to change the score of the member at index `at` without moving the member. Returns
-    /// `false` and changes nothing unless both neighbors are in this leaf and the new score is
-    /// strictly between their scores.
+    /// Changes the score of the member at index `at` in place, if that cannot affect the order.
+    /// Both neighbors of the member must be in this leaf, and `score` must be strictly between
+    /// their scores. Returns `false` if nothing was changed.
     pub(super) fn rescore(&mut self, at: usize, score: f64) -> bool {
         let neighbors = (
             at.checked_sub(1).and_then(|left| self.scores.get(left)),

@@ -76,7 +76,8 @@ impl Order {
         (self.leaves + 1) * size_of::<Leaf>() + self.branches * Branch::BYTES
     }
 
-    /// Returns the number of leaves, not counting the one that an empty tree starts with.
+    /// Returns the number of leaves minus one. The first leaf is not counted, because even an empty
+    /// tree has it.
     pub(super) const fn leaves(&self) -> usize {
         self.leaves
     }
@@ -88,8 +89,8 @@ impl Order {
         }
     }
 
-    /// Returns the rank of the first member for which `before` returns `false`, like
-    /// `slice::partition_point`.
+    /// Finds a rank by binary search, like `slice::partition_point`. `before` must return `true`
+    /// for exactly the members that precede the wanted rank.
     #[inline]
     pub(super) fn seek(&self, mut before: impl FnMut(Item) -> bool) -> usize {
         let (mut node, mut rank) = (&self.root, 0);
