@@ -96,7 +96,9 @@ pub(crate) fn zset_listpack(bytes: Bytes) -> Checked {
     Ok(Value::ZsetListpack(bytes))
 }
 
-/// Returns whether two adjacent members are in order. Duplicates are detected separately.
+/// Returns whether two adjacent members of a sorted set are in order: by score, and then by name.
+/// `before` and `lesser` describe the first member. Equal members pass, because duplicates are
+/// detected separately.
 fn in_order(before: f64, lesser: Element<'_>, score: f64, member: Element<'_>) -> bool {
     let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
     before < score || (before == score && lesser.text(&mut a) <= member.text(&mut b))
@@ -246,8 +248,8 @@ fn distinct_elements(mut elements: Vec<Element<'_>>) -> bool {
 
 /// Detects duplicate members or fields while a collection is still being decoded.
 ///
-/// A small compressed input can expand to a huge number of elements, but only by repeating them.
-/// Rejecting duplicates early therefore bounds the memory that such an input can use.
+/// Checking early protects against decompression bombs. A small compressed input can expand to a
+/// huge collection only by repeating elements, so it is rejected before it uses much memory.
 #[derive(Debug)]
 pub(crate) struct Unique {
     next: usize,
@@ -260,8 +262,10 @@ impl Default for Unique {
 }
 
 impl Unique {
-    /// Returns `false` if it finds a duplicate key. Checks only when `items` has doubled in length
-    /// since the last check, or when `ended` is set.
+    /// Returns `false` if two of `items` have the same `key`. Set `ended` once `items` is complete.
+    ///
+    /// To limit the total cost, an incomplete list is checked only if its length has doubled since
+    /// the last check. A skipped check returns `true`.
     pub(crate) fn check<T>(
         &mut self,
         items: &[T],

@@ -1,5 +1,8 @@
 //! The checksum of RDB files and DUMP payloads: CRC-64 with the Jones polynomial, reflected, with
-//! an initial value of zero. Slicing tables (32 KiB) make it faster than the disk or network.
+//! an initial value of zero.
+//!
+//! The implementation uses slice-by-16 lookup tables (32 KiB), so that checksumming is faster than
+//! disk or network I/O.
 
 use crc::{CRC_64_REDIS, Crc, Digest, Table};
 

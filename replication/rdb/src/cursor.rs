@@ -1,8 +1,10 @@
-//! Decoding of RDB lengths and strings from possibly incomplete input.
+//! Decoding of RDB lengths and strings from input that may not have fully arrived.
 //!
-//! The cursor neither copies nor allocates: it returns a string as a byte range once the whole
-//! string has arrived. Incomplete input is distinguished from invalid input, so chunks can have any
-//! size.
+//! The cursor neither copies nor allocates. It returns a string as a range of input bytes, once the
+//! whole string has arrived.
+//!
+//! The cursor reports missing input separately from invalid input. The caller can therefore feed
+//! chunks of any size, and retry after the next chunk.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -140,8 +142,8 @@ impl<'a> Cursor<'a> {
                 let packed_len = self.number()?;
                 let len = self.number()?;
                 let len = self.within_limit(len, at)?;
-                // The string limit also applies to the compressed length. `counted` checks it, and
-                // rejects an oversized string without waiting for its bytes to arrive.
+                // `counted` checks the compressed length against the maximum string length too. An
+                // oversized string is thus rejected without waiting for its bytes to arrive.
                 let packed = self.counted(packed_len, at)?;
                 self.inflated = self.inflated.saturating_add(len);
                 Ok(RawString::Lzf { packed, len })

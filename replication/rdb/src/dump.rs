@@ -43,8 +43,9 @@ impl DumpError {
         }
     }
 
-    /// Returns the unsupported feature, if `payload` was rejected because it comes from a newer
-    /// server and contains a value that this crate cannot represent.
+    /// Returns the feature of a newer server that caused this error, such as a value type that this
+    /// crate cannot represent. Returns `None` if the error has another cause. `payload` must be the
+    /// rejected payload.
     #[must_use]
     pub fn unsupported_feature(self, payload: &[u8]) -> Option<RdbErrorKind> {
         match self {
@@ -55,7 +56,8 @@ impl DumpError {
         }
     }
 
-    /// Returns a description of the corrupt value in `payload`, or `None` for a footer error.
+    /// Describes the corrupt value that caused this error, for logging. `payload` must be the
+    /// rejected payload. Returns `None` if the error is in the footer instead of the value.
     #[must_use]
     pub fn damage(self, payload: &[u8]) -> Option<DamagedValue> {
         let Self::BadFormat(kind) = self else {
@@ -68,8 +70,8 @@ impl DumpError {
 
 /// Builds a DUMP payload. The closure `write` writes the value, and this function adds the footer.
 ///
-/// The footer names RDB `version`, except that a hash with field TTLs raises versions below 12 to
-/// 12.
+/// The footer normally declares RDB `version`. Hash field TTLs need at least version 12, so the
+/// version is raised to 12 if the value has any.
 ///
 /// ```
 /// use shoal_rdb::{Limits, Value, dump};
@@ -117,8 +119,8 @@ pub fn hash_listpack(listpack: &[u8], version: u16, compress: bool) -> Vec<u8> {
     write(version, compress, |value| value.hash_listpack(listpack))
 }
 
-/// Appends the footer to `body`, which is normally a type byte and a value. The body is empty for
-/// FUNCTION DUMP without libraries.
+/// Appends the DUMP footer (the RDB version and a checksum) to `body`. `body` normally holds a type
+/// byte and a value. It may be empty, as for `FUNCTION DUMP` on a server without libraries.
 #[must_use]
 pub fn append_footer(mut body: Vec<u8>, version: u16) -> Vec<u8> {
     body.extend_from_slice(&version.to_le_bytes());
@@ -160,7 +162,8 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
     let summed = payload
         .get(..payload.len() - checksum.len())
         .unwrap_or_default();
-    // Since RDB version 13, Redis omits the checksum for transfers between its own servers.
+    // Accept a checksum of zero in Redis payloads of RDB version 13 or later. Those Redis versions
+    // do not compute the checksum when they transfer keys between servers.
     let is_omitted = |header: &Header| {
         header.family == Family::Redis && header.version > 12 && checksum == [0; 8]
     };
@@ -172,8 +175,10 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
         .ok_or(DumpError::VersionOrChecksum)
 }
 
-/// Converts a payload for a server that reads RDB versions up to `version`. A `version` of 80 or
-/// more selects Valkey's format. Returns the payload itself if it needs no conversion.
+/// Re-encodes a DUMP payload so that a server that supports RDB versions up to `version` can
+/// restore it. Returns the payload unchanged if that server can already read it.
+///
+/// A `version` of 80 or more selects Valkey's format.
 ///
 /// # Errors
 /// Returns [`DumpError`] if the payload is invalid or `version` cannot represent its value.
@@ -213,8 +218,10 @@ pub fn read(payload: &[u8], limits: &Limits) -> Result<Value, DumpError> {
     whole.ok_or(DumpError::BadFormat(RdbErrorKind::EmptyAggregate))
 }
 
-/// Fails if `value`, which may be partially decoded, has a duplicate member or field. Unless
-/// `ended` is set, checks only when the value has doubled in length since the last check.
+/// Fails if `value` has a duplicate member or field. Set `ended` once the value is fully decoded.
+///
+/// While the value is still growing, the check runs only each time its length has doubled, to limit
+/// the total cost.
 fn check_duplicates(value: &Value, unique: &mut Unique, ended: bool) -> Result<(), RdbErrorKind> {
     let (fine, kind) = match value {
         Value::Set(members) => (

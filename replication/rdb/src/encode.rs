@@ -7,7 +7,7 @@ use crate::lzf;
 
 /// Strings up to this length are not worth compressing.
 const COMPRESS_MIN: usize = 20;
-/// Minimum number of bytes that compression must save to be used.
+/// A string is stored compressed only if compression saves at least this many bytes.
 const SAVING_MIN: usize = 4;
 const INTEGER_TEXT_MAX: usize = 11;
 
@@ -42,8 +42,9 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     if compress && text.len() > COMPRESS_MIN {
         let start = out.len();
         if lzf::compress_onto(text, packed_len_max(text.len()), out) {
-            // The header contains the compressed length, which is known only now. Append the header
-            // after the compressed data, and then rotate it to the front.
+            // The LZF header must precede the data, but it contains the compressed length, which
+            // was unknown until now. Append the header after the data, and then rotate it to the
+            // front.
             let packed = out.len() - start;
             packed_head(packed, text.len(), out);
             return out[start..].rotate_left(packed);

@@ -61,7 +61,8 @@ pub enum RdbErrorKind {
     /// The input does not start with `REDIS` or `VALKEY` and a version number.
     #[error("wrong signature")]
     BadSignature,
-    /// The whole file is compressed, which is an option in Valkey 9.2.
+    /// The file uses Valkey 9.2's optional whole-file compression, which this crate does not
+    /// support.
     #[error(
         "compressed as a whole, which is not supported; set 'rdbcompression yes' on the server that wrote it and save again"
     )]
@@ -72,7 +73,8 @@ pub enum RdbErrorKind {
     /// The input is truncated.
     #[error("unexpected end")]
     UnexpectedEnd,
-    /// A length starts with an invalid byte, or with a special string encoding.
+    /// A length field is invalid. Its first byte is either undefined, or marks an integer or LZF
+    /// string where only a plain length is allowed.
     #[error("bad length encoding {0:#04x}")]
     BadLength(u8),
     /// A string uses an unknown special encoding.
@@ -152,7 +154,8 @@ pub enum RdbErrorKind {
     /// A hash has a duplicate field.
     #[error("hash with a duplicate field")]
     DuplicateField,
-    /// A collection is empty where it cannot be skipped, such as in a DUMP payload.
+    /// A DUMP payload holds a collection without elements. In an RDB file, the reader skips such a
+    /// key instead of failing.
     #[error("empty collection")]
     EmptyAggregate,
     /// A DUMP payload has extra bytes after its value.
@@ -220,19 +223,23 @@ pub enum StreamError {
     /// The ID of a node is not 16 bytes long.
     #[error("stream node ID is not 16 bytes long")]
     BadNodeId,
-    /// A node's ID is not greater than the last entry of the previous node.
+    /// The stream's nodes are out of order: a node's ID is not greater than the ID of the last
+    /// entry in the previous node.
     #[error("stream nodes out of order")]
     NodesUnordered,
-    /// The stored length of the stream is wrong. The reader no longer returns this error, and
-    /// recounts the entries instead.
+    /// The stored length of the stream is wrong.
+    ///
+    /// The reader never returns this error, because it corrects the length by counting the entries.
     #[error("stream length does not match its number of entries")]
     WrongLength,
-    /// An entry's ID exceeds the stream's last ID. The reader no longer returns this error, and
-    /// increases the last ID instead.
+    /// An entry's ID exceeds the stream's last ID.
+    ///
+    /// The reader never returns this error, because it raises the last ID to the highest entry ID.
     #[error("stream entry ID exceeds the stream's last ID")]
     BeyondLastId,
-    /// A stream counter is out of range. The reader no longer returns this error, and treats the
-    /// counter as unknown instead.
+    /// A stream counter is out of range.
+    ///
+    /// The reader never returns this error, because it treats such a counter as unknown.
     #[error("stream counter out of range")]
     BadCounter,
     /// Two consumer groups have the same name.

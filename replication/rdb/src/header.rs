@@ -46,7 +46,7 @@ impl Family {
     }
 }
 
-/// The magic bytes of a file that Valkey 9.2 compressed as a whole.
+/// The magic bytes of an RDB file that uses Valkey 9.2's whole-file compression.
 const COMPRESSED: &[u8] = b"VCS";
 
 /// The header of an RDB file: `REDIS` or `VALKEY`, followed by the version in decimal digits.
@@ -69,13 +69,14 @@ impl Header {
         known.next().map(|family| Self { family, version })
     }
 
-    /// Parses the header at the start of a file. This lets the caller check that a file is readable
-    /// before it discards its current dataset. Returns `None` if the input is valid so far but
-    /// incomplete.
+    /// Parses the header at the start of an RDB file. Returns `None` if more input is needed.
+    ///
+    /// Use this to check that a file is readable before discarding the current dataset.
     ///
     /// # Errors
-    /// Returns [`RdbErrorKind::BadSignature`] as soon as the magic string differs, and otherwise
-    /// [`RdbErrorKind::Compressed`] or [`RdbErrorKind::BadVersion`].
+    /// - [`RdbErrorKind::Compressed`] if the file uses whole-file compression.
+    /// - [`RdbErrorKind::BadSignature`] if `start` cannot be the beginning of an RDB header.
+    /// - [`RdbErrorKind::BadVersion`] if the RDB version is not supported.
     pub fn read(start: &[u8]) -> Result<Option<Self>, RdbError> {
         let bad = |kind, offset| RdbError { kind, offset };
         if start.starts_with(COMPRESSED) {

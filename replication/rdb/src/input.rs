@@ -12,20 +12,21 @@ use crate::record::Record;
 /// Maximum number of records scanned per step, which bounds the work of one call.
 const RECORDS_PER_STEP: u64 = 1024;
 
-/// Input that has been received but not consumed.
+/// The buffer of RDB input that has been received but not yet consumed.
 ///
-/// New input is appended to `back`. To consume it, it is frozen and moved to `front`, so that
-/// decoded strings can share its memory instead of being copied. At most one of `front` and `back`
-/// is nonempty.
+/// New input is appended to the mutable buffer `back`. When decoding starts, those bytes move to
+/// the reference-counted buffer `front`, so that decoded strings can point into `front` without a
+/// copy. At most one of the two buffers is nonempty.
 #[derive(Debug)]
 pub(crate) struct Input {
     front: Bytes,
-    /// The buffer to which `feed` appends new input. Its content moves to `front` when consumption
-    /// begins.
+    /// The mutable buffer to which `feed` appends new input. `consume` moves these bytes to
+    /// `front`.
     back: BytesMut,
     /// File offset of the first unconsumed byte.
     pub(crate) offset: u64,
-    /// The bytes that were consumed but not yet added to `crc`, followed by the bytes of `front`.
+    /// The input that has not been added to `crc` yet. It holds the recently consumed bytes,
+    /// followed by the unconsumed bytes in `front`.
     not_checksummed: Bytes,
     crc: Crc64,
     /// Whether to compute the checksum.
@@ -38,7 +39,8 @@ pub(crate) struct Input {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     pub(crate) records: u64,
-    /// Decoded size in bytes. The record that crosses this limit is still consumed.
+    /// Limit on the total decoded size of the records, in bytes. The record that crosses the limit
+    /// is still consumed.
     pub(crate) bytes: usize,
 }
 
@@ -72,9 +74,9 @@ impl Input {
     }
 
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
-        // Move the unconsumed bytes from `front` to `back` through a temporary copy, so that
-        // `front` is dropped first. The two share an allocation, which `back` can reuse only if
-        // nothing else refers to it.
+        // Move the unconsumed bytes from `front` back into `back`. The two buffers share an
+        // allocation, which `back` can reuse only after `front` is dropped. Copying the bytes to a
+        // temporary vector lets `front` be dropped before `back` grows.
         let remainder = self.take_front().to_vec();
         self.back.extend_from_slice(&remainder);
         self.back.extend_from_slice(bytes);
@@ -111,7 +113,8 @@ impl Input {
         Cursor::new(self.as_slice(), self.string_max)
     }
 
-    /// Calls `read` with the unconsumed input, then discards its first `len` bytes.
+    /// Passes the unconsumed input to `read`, and then marks the first `len` bytes of the input as
+    /// consumed.
     pub(crate) fn consume<R>(&mut self, len: usize, read: impl FnOnce(&Bytes) -> R) -> R {
         if self.front.is_empty() {
             self.front = self.take_all();
@@ -138,7 +141,8 @@ impl Input {
         }
     }
 
-    /// Consumes one record, or nothing if it is incomplete.
+    /// Consumes and decodes one record, such as a string or a length. If the record has not fully
+    /// arrived, consumes nothing and returns `Stop::Incomplete`.
     pub(crate) fn record<R: Record>(&mut self) -> Result<R, Stop> {
         let mut cursor = self.cursor();
         let raw = R::scan(&mut cursor)?;
@@ -158,8 +162,9 @@ impl Input {
         for _ in 0..budget.records.min(RECORDS_PER_STEP) {
             match R::scan(&mut cursor) {
                 Ok(raw) => raws.push((end, raw)),
-                // Postpone this error until the earlier records are decoded, so that errors are
-                // reported in file order. The next call encounters this error again.
+                // Decode the records scanned so far before reporting this error, so that errors are
+                // reported in file order. The next call starts at the failing record and returns
+                // the error.
                 Err(_) if !raws.is_empty() => break,
                 Err(stop) => return Err(stop),
             }

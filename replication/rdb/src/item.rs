@@ -16,7 +16,8 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// Returns a limit of 512 MiB (the default `proto-max-bulk-len`) with checksum verification on.
+    /// Returns the default limits: strings of up to 512 MiB (the default `proto-max-bulk-len`), and
+    /// checksum verification enabled.
     fn default() -> Self {
         Self {
             string_len_max: 512 << 20,
@@ -60,7 +61,8 @@ pub enum Item {
     Function(Bytes),
     /// The keys that follow belong to this database.
     SelectDb(u32),
-    /// An untrusted hint of the size of the current database.
+    /// The number of keys that the file declares for the current database. The numbers are only a
+    /// hint, and are not validated.
     ResizeDb {
         /// The number of keys.
         keys: u64,
@@ -93,7 +95,7 @@ pub enum Item {
     Recounted {
         /// The key of the stream.
         key: Bytes,
-        /// The length stored in the file.
+        /// The incorrect number of stream entries that the file declared.
         said: u64,
     },
     /// A notice that unsupported data was skipped; see

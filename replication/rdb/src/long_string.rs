@@ -1,4 +1,5 @@
-//! Incremental DUMP of a large string, which could otherwise block the server for about a second.
+//! Builds the DUMP payload of a large string in small steps. Building it in one call could block
+//! the server for about a second.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -41,7 +42,8 @@ enum Stage {
 }
 
 impl LongString {
-    /// Starts a payload with the given RDB version. A large string is not copied.
+    /// Starts building the DUMP payload of `text` for RDB `version`. If `text` is large, this call
+    /// neither copies nor compresses it.
     #[must_use]
     pub fn new(text: Bytes, version: u16) -> Self {
         let stage = if text.len() > lzf::BLOCK {
@@ -93,9 +95,12 @@ impl LongString {
         }
     }
 
-    /// Completes any remaining work and returns the DUMP payload as three buffers to concatenate:
-    /// the type and length prefix, the string data, and the footer. A short string is entirely in
-    /// the first buffer.
+    /// Completes any remaining work, and returns the DUMP payload as three buffers to concatenate:
+    ///
+    /// 1. The type byte and the length prefix.
+    /// 2. The string data. For a short string, this buffer is empty and the data is in the first
+    ///    one.
+    /// 3. The footer.
     #[must_use]
     pub fn finish(mut self) -> [Bytes; 3] {
         loop {

@@ -39,14 +39,15 @@ const MATCH_MIN: usize = 3;
 /// Maximum expansion ratio: three input bytes produce at most [`MATCH_MAX`] output bytes.
 const EXPANSION_MAX: usize = MATCH_MAX / 3;
 
-/// Size in bytes of the independently compressed blocks, between which a caller can pause.
+/// Input is compressed in independent blocks of this many bytes, so that a caller can spread the
+/// work on a long string over several calls.
 pub(crate) const BLOCK: usize = 256 * 1024;
-/// The compressor skips ahead faster the longer it finds no match, so that incompressible data is
-/// scanned quickly. It skips one more position for every `SKIP_AFTER` bytes since the last match.
+/// The number of input bytes without a match after which the compressor widens its search step by
+/// one byte. The growing step makes incompressible data fast to scan.
 const SKIP_AFTER: usize = 64;
-/// Maximum number of positions that the compressor skips between two searches for a match. At this
-/// maximum, the stride is 13 bytes. A prime stride rarely aligns with fixed-size records in the
-/// data.
+/// Maximum number of input bytes that the compressor skips between two searches for a match. The
+/// search step is then 13 bytes. Because 13 is prime, the search rarely hits the same position in
+/// every record of data with fixed-size records.
 const SKIP_MAX: usize = 12;
 
 /// Decompresses `input` to exactly `len` bytes.
@@ -148,8 +149,8 @@ pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>)
             Some((distance, len)) => {
                 push_literals(output, input, literals, position);
                 push_match(output, distance, len);
-                // Add only the last positions of the match to the hash table. Earlier ones rarely
-                // lead to another match.
+                // Add only the last `INDEXED_TAIL` positions of the matched bytes to the hash
+                // table. Indexing the earlier positions would rarely find more matches.
                 for back in (1..=INDEXED_TAIL).rev() {
                     insert_position(input, position + len - back, &mut table, bits);
                 }
@@ -180,7 +181,8 @@ fn insert_position(input: &[u8], position: usize, table: &mut [u32], bits: u32) 
     (core::mem::replace(entry, now) as usize).checked_sub(1)
 }
 
-/// Returns the distance and length of a match at `position`.
+/// Searches for an earlier occurrence of the bytes at `position`. Returns the distance back to that
+/// occurrence and the number of matching bytes. Also adds `position` to the hash table.
 fn find(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<(usize, usize)> {
     let earlier = insert_position(input, position, table, bits)?;
     let distance = position - earlier;
@@ -252,7 +254,8 @@ mod tests {
                 "{len}"
             );
         }
-        // Three input bytes can expand to 264 bytes, but not to 265.
+        // A three-byte back-reference produces at most 264 bytes. An output of 265 bytes is
+        // therefore valid only with an additional literal.
         assert_eq!(
             decompress(b"\x00a\xe0\xff\x00", 265).map(|v| v.len()),
             Ok(265)

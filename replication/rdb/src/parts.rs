@@ -15,12 +15,12 @@ use crate::template::{named_hash, read_names};
 use crate::types::ValueType;
 use crate::value::Value;
 
-/// Decodes the value in a payload one part at a time, so that a large value can be restored in
-/// steps without being held in memory as a whole.
+/// Decodes the value in a DUMP payload one part at a time. A part is a batch of elements, as in
+/// [`Item::More`](crate::Item::More). A large value can thus be restored in steps, without being
+/// decoded into memory as a whole.
 ///
-/// Parts are the same as those of [`Item::More`](crate::Item::More). Only compact encodings are
-/// checked for duplicates. For other sets, hashes and sorted sets, the caller must detect
-/// duplicates when it inserts the elements.
+/// Only compact encodings, such as listpacks, are checked for duplicates. For other sets, hashes
+/// and sorted sets, the caller must detect duplicates when it inserts the elements.
 ///
 /// ```
 /// use shoal_rdb::{Limits, Value, dump};
@@ -46,11 +46,12 @@ enum Next {
     /// Decode a value that is stored as one RDB string: a string value or a compact encoding such
     /// as a listpack.
     Whole(Blob),
-    /// Return a value that is already decoded.
+    /// The value was already decoded in full, and only needs to be returned.
     Decoded(Value),
-    /// Decode the first batch of elements of a collection that is stored element by element.
+    /// The value is a collection that is stored element by element, and no elements have been
+    /// returned yet.
     First(Assembly),
-    /// Decode a further batch of elements, after at least one has been returned.
+    /// Some elements of the collection have been returned, and the remaining ones must be decoded.
     More(Assembly),
     End,
 }

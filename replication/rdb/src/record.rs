@@ -1,8 +1,8 @@
-//! Records: the units in which the reader consumes a collection, such as a member, a field-value
-//! pair or a stream ID.
+//! Records, the units in which the reader consumes a collection. Examples are a set member, a
+//! field-value pair and a stream ID.
 //!
-//! A record is read atomically in two phases: `scan` checks that it is complete, and `take` decodes
-//! it, sharing the input buffer where possible.
+//! A record is consumed either completely or not at all. First, `scan` checks that the whole record
+//! has arrived. Then `take` decodes the record, sharing the input buffer where possible.
 
 use bytes::Bytes;
 
@@ -13,8 +13,8 @@ use crate::stream::{PendingEntry, StreamId};
 
 /// A unit of input that is consumed either completely or not at all.
 pub(crate) trait Record: Sized {
-    /// The result of `scan`, which locates the record's strings in the input without copying or
-    /// decompressing them.
+    /// A record that `scan` has found but that is not decoded yet. Its strings are represented by
+    /// their positions in the input, and have not been copied or decompressed.
     type Raw;
     fn scan(cursor: &mut Cursor<'_>) -> Result<Self::Raw, Stop>;
     /// Decodes a scanned record. `bytes` must be the cursor's input.

@@ -23,16 +23,17 @@ enum Field {
     Repeated(&'static [Field]),
     /// Module data: a sequence of type-tagged items, terminated by a zero tag.
     Module,
-    /// An element of a Redis array: its index, type and value.
+    /// One element of a value of Redis' array data type: its index, type and value.
     Element,
-    /// A Redis array: the element count, an optional insert position, and the elements.
+    /// A value of Redis' array data type: the element count, an optional insert position, and the
+    /// elements.
     Array,
 }
 
 use Field::{Array, Bytes, Element, Module, Number, Repeated, Text};
 
-/// The layout of the metadata that modules attach to a key: a count, then for each metadata class a
-/// four-byte identifier and module data.
+/// The layout of the metadata that modules attach to a key. It starts with the number of entries.
+/// Each entry is a four-byte metadata class ID followed by module data.
 const METADATA: &[Field] = &[Repeated(&[Bytes(4), Module])];
 /// The layout of Valkey's record of a slot import in progress: the name of the migration, then the
 /// first and last slot of each slot range.
@@ -57,8 +58,9 @@ fn layout(header: Header, kind: u8) -> Option<&'static [Field]> {
     })
 }
 
-/// The progress through one repeated group of fields in a value's layout. `fields` must be skipped
-/// `times` more times, and `next` is the index in `fields` at which to continue.
+/// The progress of skipping a repeated group of fields, such as the field-value pairs of a hash.
+/// `times` is the number of repetitions left, and `next` is the index of the next field in
+/// `fields`.
 #[derive(Clone, Copy, Debug)]
 struct Frame {
     times: u64,
@@ -70,7 +72,8 @@ struct Frame {
 pub(crate) struct Skipper(Vec<Frame>);
 
 impl Skipper {
-    /// Skips a value of type `kind`, after its key. Returns `None` if the layout is unknown.
+    /// Creates a skipper for a value of type `kind` whose key has already been read. Returns `None`
+    /// if the layout of that type is unknown.
     pub(crate) fn value(header: Header, kind: u8) -> Option<Self> {
         layout(header, kind).map(Self::once)
     }
@@ -85,11 +88,12 @@ impl Skipper {
         Self::once(METADATA)
     }
 
-    /// Skips Valkey's record of a slot import (an atomic slot migration) that was in progress when
-    /// the file was saved.
+    /// Creates a skipper for the record that Valkey saves while it imports slots in an atomic slot
+    /// migration.
     ///
-    /// The record is not needed. The keys imported so far are stored like all other keys. If the
-    /// import fails later, the replication stream deletes those keys.
+    /// Skipping the record loses no data, because the keys imported so far are stored like all
+    /// other keys. If the migration later fails, the primary deletes those keys through the
+    /// replication stream.
     pub(crate) fn slot_import() -> Self {
         Self::once(SLOT_IMPORT)
     }
@@ -102,7 +106,8 @@ impl Skipper {
         }])
     }
 
-    /// Skips a bounded amount of the available input. Returns whether the value has ended.
+    /// Skips up to `FIELDS_PER_STEP` fields of the value. Returns `true` once the whole value has
+    /// been skipped.
     pub(crate) fn step(&mut self, input: &mut Input) -> Result<bool, Stop> {
         let mut cursor = input.cursor();
         let mut end = 0;
@@ -127,8 +132,8 @@ impl Skipper {
         result
     }
 
-    /// Skips the next field, or consumes nothing if that field is incomplete. Returns `true` if all
-    /// fields had already been skipped.
+    /// Skips the next field of the value, and returns `false`. Returns `true` if no field was left
+    /// to skip. A field that has not fully arrived is not skipped.
     fn field(&mut self, cursor: &mut Cursor<'_>) -> Result<bool, Stop> {
         while let Some(frame) = self.0.last_mut() {
             if frame.times == 0 {
@@ -168,7 +173,7 @@ impl Skipper {
     }
 }
 
-/// Reads an array header and returns the element count.
+/// Reads the header of a value of Redis' array data type, and returns the element count.
 fn array(cursor: &mut Cursor<'_>) -> Result<u64, Stop> {
     let count = cursor.number()?;
     if cursor.number()? == 1 {

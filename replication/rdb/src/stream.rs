@@ -86,7 +86,8 @@ pub struct PendingEntry {
 pub struct StreamConsumer {
     /// The consumer name.
     pub name: Bytes,
-    /// The time of the last attempted interaction, in milliseconds since the Unix epoch.
+    /// The time at which the consumer last tried to read or claim entries, successfully or not, in
+    /// milliseconds since the Unix epoch.
     pub seen_time_ms: i64,
     /// The time of the last successful read or claim, in milliseconds since the Unix epoch.
     pub active_time_ms: Option<i64>,
@@ -95,8 +96,10 @@ pub struct StreamConsumer {
 }
 
 impl Stream {
-    /// Infers `entries_read` for a group whose last delivered ID is `id`, because stream encoding 1
-    /// does not store it. The value can be inferred only at either end of the stream.
+    /// Infers the `entries_read` counter of a consumer group from `id`, the group's last delivered
+    /// ID. The oldest RDB stream encoding does not store the counter.
+    ///
+    /// Returns `None` if `id` is in the middle of the stream, where the counter cannot be inferred.
     pub(crate) fn guess_entries_read(&self, id: StreamId) -> Option<u64> {
         if self.length == 0 || id < self.first_id {
             Some(0)

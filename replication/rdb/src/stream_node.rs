@@ -1,9 +1,15 @@
-//! Stream nodes: listpacks of entries that are delta-encoded against a master entry.
+//! Stream nodes. A node is a listpack that holds a header, called the master entry, followed by
+//! consecutive stream entries.
 //!
-//! The master entry holds the numbers of live and deleted entries, the number of master fields,
-//! their names, and a zero. Each entry then holds its flags, its ID as two differences from the
-//! node's ID, its fields and values, and the number of listpack elements that it used. An entry
-//! with the master's fields stores only the values.
+//! The master entry holds the number of live entries, the number of deleted entries, a field count,
+//! that many field names, and a zero.
+//!
+//! Each stream entry holds:
+//!
+//! 1. Its flags.
+//! 2. Its ID, as the differences from the node's ID in milliseconds and in sequence number.
+//! 3. Its fields and values. The field names are omitted if they equal those of the master entry.
+//! 4. The number of listpack elements that the entry used.
 
 use crate::listpack::{Element, ListpackError, ListpackIter, ListpackRef};
 use crate::stream::StreamId;
@@ -117,13 +123,15 @@ impl<'a> StreamNodeRef<'a> {
         self.live
     }
 
-    /// Returns the ID of the first live entry, or the node's ID if there is none.
+    /// Returns the ID of the first entry that is not deleted. Returns the node's own ID if there is
+    /// no such entry.
     #[must_use]
     pub const fn first_live(&self) -> StreamId {
         self.first_live
     }
 
-    /// Returns the ID of the last entry, even if deleted, or the node's ID if there is none.
+    /// Returns the ID of the last entry, whether or not that entry is deleted. Returns the node's
+    /// own ID if the node has no entries.
     #[must_use]
     pub const fn last(&self) -> StreamId {
         self.last

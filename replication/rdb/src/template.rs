@@ -32,7 +32,8 @@ impl Templates {
         names.ok_or(RdbErrorKind::UnknownTemplate(id))
     }
 
-    /// Decodes a hash from a listpack that holds a template ID followed by the values.
+    /// Decodes a hash whose field names are stored in a shared template. `bytes` is a listpack that
+    /// holds the ID of the template, followed by one value per field.
     pub(crate) fn hash(&self, bytes: &[u8]) -> Result<Value, RdbErrorKind> {
         let first = elements(bytes)?.iter().next();
         let id = match first {
@@ -43,8 +44,8 @@ impl Templates {
     }
 }
 
-/// Builds a hash from the field `names` and a listpack of their values. The first element of the
-/// listpack precedes the values and is ignored.
+/// Builds a hash by pairing the field `names` with the values in the listpack `bytes`. The values
+/// start at the second element of the listpack. The first element is ignored.
 pub(crate) fn named_hash(names: &[Bytes], bytes: &[u8]) -> Result<Value, RdbErrorKind> {
     let values = elements(bytes)?;
     if values.len() != names.len() + 1 {
@@ -60,7 +61,8 @@ pub(crate) fn named_hash(names: &[Bytes], bytes: &[u8]) -> Result<Value, RdbErro
     check::hash_listpack(pairs.into_bytes().into())
 }
 
-/// Reads the field names in a DUMP payload, stored as either a listpack or a sequence of strings.
+/// Reads the field names that precede the values of a template-encoded hash in a DUMP payload. The
+/// names are stored either as one listpack or as separate strings.
 pub(crate) fn read_names(input: &mut Input) -> Result<Names, Stop> {
     let encoding: u64 = input.record()?;
     if encoding == 0 {

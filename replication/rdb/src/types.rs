@@ -26,9 +26,11 @@ pub(crate) mod opcode {
     pub(crate) const FUNCTION: u8 = 0xf5;
     /// A hint of the number of keys in a slot.
     pub(crate) const SLOT_INFO: u8 = 0xf4;
-    /// Module metadata for the next key (Redis), or a slot import in progress (Valkey).
+    /// In a Redis file, introduces module metadata for the next key. In a Valkey file, the same
+    /// opcode introduces the state of a slot import that is in progress.
     pub(crate) const KEY_METADATA: u8 = 0xf3;
-    /// A hash field-name template (Redis), or a command to replay (Valkey).
+    /// In a Redis file, introduces a list of field names that several hashes share. In a Valkey
+    /// file, the same opcode introduces a command to replay.
     pub(crate) const TEMPLATE: u8 = 0xf2;
     /// Exempts the next key from eviction (Redis).
     pub(crate) const PROTECTED: u8 = 0xf1;
@@ -121,9 +123,10 @@ impl ValueType {
         known.then_some(kind)
     }
 
-    /// Returns whether a value of this type starts with an 8-byte timestamp. A `HashTimed` stores
-    /// its field expiry times relative to that timestamp. A `HashTimedListpack` stores the
-    /// timestamp only as a hint, which the reader ignores.
+    /// Returns whether a value of this type starts with an 8-byte timestamp.
+    ///
+    /// In a `HashTimed`, the timestamp is the base for the relative expiry times of the fields. In
+    /// a `HashTimedListpack`, the timestamp is only a hint, which the reader ignores.
     pub(crate) const fn begins_with_time(self) -> bool {
         matches!(self, Self::HashTimed | Self::HashTimedListpack)
     }

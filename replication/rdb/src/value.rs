@@ -1,4 +1,5 @@
-//! Decoded values of every data type. Encodings that Redis also uses in memory are preserved.
+//! Decoded values of every data type. A value in a compact encoding that Redis also uses in memory,
+//! such as a listpack or an intset, keeps that encoding.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -11,9 +12,11 @@ use crate::stream::{Stream, StreamNode};
 
 /// The value of a key, or one part of a large value (see [`Item::More`](crate::Item::More)).
 ///
-/// Compact encodings, such as listpacks, are fully validated. Other collections may contain
-/// duplicate members or fields, unless they come from [`dump::read`](crate::dump::read). A caller
-/// that reads a value in parts must detect duplicates as it inserts the elements.
+/// Values in a compact encoding, such as a listpack, are fully validated. So are all values that
+/// [`dump::read`](crate::dump::read) returns.
+///
+/// Any other collection may contain duplicate members or fields. The caller must detect those as it
+/// inserts the elements.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value {
@@ -83,7 +86,8 @@ impl Value {
         }
     }
 
-    /// Merges two consecutive parts of a value. Returns `next` if their types do not match.
+    /// Appends the elements of `next` to this value. Use this to reassemble a large value that the
+    /// reader returned in parts. If the two types differ, discards `self` and returns `next`.
     #[must_use]
     pub fn joined(self, next: Self) -> Self {
         fn both<T>(mut a: Vec<T>, b: Vec<T>) -> Vec<T> {

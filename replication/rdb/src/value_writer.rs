@@ -84,7 +84,8 @@ impl<'a> ValueWriter<'a> {
 
     /// Begins a hash of `len` fields with TTLs; follow with [`CollectionWriter::pair_with_ttl`].
     ///
-    /// Raises versions 10 and 11 to 12; see [`Writer::allow_field_ttls`].
+    /// RDB versions 10 and 11 cannot encode field TTLs, so the writer switches to version 12; see
+    /// [`Writer::allow_field_ttls`].
     pub fn hash_with_ttls(self, len: usize) -> CollectionWriter<'a> {
         self.writer.require_field_ttls();
         let writer = if self.writer.version() >= VERSION_VALKEY {
@@ -140,9 +141,10 @@ impl<'a> ValueWriter<'a> {
             .for_each(|member| set.member(member.text(&mut digits)));
     }
 
-    /// Begins a sorted set of `len` members; follow with [`CollectionWriter::scored`]. Write the
-    /// members in descending order, so that the server that loads them always inserts at the head
-    /// of its skiplist.
+    /// Begins a sorted set of `len` members; follow with [`CollectionWriter::scored`].
+    ///
+    /// Write the members in descending order, which loads fastest: the server can then insert each
+    /// member at the head of its skiplist.
     pub fn zset(self, len: usize) -> CollectionWriter<'a> {
         self.collection(ValueType::Zset, len)
     }
@@ -164,9 +166,11 @@ impl<'a> ValueWriter<'a> {
         StreamWriter::resume(writer)
     }
 
-    /// Writes a complete value. The parts of a large value must be [joined](Value::joined) first.
+    /// Writes a complete value. If the reader returned the value in several parts,
+    /// [join](Value::joined) them first.
     ///
-    /// A [`Value::TimedHash`] raises versions 10 and 11 to 12; see [`Writer::allow_field_ttls`].
+    /// Writing a [`Value::TimedHash`] switches the RDB version from 10 or 11 to 12; see
+    /// [`Writer::allow_field_ttls`].
     pub fn value(self, value: &Value) {
         match value {
             Value::String(text) => self.string(text),
@@ -242,7 +246,8 @@ impl<'a> ValueWriter<'a> {
 }
 
 impl<'a> CollectionWriter<'a> {
-    /// Continues a partially written value. The caller must track how many elements remain.
+    /// Creates a writer for the remaining elements of a partially written collection. This writer
+    /// does not check the element count, so the caller must track how many elements remain.
     pub(crate) const fn resume(writer: &'a mut Writer) -> Self {
         Self {
             writer,

@@ -1,5 +1,7 @@
-//! The streaming RDB writer. Output can be taken at any time or sent to a sink automatically, so a
-//! snapshot buffers only the bytes that its consumer has not read yet.
+//! The streaming RDB writer.
+//!
+//! A snapshot never needs to be in memory as a whole. The caller can take the buffered output at
+//! any time, or register a callback (a sink) that receives it in chunks.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -23,7 +25,8 @@ pub struct WriterConfig {
     /// The RDB version: 10 (Redis 7.0), 11 (Redis 7.2, Valkey 8), 12 (Redis 7.4) or 80 (Valkey 9).
     /// Any other number is rounded down to one of these, with a minimum of 10.
     ///
-    /// Versions 10 and 11 are raised to 12 for hash field TTLs; see [`Writer::allow_field_ttls`].
+    /// Versions 10 and 11 cannot encode hash field TTLs. If a hash has any, the writer switches to
+    /// version 12; see [`Writer::allow_field_ttls`].
     pub version: u16,
     /// Whether long strings are compressed (`rdbcompression`).
     pub compress: bool,
@@ -58,7 +61,8 @@ pub struct Writer {
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum HeaderState {
-    /// There is no header: the output is a DUMP payload or will be appended to another writer.
+    /// This writer writes no file header, because its output is a DUMP payload or will be appended
+    /// to the output of another writer.
     Absent,
     /// The header is at the start of the buffer and can still be changed.
     Buffered,
@@ -128,13 +132,15 @@ impl Writer {
         self.config.version
     }
 
-    /// Raises versions 10 and 11, which cannot encode hash field TTLs, to version 12.
+    /// Switches to RDB version 12, so that hashes with field TTLs can be written. Does nothing if
+    /// the version is already 12 or higher.
     ///
-    /// The writer does this itself at the first such hash, but only while the header is still
-    /// buffered. A caller that streams the output must call this before any output is taken.
+    /// The writer switches automatically at the first hash with field TTLs. However, the version is
+    /// part of the file header, so it cannot change once output has been taken. A caller that
+    /// streams the output must therefore call this method before taking any.
     ///
     /// # Errors
-    /// Returns [`VersionTooOld`] if a header with version 10 or 11 has already been handed out.
+    /// Returns [`VersionTooOld`] if a header with version 10 or 11 has already been taken.
     pub fn allow_field_ttls(&mut self) -> Result<(), VersionTooOld> {
         let version = self.version();
         if version >= VERSION_WITH_FIELD_TTLS {
@@ -153,12 +159,12 @@ impl Writer {
         Ok(())
     }
 
-    /// Checks that the version in the header covers every value written so far.
+    /// Checks that the RDB version in the file header supports every value written so far.
     ///
     /// # Errors
-    /// Returns [`VersionTooOld`] if a hash with field TTLs was written after a header with version
-    /// 10 or 11 had been handed out. [`Reader`](crate::Reader) and Redis 8 still read such a file;
-    /// older Redis versions and Valkey fail at that hash.
+    /// Returns [`VersionTooOld`] if a hash with field TTLs was written when the header, with
+    /// version 10 or 11, had already been taken from the writer. [`Reader`](crate::Reader) and
+    /// Redis 8 can still read such a file. Older Redis versions and Valkey fail at that hash.
     pub fn check_version(&self) -> Result<(), VersionTooOld> {
         if self.header_state == HeaderState::TooOld {
             let version = self.version();
@@ -167,8 +173,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Raises the RDB version to one that supports hash field TTLs. If the header has already been
-    /// handed out, records the mismatch for `check_version` instead.
+    /// Switches to an RDB version that supports hash field TTLs. If the caller has already taken
+    /// the file header, the version cannot change, and `check_version` will return an error.
     pub(crate) fn require_field_ttls(&mut self) {
         if self.allow_field_ttls().is_err() {
             self.header_state = HeaderState::TooOld;
@@ -226,7 +232,7 @@ impl Writer {
         Self::headless(self.config)
     }
 
-    /// Appends the output of a writer that [`Self::side_buffer`] created.
+    /// Appends the keys that were written to `side`, a writer created by [`Self::side_buffer`].
     pub fn append(&mut self, mut side: Self) {
         if side.version() > self.version() {
             self.require_field_ttls();
@@ -273,9 +279,10 @@ impl Writer {
         target.append(&mut self.out);
     }
 
-    /// Writes the EOF marker and the checksum, and returns the output that has not been taken.
+    /// Writes the EOF marker and the checksum, and returns all output that is still buffered.
     ///
-    /// If output was taken earlier, call [`Self::check_version`] first.
+    /// If part of the output was taken earlier, call [`Self::check_version`] first. The header in
+    /// that part may declare an RDB version that is too old for the values written later.
     #[must_use]
     pub fn finish(mut self) -> Vec<u8> {
         self.out.push(opcode::EOF);
@@ -332,8 +339,8 @@ impl Writer {
         }
     }
 
-    /// Adds the buffered output to the checksum, and marks the header as final. Must be called
-    /// before the output is handed to the caller.
+    /// Prepares the buffered output to be handed to the caller. Adds the output to the checksum,
+    /// and records that the file header can no longer be changed.
     fn update_checksum(&mut self) {
         if self.header_state == HeaderState::Buffered {
             self.header_state = HeaderState::Final;

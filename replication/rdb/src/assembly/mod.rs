@@ -51,7 +51,7 @@ pub(crate) enum Assembly {
 
 #[derive(Debug)]
 pub(crate) enum Assembled {
-    /// Too few elements have been decoded to return a part of the value yet.
+    /// There is nothing to return yet, because the current batch of elements is not complete.
     Nothing,
     /// One part of the value, with more to follow.
     Part(Value),
@@ -84,13 +84,14 @@ impl Assembly {
         })
     }
 
-    /// Starts decoding a hash that stores only the values for the fields `names`.
+    /// Starts decoding a hash whose field `names` are already known. The input holds only the
+    /// values, one per name.
     pub(crate) fn named_hash(names: Names) -> Self {
         Self::NamedHash(Sequence::new(names.len() as u64), names, 0, Vec::new())
     }
 
-    /// Decodes the elements that have arrived in `input`. Returns them as a part of the value once
-    /// the part's size limit or the end of the value is reached.
+    /// Decodes the elements that have arrived in `input`. The elements are buffered, and are
+    /// returned as one batch when the batch is full or the value ends.
     pub(crate) fn step(&mut self, input: &mut Input) -> Result<Assembled, Stop> {
         let progress = match self {
             Self::List(sequence, decoded) | Self::Set(sequence, decoded) => {
@@ -215,8 +216,9 @@ impl Sequence {
         }
     }
 
-    /// Passes the records that have arrived to `accept`. Stops early once enough have been read to
-    /// return a part of the value (`PART_RECORDS` or `PART_BYTES`).
+    /// Decodes the available records of the sequence, and passes each one to `accept`. Stops early
+    /// when the current batch reaches `PART_RECORDS` records or `PART_BYTES` bytes, so that the
+    /// caller can return the batch.
     fn step<R: Record>(
         &mut self,
         input: &mut Input,

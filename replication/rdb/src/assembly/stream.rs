@@ -1,9 +1,11 @@
-//! Incremental decoding of streams: the nodes, the metadata, then each consumer group with its
-//! pending entries and consumers.
+//! Incremental decoding of stream values. A stream is stored as its nodes, its metadata, and then
+//! each consumer group with its pending entries and consumers.
 //!
-//! ID order and pending entry ownership are validated. The stored length is not trusted, because
-//! early Redis 5.0 releases did not subtract entries deleted by XDEL, and later versions preserve
-//! the wrong length.
+//! The decoder checks that IDs are in order and that each pending entry has exactly one owner.
+//!
+//! The decoder also recounts the entries, because the stored stream length can be wrong. Early
+//! Redis 5.0 releases did not decrease the length on `XDEL`, and later versions carry that error
+//! forward.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -30,7 +32,7 @@ enum Stage {
     Consumers,
     Consumer,
     Owned(Sequence),
-    /// Pending entries that were released with `XNACK` and have no consumer.
+    /// Reading the IDs of the pending entries that were released with `XNACK` and have no consumer.
     Released(Sequence),
     /// Skipping the deduplication state of `XADD IDMP` (idempotent adds), which Shoal does not
     /// support. Holds the number of producers that remain to be skipped.
@@ -58,7 +60,7 @@ pub(crate) struct StreamAssembly {
     group: GroupAssembly,
 }
 
-/// A summary of the nodes decoded so far.
+/// A summary of the stream nodes decoded so far, such as their total number of live entries.
 #[derive(Clone, Copy, Debug, Default)]
 struct NodeSummary {
     live: u64,
@@ -286,8 +288,9 @@ impl NodeSummary {
 }
 
 impl GroupAssembly {
-    /// Adds a synthetic consumer to own the entries released with `XNACK`. Shoal requires an owner
-    /// for every pending entry, or the entry could never be claimed.
+    /// Adds a placeholder consumer named `XNACK`, which will own the pending entries that were
+    /// released with the `XNACK` command. Such entries have no consumer in the file, but Shoal can
+    /// claim a pending entry only if it has one.
     fn add_xnack_consumer(&mut self) {
         let mut name = b"XNACK".to_vec();
         while self.consumer_names.contains(&name[..]) {
@@ -299,7 +302,7 @@ impl GroupAssembly {
         });
     }
 
-    /// Assigns a pending entry to the most recently added consumer.
+    /// Makes the consumer that is being decoded the owner of the group's pending entry `id`.
     fn own(&mut self, id: StreamId) -> Result<(), RdbErrorKind> {
         let index = self
             .group
@@ -328,8 +331,8 @@ fn push_pending(pending: &mut Vec<PendingEntry>, entry: PendingEntry) -> Result<
     Ok(())
 }
 
-/// Returns the decoding stage that follows a step through `sequence`: `next` if the sequence has
-/// ended, and otherwise `same(sequence)`, which continues the current stage.
+/// Returns the next decoding stage. If all records of `sequence` have been read, that is `next`. If
+/// records remain, `same` rebuilds the current stage from `sequence`.
 fn next_stage(
     sequence: Sequence,
     progress: Progress,

@@ -1,5 +1,7 @@
-//! Backward traversal of a listpack. Each element is followed by a back length (`backlen`), which
-//! stores the element's size so that it can be decoded from its last byte, lowest bits first.
+//! Backward traversal of a listpack.
+//!
+//! Each element is followed by its size, in a field called the back length (`backlen`). That field
+//! is decoded from right to left, lowest bits first, and leads to the start of the element.
 
 use super::{Element, HEADER, Listpack, ListpackIter, ListpackRef, entry};
 

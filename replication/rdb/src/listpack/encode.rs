@@ -59,8 +59,9 @@ impl<'a> EncodedElement<'a> {
     }
 
     /// Writes the element to the start of `target`, which should have at least [`len`](Self::len)
-    /// bytes. In a shorter `target`, the encoding header, the string data and the back length are
-    /// each omitted if they do not fit.
+    /// bytes.
+    ///
+    /// A shorter `target` causes no panic, but receives an incomplete element.
     #[inline]
     pub fn write_to(&self, target: &mut [u8]) {
         let mut at = 0;

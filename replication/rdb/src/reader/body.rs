@@ -1,7 +1,8 @@
-//! Decoding of the opcodes and key-value pairs between the header and the checksum.
+//! Decoding of the body of an RDB file: the opcodes and key-value pairs between the header and the
+//! checksum.
 //!
-//! Each step consumes either a whole item or nothing. Only values that are stored as a sequence of
-//! records take several steps.
+//! The reader works in steps, and each step normally consumes a whole item or nothing. The
+//! exception is a collection that is stored element by element, which can take several steps.
 
 use alloc::vec::Vec;
 
@@ -24,8 +25,8 @@ use crate::value::Value;
 pub(super) struct Partial {
     pub(super) key: Bytes,
     attributes: Attributes,
-    /// Whether some elements of the value have already been returned in an `Item::Entry`, so that
-    /// the rest must be returned as `Item::More`.
+    /// Whether the first part of the value has been returned as an `Item::Entry`. All later parts
+    /// are returned as `Item::More`.
     begun: bool,
     assembly: Assembly,
 }
@@ -71,9 +72,9 @@ impl Reader {
                 Ok(Step::Continue)
             }
             opcode::FUNCTION_PRE_RELEASE => Err(Stop::bad(RdbErrorKind::OldFunction, 0)),
-            // Accept a hash with field TTLs even if the header's version is too old for it. A
-            // streaming writer may have sent its header before it encountered the hash; see
-            // `Writer::check_version`. Redis 8 accepts such files too.
+            // Accept a hash with field TTLs even if the RDB version in the header predates that
+            // type, as Redis 8 does. Such a file results when a streaming writer sends the header
+            // before it reaches the hash; see `Writer::check_version`.
             _ if code == ValueType::HashTimed.id() && is_redis => self.entry(ValueType::HashTimed),
             _ => match ValueType::for_header(self.header, code) {
                 Some(ValueType::Module) if self.skips_unsupported => {
@@ -103,7 +104,8 @@ impl Reader {
         Ok(Step::Continue)
     }
 
-    /// Continues reading the field names of a template.
+    /// Reads more field names of the current hash template, which is a list of field names that
+    /// several hashes share. Stores the template once it is complete.
     pub(super) fn names(&mut self) -> Result<Step, Stop> {
         let State::Names(id, names, assembly) = &mut self.state else {
             return Ok(Step::Continue);
@@ -164,9 +166,9 @@ impl Reader {
 
     /// Returns the error for an unknown type byte.
     ///
-    /// In RDB versions after 11, the byte may be a new value type, which is followed by a key. In
-    /// that case, this method stores the key in `refused_key` for the error report. It returns
-    /// `Stop::Incomplete` until the whole key has arrived.
+    /// In RDB versions after 11, the byte may be a new value type that is followed by a key. This
+    /// method then reads the key into `refused_key`, so that the error report can name it. If the
+    /// key has not fully arrived, returns `Stop::Incomplete` instead of the error.
     fn unknown(&mut self, code: u8) -> Stop {
         let newer = self.header.version > VERSION_MAX && code < opcode::PROTECTED;
         if newer && self.refused_key.is_none() {
@@ -351,8 +353,8 @@ impl Reader {
         Ok(self.finish_entry(key, value, attributes))
     }
 
-    /// Continues decoding the current collection, and returns its elements once enough have been
-    /// decoded for one `Item::Entry` or `Item::More`.
+    /// Decodes more elements of the current collection. Returns an item once a batch of elements is
+    /// complete: `Item::Entry` for the first batch, and `Item::More` for later ones.
     pub(super) fn value(&mut self) -> Result<Step, Stop> {
         let State::Value(partial) = &mut self.state else {
             return Ok(Step::Continue);

@@ -1,8 +1,10 @@
 //! The streaming RDB reader, which accepts input in chunks of any size.
 //!
-//! The caller feeds bytes and polls for items. A string is decoded once it is complete. A
-//! collection is decoded element by element, and a large one is returned in parts. Declared lengths
-//! never cause allocation, and polling an incomplete item takes constant time.
+//! The caller feeds bytes and polls for items. A string is decoded once it has fully arrived. A
+//! collection is decoded element by element, and a large collection is returned in several parts.
+//!
+//! The reader never allocates memory merely because the file declares a large length. Polling while
+//! an item is still incomplete takes constant time.
 
 mod body;
 
@@ -50,13 +52,14 @@ use crate::types::VERSION_WITH_CHECKSUM;
 pub struct Reader {
     limits: Limits,
     input: Input,
-    /// File offset at which the current step started, which is the base for error offsets.
+    /// The file offset at which the current decoding step started. A step reports errors relative
+    /// to this offset.
     step_offset: u64,
     header: Header,
     attributes: Attributes,
     skipped_empty: u64,
-    /// A pending `Item::Recounted`, which [`Self::next`] returns directly after the stream that it
-    /// refers to.
+    /// An `Item::Recounted` that is waiting to be returned. It reports that the stream just
+    /// returned had a wrong stored length, and is the next item that [`Self::next`] returns.
     notice: Option<Item>,
     refused_key: Option<Bytes>,
     skips_unsupported: bool,
@@ -191,8 +194,11 @@ impl Reader {
         self.input.len()
     }
 
-    /// Takes the input that follows the end of the RDB data: the commands after an AOF's RDB
-    /// preamble, or the replication stream after a full resync. Empty until [`Item::Eof`] is read.
+    /// Removes and returns the input that was fed beyond the end of the RDB data. Returns no bytes
+    /// before [`Item::Eof`] has been read.
+    ///
+    /// In an AOF, these bytes are the commands after the RDB preamble. In a full resync, they are
+    /// the start of the replication stream.
     #[must_use]
     pub fn rest(&mut self) -> Bytes {
         if self.is_done() {
