@@ -38,8 +38,8 @@ pub enum TransactionPosition {
     Within,
     /// The `EXEC` that closes a transaction.
     End,
-    /// A `MULTI` inside an open transaction, which can occur in an AOF that Redis has repaired. The
-    /// transaction stays open.
+    /// A second `MULTI` while a transaction is already open. The open transaction continues. This
+    /// can occur in an AOF that Redis has repaired.
     NestedBegin,
     /// An `EXEC` without a preceding `MULTI`. It has no commands to execute.
     StrayEnd,

@@ -63,7 +63,8 @@ impl Names {
         format!("{}.{seq}.incr.aof", self.file)
     }
 
-    /// Returns the name of the temporary incremental file that is used until a base file exists.
+    /// Returns the temporary name of the first incremental file. The name is used after the AOF is
+    /// enabled, until the first rewrite has produced a base file.
     #[must_use]
     pub fn temporary_increment(&self) -> String {
         format!("temp-{}.incr", self.file)

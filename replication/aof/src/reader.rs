@@ -117,7 +117,8 @@ impl AofReader {
         self.position
     }
 
-    /// Returns the length of the valid prefix: all items read so far, except an open transaction.
+    /// Returns the number of bytes at the start of the file that are known to be valid. This covers
+    /// all items read so far, but excludes a transaction whose `EXEC` has not been read.
     #[must_use]
     pub fn valid_len(&self) -> u64 {
         self.transaction.unwrap_or(self.position)

@@ -27,8 +27,9 @@ impl Display for FileInfo {
     }
 }
 
-/// Returns whether a file name that contains `byte` must be quoted. This includes the single quote,
-/// which Redis leaves unquoted and then cannot parse back.
+/// Returns whether a file name that contains `byte` must be quoted in the manifest. Unlike Redis,
+/// also quotes names that contain `'`. Redis writes those unquoted and then fails to parse its own
+/// manifest.
 const fn needs_quotes(byte: u8) -> bool {
     !byte.is_ascii_graphic() || matches!(byte, b'"' | b'\'' | b'\\')
 }
