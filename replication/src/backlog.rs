@@ -3,10 +3,12 @@
 //! One copy of the replication stream serves both partial resyncs and attached replicas. A replica
 //! has no output buffer of its own, only a read position in the backlog.
 //!
-//! The bytes are stored in fixed-size chunks, so an offset is located by a division, and a huge
-//! command can be trimmed one chunk at a time. In contrast, Redis stored a huge command in a single
-//! buffer, and a value larger than every limit made its replicas resync in an endless loop (Redis
-//! issue 11666).
+//! The bytes are stored in fixed-size chunks, which has two benefits:
+//!
+//! - The chunk that holds an offset is found with one division.
+//! - A huge command can be trimmed one chunk at a time. Redis stored such a command in a single
+//!   buffer. A value larger than every limit then made its replicas resync in an endless loop
+//!   (Redis issue 11666).
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -17,8 +19,8 @@ use crate::config::BACKLOG_SIZE_MIN;
 
 const CHUNK_LEN: usize = BACKLOG_SIZE_MIN as usize;
 
-/// The chunk `VecDeque` is shrunk when it is less than a quarter full, but only if its capacity
-/// exceeds this number of chunks.
+/// The capacity, in chunks, above which the chunk queue may be shrunk. `trim` shrinks such a queue
+/// once it is less than a quarter full.
 const SHRINK_FROM: usize = 256;
 
 /// The most recent bytes of a replication stream, addressed by [`ReplOffset`].
@@ -65,7 +67,8 @@ impl Backlog {
         self.size
     }
 
-    /// Sets [`Backlog::size`]. Takes effect at the next [`Backlog::trim`].
+    /// Sets the configured backlog size in bytes. Excess data is not dropped until the next call to
+    /// [`Backlog::trim`].
     pub fn resize(&mut self, size: u64) {
         self.size = size.max(BACKLOG_SIZE_MIN);
     }
@@ -131,8 +134,10 @@ impl Backlog {
         }
     }
 
-    /// Drops whole chunks in excess of [`Backlog::size`], but keeps all bytes after `slowest`, the
-    /// offset of the slowest replica.
+    /// Drops the oldest chunks, as long as at least [`Backlog::size`] bytes remain.
+    ///
+    /// `slowest` is the offset of the slowest replica. Bytes after that offset are never dropped,
+    /// because the replica still needs them.
     pub fn trim(&mut self, slowest: Option<ReplOffset>) {
         let mut dropped = false;
         while let Some(first) = self.chunks.front() {
@@ -143,9 +148,9 @@ impl Backlog {
                 return;
             }
             self.start = first_end;
-            // Keep the dropped chunk for `append` to reuse, but only if this call drops a single
-            // chunk, as in steady state. Several dropped chunks are the excess that a slow replica
-            // caused, so they are all freed.
+            // In steady state, a call drops one chunk. Keep that chunk for `append` to reuse. A
+            // call drops several chunks after a slow replica has made the backlog grow. Free all of
+            // them in that case.
             let dropped_several = core::mem::replace(&mut dropped, true);
             self.spare = self
                 .chunks
@@ -163,8 +168,11 @@ impl Backlog {
         }
     }
 
-    /// Returns the contiguous bytes after `offset`, or `None` if `offset` is outside the backlog.
-    /// The slice is empty at the end of the backlog.
+    /// Returns the bytes from `offset` to the end of the chunk that contains them. Call this again
+    /// with a higher offset to read further.
+    ///
+    /// Returns an empty slice if `offset` is the end of the backlog, and `None` if it is outside
+    /// the backlog.
     #[must_use]
     pub fn read(&self, offset: ReplOffset) -> Option<&[u8]> {
         if !self.covers(offset) {

@@ -40,24 +40,28 @@ pub struct PrimaryConfig {
     pub diskless_sync: bool,
     /// `repl-diskless-sync-delay`: how long to wait for further replicas to share a snapshot.
     pub diskless_sync_delay: Duration,
-    /// `repl-diskless-sync-max-replicas`: number of waiting replicas that ends the delay early.
-    /// Zero disables this.
+    /// `repl-diskless-sync-max-replicas`: once this many replicas are waiting, the snapshot starts
+    /// without waiting out `repl-diskless-sync-delay`. Zero means always wait for the delay.
     pub diskless_sync_max_replicas: usize,
     /// `client-output-buffer-limit replica`: how many unsent bytes a replica may accumulate before
     /// it is disconnected.
     pub lag_limit: LagLimit,
-    /// Enables write backpressure for slow replicas. If nonzero, the primary pauses client writes
-    /// when a replica's lag nears the hard output buffer limit, so that the replica can catch up.
-    /// The pause lasts as long as necessary while the replica responds, and ends once the replica
-    /// has been silent for this duration. If zero, writes are never paused and the replica is
-    /// disconnected at the limit.
+    /// How long a lagging replica may be silent before the primary stops pausing client writes for
+    /// it.
+    ///
+    /// The primary pauses client writes when a replica's lag nears the hard output buffer limit, so
+    /// that the replica can catch up. The pause has no time limit while the replica keeps
+    /// responding.
+    ///
+    /// Zero disables pausing, so a replica that reaches the limit is disconnected.
     pub writer_patience: Duration,
     /// Maximum number of snapshot bytes to queue for the slowest replica during a full resync. At
     /// this limit, [`crate::Primary::snapshot_room`] returns zero and the caller should stop
     /// producing data.
     pub snapshot_queue_len: usize,
-    /// Whether to accept `REPLCONF version`, as Valkey 8 does. The version determines which
-    /// snapshots a replica can load. Redis 7.2 rejects this option.
+    /// Whether the primary accepts `REPLCONF version`, with which a replica reports its server
+    /// version. That version determines which snapshots the replica can load. Valkey 8 accepts the
+    /// option, and Redis 7.2 rejects it.
     pub accept_version: bool,
     /// Whether to accept `REPLCONF set-cluster-node-id`, as Valkey 9 does in cluster mode. Redis
     /// 7.2 rejects this option.
@@ -117,8 +121,8 @@ pub struct ReplicaConfig {
     /// The server version that the replica reports with `REPLCONF version`, as in Valkey 8. If the
     /// primary rejects the option, the handshake continues.
     pub announce_version: Option<String>,
-    /// The cluster node ID that the replica reports with `REPLCONF set-cluster-node-id`, as in
-    /// Valkey 9. A primary that shuts down needs it to fail over to this replica. If the primary
+    /// This replica's cluster node ID, which it sends with `REPLCONF set-cluster-node-id` as in
+    /// Valkey 9. The primary needs the ID to fail over to this replica at shutdown. If the primary
     /// rejects the option, the handshake continues.
     pub node_id: Option<NodeId>,
     /// `repl-timeout`: time without data from the primary after which the replica reconnects.
@@ -129,12 +133,17 @@ pub struct ReplicaConfig {
     pub ack_period: Duration,
     /// Delay before reconnecting after a failed attempt.
     pub retry_delay: Duration,
-    /// Maximum retry delay. The delay doubles after each unloadable snapshot or unusable stream,
-    /// and resets to [`ReplicaConfig::retry_delay`] once the link has been up for this duration.
+    /// Maximum delay before reconnecting to the primary.
+    ///
+    /// The delay doubles each time the replica cannot load the primary's snapshot or use its
+    /// replication stream. The delay resets to [`ReplicaConfig::retry_delay`] once a link has
+    /// stayed up for `retry_delay_max`.
     pub retry_delay_max: Duration,
     /// Maximum length in bytes of a reply line from the primary.
     pub line_len_max: usize,
-    /// Number of unprocessed bytes at which [`crate::Replica::wants_bytes`] returns `false`.
+    /// Limit on the bytes received from the primary but not yet processed. At this limit,
+    /// [`crate::Replica::wants_bytes`] returns `false`, and the caller should stop reading from the
+    /// socket.
     pub buffer_len_max: usize,
 }
 
