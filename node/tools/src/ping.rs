@@ -107,9 +107,10 @@ async fn check(
     Ok(cluster.and(replication).map(|()| answer))
 }
 
-/// Sends a command and parses its reply as `INFO` fields. If an ACL or `rename-command` forbids the
-/// command, prints a warning and returns `None`. A readiness probe therefore still passes if its
-/// ACL user may only send `PING`.
+/// Sends a command and parses its reply as `INFO` fields.
+///
+/// If an ACL or `rename-command` forbids the command, prints a warning and returns `None` instead
+/// of failing. This lets the readiness check pass for an ACL user that may only send `PING`.
 async fn query_if_allowed(
     client: &mut Client,
     node: &Address,

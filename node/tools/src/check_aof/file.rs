@@ -17,7 +17,7 @@ pub(super) enum Mode {
     Check,
     /// Truncate the file after the last valid command.
     Fix,
-    /// Truncate the commands written after this Unix time, in seconds.
+    /// Remove all commands that were written after this Unix time, in seconds.
     TruncateTo(i64),
 }
 
@@ -155,7 +155,8 @@ fn read_commands(
     Ok(parsed)
 }
 
-/// Parses all buffered items. Returns `false` if parsing must stop.
+/// Parses the commands and annotations that `reader` has buffered, and updates `parsed`. Returns
+/// `true` if the caller should feed more of the file, and `false` if the check should stop here.
 fn take_items(
     reader: &mut AofReader,
     name: &str,

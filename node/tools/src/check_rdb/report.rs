@@ -18,7 +18,8 @@ pub(super) struct Report {
     types: BTreeMap<&'static str, u64>,
     /// The most recently read key.
     key: Option<Vec<u8>>,
-    /// Whether `key` itself caused the error.
+    /// `true` if the parse error is in the value of `key`. `false` if `key` is merely the last key
+    /// that was read before the error.
     refused: bool,
 }
 

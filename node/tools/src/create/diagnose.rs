@@ -21,8 +21,8 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
     for (one, other) in missing {
         unreachable.entry(*other).or_default().push(*one);
     }
-    // Diagnose only the nodes that are unreachable from the most peers. Any other missing
-    // connections probably have the same cause.
+    // Keep only the nodes that the largest number of peers cannot reach. Problems with those nodes
+    // probably explain the other missing connections too.
     let most = unreachable.values().map(Vec::len).max().unwrap_or(0);
     unreachable.retain(|_, by| by.len() == most);
     let mut causes = Vec::new();
@@ -37,8 +37,9 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
         let target = address(&target).unwrap_or_default();
         causes.push((cause, format!("  {who} cannot connect to {target}: ")));
     }
-    // Print generic advice only if no specific cause was found for any connection. A broken link is
-    // listed once per direction, and often only one direction reveals the cause.
+    // If any connection has a specific cause (`Ok`), omit the generic advice (`Err`) for the
+    // others. A broken link is listed once per direction, and often only one direction reveals the
+    // cause.
     let found = causes.iter().any(|(cause, _)| cause.is_ok());
     let lines = causes.into_iter().filter_map(|(cause, who)| match cause {
         Ok(cause) => Some(who + &cause),
@@ -90,8 +91,8 @@ async fn cause(members: &mut [Member], target: usize, by: &[usize]) -> Result<St
     ))
 }
 
-/// Compares the [`BUS_OPTIONS`] of node `target` and the first node in `by`. Returns the name of
-/// the first option that differs, followed by its values on those two nodes.
+/// Looks for a cluster bus option (see [`BUS_OPTIONS`]) that differs between node `target` and node
+/// `by[0]`. Returns `(option name, value on target, value on by[0])` for the first difference.
 async fn difference(
     members: &mut [Member],
     target: usize,
@@ -99,7 +100,7 @@ async fn difference(
 ) -> Option<(&'static str, String, String)> {
     let other = by.first().copied()?;
     for name in BUS_OPTIONS {
-        // Treat an option that a node does not support as an empty string.
+        // If a node does not support the option, use an empty string as its value.
         let theirs = members.get_mut(target)?.option(name).await;
         let ours = members.get_mut(other)?.option(name).await;
         let (theirs, ours) = (theirs.unwrap_or_default(), ours.unwrap_or_default());

@@ -20,8 +20,8 @@ use crate::remote::may_retry;
 use crate::terminal::print;
 
 const STEP_MAX: Duration = Duration::from_secs(30);
-/// The time without a new connection between nodes after which a diagnosis is printed. Nodes that
-/// can reach each other connect in a tenth of this time.
+/// A diagnosis is printed if no further pair of nodes has connected for this long. Nodes that can
+/// reach each other need only a tenth of this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The largest cluster in which every pair of nodes is connected with `CLUSTER MEET`. In a larger
 /// cluster, only the first node meets the others, which then discover each other through gossip.
@@ -61,7 +61,8 @@ pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Re
     assign_slots(members, &SlotSet::full()).await
 }
 
-/// Adds the members that are in no cluster yet as replicas of the smallest shards.
+/// Adds new nodes to an existing cluster. Each node in `members` that is not in a cluster yet
+/// becomes a replica in the shard with the fewest nodes.
 pub(super) async fn join(members: &mut [Member]) -> Result<(), String> {
     let new: Vec<usize> = (0..members.len())
         .filter(|index| members.get(*index).is_some_and(Member::is_alone))
@@ -204,10 +205,11 @@ async fn replicate(members: &mut [Member], replicas: Vec<(usize, NodeId)>) -> Re
 }
 
 /// Completes an interrupted `shoal create` by assigning the unowned slots to the primaries that
-/// have none.
+/// have no slots. Does nothing if all slots have an owner.
 ///
-/// Fails if slots are unowned and any node has keys. The slots may then have been lost from a
-/// cluster in use, and the operator must decide how to repair it.
+/// Fails if any node has keys. Such a cluster is in use and may have lost the slots, so the
+/// operator must decide how to repair it. Also fails if `members` is not the whole cluster, or if
+/// every primary already has slots.
 async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
     refresh(members).await?;
     let mut free = SlotSet::full();

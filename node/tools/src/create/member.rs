@@ -122,8 +122,10 @@ impl Member {
         Ok(())
     }
 
-    /// Selects database `db` and runs a command in it. Unlike [`Self::query_frame`], does not retry
-    /// the command on a new connection, which would use database 0.
+    /// Selects database `db` and runs a command in it.
+    ///
+    /// Unlike [`Self::query_frame`], does not reconnect and retry after a disconnect. A new
+    /// connection starts in database 0, so the retried command would run in the wrong database.
     pub(crate) async fn query_in_database(
         &mut self,
         db: &str,
@@ -134,8 +136,8 @@ impl Member {
         result.map_err(|failure| format!("{}: {}: {failure}", self.address, args.join(" ")))
     }
 
-    /// Sends an already encoded command, without retrying and without the 2-second timeout for
-    /// single commands. Used for `MIGRATE`, which can take longer.
+    /// Sends an already encoded command that may be slow, such as `MIGRATE`. The usual 2-second
+    /// reply timeout does not apply, and the command is never retried.
     pub(crate) async fn send(&mut self, request: &[u8]) -> Result<(), String> {
         let replies = async { self.client()?.exchange(request, 1).await }.await;
         let result = replies.and_then(|replies| replies.iter().try_for_each(Failure::check));

@@ -62,7 +62,8 @@ async fn create(options: Options) -> Result<(), String> {
     let formed = members.iter().any(|member| !member.slots().is_empty());
     expect_empty(&mut members).await?;
     if formed {
-        // Existing members must come first, because they send `CLUSTER MEET` for the new nodes.
+        // Sort the nodes that are already in the cluster to the front, because the nodes at the
+        // front send `CLUSTER MEET` to add the new ones.
         members.sort_by_key(|member| member.slots().is_empty());
         expect_one_cluster(&members)?;
         let new = members.iter().filter(|member| member.is_alone()).count();
@@ -188,8 +189,10 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns two table cells for a node: its role, and either its slots (for a primary) or its
-/// primary, formatted with `name` (for a replica).
+/// Returns the two table cells that describe the role of the node in `line`:
+///
+/// - For a primary, `primary` and its slots.
+/// - For a replica, `replica` and `of <primary>`, where `name` formats the primary.
 pub(crate) fn role_columns(
     line: &NodeLine,
     view: &[NodeLine],

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-/// The roles in a new cluster, as node indices.
+/// The choice of primaries and replicas for a new cluster. Nodes are identified by their index.
 #[derive(Debug, Eq, PartialEq)]
 pub(super) struct Plan {
     pub(super) primaries: Vec<usize>,
@@ -46,11 +46,11 @@ fn interleave_by_host(hosts: &[IpAddr]) -> Vec<usize> {
     order.into_iter().map(|(_, node)| node).collect()
 }
 
-/// Assigns each new replica to a shard, and returns the shard index for each replica.
+/// Chooses a shard for each new replica. Returns one index into `shards` per replica.
 ///
-/// `new` holds the host of each new replica, and `shards` holds the hosts of each shard's nodes. A
-/// replica goes to the smallest shard. Ties go to the shard with the fewest nodes on the replica's
-/// host.
+/// `new` holds the IP address of each new replica, and `shards` holds the IP addresses of each
+/// shard's nodes. A replica goes to the shard with the fewest nodes. Among equal shards, it goes to
+/// the one with the fewest nodes at the replica's IP address.
 pub(super) fn assign_replicas(shards: &mut [Vec<IpAddr>], new: &[IpAddr]) -> Vec<usize> {
     let mut assignments = Vec::with_capacity(new.len());
     for host in new {
@@ -98,9 +98,9 @@ fn swap_if_better(
             .get(shard)
             .map_or(0, |shard| count_on_host(shard, host))
     };
-    // For each of the two replicas, count the nodes of its shard that run on its host. `now` is the
-    // sum before the swap, and `then` the sum after it. The `+ 2` adds the replicas themselves,
-    // which `now` already includes.
+    // Swap only if the two replicas then share their hosts with fewer nodes of their own shards.
+    // `now` counts such nodes before the swap, and `then` after it. `now` includes the two replicas
+    // themselves, so add 2 to `then` to make the counts comparable.
     let now = count(a, host_a) + count(b, host_b);
     let then = count(a, host_b) + count(b, host_a) + 2;
     if then >= now {

@@ -21,8 +21,8 @@ const LAG_MAX: usize = 1024;
 /// The interval at which the state of all nodes is saved to the history that new subscribers
 /// receive. Large clusters use a multiple of this interval.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
-/// Large clusters are sampled less often. A cluster of up to this many nodes is sampled every
-/// [`SAMPLE_INTERVAL`], one of up to twice as many nodes at twice that interval, and so on.
+/// The number of nodes per [`SAMPLE_INTERVAL`] between two saves of the node states to the history.
+/// Up to 30 nodes are saved at every interval, up to 60 nodes at every second interval, and so on.
 const NODES_PER_SAMPLE: u32 = 30;
 
 pub(super) struct Subscription {
@@ -153,9 +153,9 @@ impl FeedTask {
         let Some(entry) = self.entry(&message) else {
             return;
         };
-        // Store only events and cluster summaries in the history. `take_sample` stores node states
-        // at a fixed interval. Other kinds of message need no history, because a new subscriber
-        // needs only the latest of each.
+        // Add only events and cluster summaries to the history that new subscribers receive. Node
+        // states are added separately, by `take_sample`. For all other messages, a new subscriber
+        // needs only the latest one.
         if let Message::Event(_) | Message::Cluster(_) = message {
             let now = unix_micros() / 1000;
             self.history.push(now, entry.clone());

@@ -19,14 +19,17 @@ type Rejection = (StatusCode, &'static str);
 #[derive(Debug)]
 pub(super) struct Guard {
     token: String,
-    /// Whether only this machine can connect.
+    /// Whether the dashboard listens on a loopback address, so that only this machine can connect.
     local: bool,
-    /// Whether reading needs the token.
+    /// Whether read-only requests also need the access token.
     secret: bool,
 }
 
 impl Guard {
-    /// Creates a guard for a server bound to `listens`. Set `secret` if the cluster needs
+    /// Creates the access control for a dashboard that listens on the address `listens`, and
+    /// generates its access token.
+    ///
+    /// If `secret` is set, read-only requests also need the token. Set it if the cluster requires
     /// credentials.
     ///
     /// # Errors
@@ -47,7 +50,8 @@ impl Guard {
         &self.token
     }
 
-    /// Returns the query string for the printed URL, which is empty if reads need no token.
+    /// Returns the `?token=...` suffix for the dashboard URL that is printed at startup. Returns an
+    /// empty string if read-only requests need no token.
     pub(super) fn query(&self) -> String {
         if self.secret {
             format!("?token={}", self.token)
@@ -90,9 +94,9 @@ impl Guard {
                 ))
             };
         }
-        // Reject cross-site requests (CSRF) by checking the `Origin` header, which a web page
-        // cannot forge. Non-browser clients can forge it, but a malicious website has no control
-        // over those.
+        // Reject cross-site requests (CSRF) by checking the `Origin` header. This is sufficient
+        // because such requests come from a browser, and a browser does not let a web page forge
+        // the header.
         let origin = header(ORIGIN.as_str()).and_then(|origin| origin.split_once("://"));
         if !origin.is_some_and(|(_, origin)| origin.eq_ignore_ascii_case(host)) {
             return Err((
@@ -110,7 +114,8 @@ impl Guard {
         Ok(())
     }
 
-    /// Checks a token. Compares digests, so that timing does not reveal the real token.
+    /// Returns whether `presented` is the dashboard's access token. Compares SHA-256 digests, so
+    /// that the time the comparison takes reveals nothing about the token.
     fn is_valid_token(&self, presented: &str) -> bool {
         Sha256::digest(presented) == Sha256::digest(&self.token)
     }

@@ -35,8 +35,8 @@ static DOCUMENT: LazyLock<(String, String)> = LazyLock::new(|| {
     (before.to_owned(), after.replacen("{script}", SCRIPT, 1))
 });
 
-/// The `Content-Security-Policy`. It allows only the embedded script and style, in case data from a
-/// node is ever injected as markup.
+/// The page's `Content-Security-Policy`, which allows only the page's own script and style sheet.
+/// The policy prevents script injection even if text from a node is mistakenly rendered as HTML.
 pub(crate) static POLICY: LazyLock<String> = LazyLock::new(|| {
     let hash = |text: &str| format!("'sha256-{}'", STANDARD.encode(Sha256::digest(text)));
     format!(

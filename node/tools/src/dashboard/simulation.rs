@@ -12,14 +12,15 @@ use shoal_sim::{BuiltInScenario, Scenario};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
-/// The maximum number of simulated nodes. Larger runs require the command line.
+/// The maximum number of nodes in a simulation that is started from the dashboard. Larger clusters
+/// can be simulated with `shoal simulate`.
 const NODES_MAX: u32 = 200;
 const TIME_MAX: Duration = Duration::from_secs(120);
 /// The maximum size of the generated page, in bytes.
 const PAGE_MAX: u64 = 64 << 20;
 const SIZE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Allows only one run at a time, because each uses a whole CPU core.
+/// Held while a simulation runs. Only one may run at a time, because each uses a whole CPU core.
 static RUNNING: Mutex<()> = Mutex::const_new(());
 
 /// A built-in scenario, offered as a template.
@@ -87,7 +88,10 @@ pub(super) async fn run(text: &str) -> Result<String, String> {
         .ok_or_else(|| "the simulator exited before it finished writing the replay".to_owned())
 }
 
-/// Waits for `child` to exit. Kills it, by dropping its handle, if the page exceeds [`PAGE_MAX`].
+/// Waits for the simulator process `child` to exit.
+///
+/// Fails if its output file `page` grows beyond [`PAGE_MAX`] bytes. Returning drops `child`, which
+/// kills the process.
 async fn wait_for_exit(mut child: Child, page: &Path) -> Result<(), String> {
     let mut size_check = tokio::time::interval(SIZE_CHECK_INTERVAL);
     loop {

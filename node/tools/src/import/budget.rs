@@ -5,12 +5,13 @@
 
 use shoal_resp::{Frame, write_command};
 
-/// The minimum reply size limit for one pipeline, in bytes. Replies up to this size need no
-/// additional server memory, because they fit into the connection's fixed output buffer.
+/// The number of reply bytes that one pipeline may always request, even from a server without free
+/// memory. Replies of this size fit into the connection's fixed output buffer, so the server
+/// allocates nothing for them.
 const BYTES_MIN: u64 = 12 << 10;
 const BYTES_MAX: u64 = 2 << 20;
-/// The size in bytes that is assumed for a value that `MEMORY USAGE` cannot measure. Used only if
-/// the server has no `maxmemory` limit.
+/// The assumed size of a value, in bytes, if `MEMORY USAGE` fails on a server without `maxmemory`.
+/// On a server with `maxmemory`, such a value is assumed to exceed every limit.
 const UNKNOWN_SIZE: u64 = 16 << 10;
 
 /// The limit on the total size of the replies to one pipeline, derived from the server's free
@@ -22,7 +23,8 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// The budget for a server whose free memory is not known yet.
+    /// The lowest limit on the size of a pipeline's replies. Used until the server's free memory is
+    /// known.
     pub(super) const SMALLEST: Self = Self { free: Some(0) };
 
     pub(super) fn bytes(self) -> u64 {

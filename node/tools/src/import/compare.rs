@@ -13,10 +13,11 @@ use super::source::Source;
 use super::{Import, PassStats};
 use crate::terminal::{plural, print};
 
-/// The number of comparisons after which an import that still finds differences fails.
+/// The maximum number of passes that compare the target with the source. The import fails if the
+/// last pass still finds differences.
 const ROUNDS: u32 = 3;
-/// The largest difference between a key's TTL in the source and in the target that still counts as
-/// equal. The two servers are queried at slightly different times.
+/// The tolerance, in milliseconds, when a key's TTL in the source is compared with its TTL in the
+/// target. The TTLs differ slightly because the two servers are queried at different times.
 const TTL_SLACK_MS: i64 = 2000;
 
 impl Import {
@@ -37,8 +38,8 @@ impl Import {
         Ok(stats)
     }
 
-    /// Returns an error message for each reason why the import is incomplete, given the counters of
-    /// the `last` comparison pass.
+    /// Returns one error message for each problem that leaves the import incomplete. `last` holds
+    /// the counters of the final pass that compared the target with the source.
     pub(super) fn failures(&self, last: &PassStats) -> Vec<String> {
         let mut failures: Vec<String> = self.refused.report().into_iter().collect();
         if last.written > 0 {
@@ -107,9 +108,9 @@ impl Import {
         mut entries: &[Entry],
         budget: Budget,
     ) -> Result<Vec<Entry>, String> {
-        // If the target has a `maxmemory` limit, measure its values before requesting them with
-        // `DUMP`. A value in the target may be much larger than the source's value for the same
-        // key.
+        // If the target has a `maxmemory` limit, measure its values before requesting them, because
+        // large `DUMP` replies could make it evict keys. The sizes in the source are no guide,
+        // because the target may hold a much larger value under the same key.
         let mut sizes = vec![0; entries.len()];
         if budget.free.is_some() {
             let replies = self
@@ -154,8 +155,9 @@ fn target_has_entry(entry: &Entry, reply: &[Frame]) -> bool {
             };
             in_time && is_same(&entry.payload, payload)
         }
-        // The target does not have the key. That is not a difference if the key is about to expire,
-        // or if it is a hash whose fields are all about to expire.
+        // The target does not have the key. Still count the two sides as equal if the source's key
+        // is about to expire, because the target's copy may have expired first. The same applies to
+        // a hash whose fields are all about to expire.
         _ => {
             let no_fields_left = || {
                 let value = dump::read(&entry.payload, &Limits::default());

@@ -36,8 +36,8 @@ impl Import {
                      beginning"));
                 journal.copied = 0;
             }
-            // Create the state file before the first key is written, so that the import can be
-            // resumed wherever it is interrupted.
+            // Create the state file before the first key is written, so that even an import that is
+            // interrupted immediately can be resumed.
             None => journal.record(Position::Start)?,
         }
         let (began, before) = (Instant::now(), journal.copied);
@@ -71,8 +71,10 @@ impl Import {
         Ok(())
     }
 
-    /// Prepares a pass over the source and returns its progress bar, labeled `what`. Rechecks that
-    /// the source's databases fit the target, because clients may have written to new ones.
+    /// Prepares to read all keys of the source, and returns a progress bar labeled `what`.
+    ///
+    /// Fails if the source has keys in a database that cannot be imported into the target. This is
+    /// checked on every pass, because clients may have started to use another database.
     pub(super) fn begin_pass(
         &mut self,
         what: &'static str,
@@ -181,12 +183,13 @@ impl Import {
         Ok(rejected)
     }
 
-    /// Sends `width` commands per entry to the target, and returns the replies grouped by entry.
+    /// Sends `width` commands for each entry to the target. Returns one list of replies per entry.
     ///
-    /// `write` appends the commands, given the entry's index and its key name in the target. If the
-    /// import keeps database numbers and the target has several databases, a `SELECT` is sent
-    /// before each entry's commands. Each group of replies then starts with the reply to that
-    /// `SELECT`.
+    /// The callback `write` must append the commands for one entry. It receives the entry's index
+    /// and the key's name in the target.
+    ///
+    /// With `--databases same` and a target that has several databases, each entry's commands are
+    /// preceded by a `SELECT`. Each list then starts with the reply to that `SELECT`.
     pub(super) async fn query(
         &mut self,
         entries: &[Entry],

@@ -30,7 +30,8 @@ pub(super) fn parse_list(reply: &Frame) -> Option<Vec<Bytes>> {
     code.collect()
 }
 
-/// Loads `libraries` into every primary. Overwrites libraries of the same name only with `replace`.
+/// Loads the function `libraries` into every primary of the target. An existing library of the same
+/// name is overwritten only if `replace` is set.
 pub(super) async fn copy(
     target: &mut Target,
     mut libraries: Vec<Bytes>,
@@ -66,9 +67,11 @@ pub(super) async fn copy(
     }
 }
 
-/// Loads one library on every primary, and returns the first error reply. `present` lists the
-/// existing libraries of each primary. An error is ignored if that primary already has identical
-/// code.
+/// Sends `FUNCTION LOAD` for one library to every primary. Returns the first error reply, or `None`
+/// on success.
+///
+/// `present` holds the source code of each primary's existing libraries. An error from a primary
+/// that already has exactly this library is ignored.
 async fn load(
     target: &mut Target,
     code: &Bytes,

@@ -154,7 +154,8 @@ struct PassStats {
     /// The number of keys that were skipped under `--databases merge`, because a lower-numbered
     /// source database has a key of the same name.
     shadowed: u64,
-    /// Whether slots of the source changed their primary during the pass.
+    /// Whether any slot in the source cluster moved to a different primary during this pass over
+    /// the keys.
     resharded: bool,
 }
 
@@ -163,7 +164,8 @@ struct Import {
     target_databases: u32,
     databases: Databases,
     existing: Existing,
-    /// The key names seen so far; `None` unless several databases are merged.
+    /// The key names read from the source so far, for detecting name collisions. `None` unless
+    /// `--databases merge` combines several databases.
     names: Option<MergedNames>,
     refused: CopyErrors,
 }

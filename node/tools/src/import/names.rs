@@ -6,11 +6,13 @@ use std::hash::{BuildHasher, RandomState};
 
 use super::entry::Entry;
 
-/// The lowest-numbered source database in which each key name has been seen.
+/// Detects keys that have the same name in several source databases. Maps each key name to the
+/// lowest-numbered database in which it has been seen.
 ///
-/// Collisions cannot be detected by checking whether the key exists in the target, because an
-/// existing key may just be an outdated copy of the key that is being imported. Names are stored as
-/// 128-bit hashes, so memory usage does not depend on their length.
+/// Checking whether the key exists in the target would not work, because the target may hold an
+/// outdated copy of the same source key.
+///
+/// Names are stored as 128-bit hashes, so memory usage does not depend on their length.
 #[derive(Debug, Default)]
 pub(super) struct MergedNames {
     hasher: RandomState,

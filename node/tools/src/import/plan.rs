@@ -18,7 +18,8 @@ use crate::terminal::{plural, print};
 pub(super) enum Existing {
     Replace,
     Keep,
-    /// Existing keys are kept, and the import fails if any of them differs from the source.
+    /// Keep the keys that already exist in the target, but fail the import if any of them has a
+    /// different value in the source.
     Fail,
 }
 
@@ -94,8 +95,11 @@ pub(super) fn check_fit(
     }
 }
 
-/// Decides how to import databases other than 0. Uses `requested` if set, keeps the database
-/// numbers if the target has enough databases, and otherwise prompts the user.
+/// Decides how to import databases other than 0. The first rule that applies wins:
+///
+/// 1. Use `requested`, the value of `--databases`.
+/// 2. Keep the database numbers if the target has enough databases.
+/// 3. Prompt the user.
 fn choose(
     requested: Option<Databases>,
     databases: &[(u32, u64)],

@@ -18,8 +18,8 @@ use crate::remote::{Access, Address, Client, Failure};
 
 /// The maximum `COUNT` argument of a `SCAN` command.
 const KEYS: u64 = 1000;
-/// The assumed size of one key name in a `SCAN` reply, in bytes. The reply size limit divided by
-/// this size gives the `COUNT` argument.
+/// The assumed size of one key name in a `SCAN` reply, in bytes. Used to choose a `COUNT` whose
+/// reply fits into the server's free memory.
 const NAME_BYTES: u64 = 256;
 
 /// The source servers of an import. Their databases are scanned one at a time.
@@ -125,7 +125,8 @@ impl Servers {
         self.source_dbs.retain(|source_db| source_db.database == 0);
     }
 
-    /// Skips to `position`. Returns `false` if it is no longer valid, as after a server restart.
+    /// Continues the scan at the `position` that an interrupted import saved. Returns `false` if
+    /// the saved cursor is no longer valid, for example because the server has restarted.
     pub(super) fn seek(&mut self, position: &Position) -> bool {
         let Position::Scan { server, cursor } = position else {
             return false;
@@ -174,9 +175,10 @@ impl Servers {
             let keys = scan.take_keys();
             let mut request = Vec::new();
             for key in &keys {
-                // Send `PTTL` first, so that the pipeline ends with a `DUMP`. An oversized value is
-                // requested in a pipeline of its own, and its reply can push the server over
-                // `maxmemory`. Any command after that `DUMP` would then make the server evict keys.
+                // Send `PTTL` before `DUMP`, so that `DUMP` is the last command of the pipeline.
+                // This matters for a huge value, which is requested alone. Its `DUMP` reply can
+                // push the server over `maxmemory`, and the server would then evict keys before it
+                // runs a following `PTTL`.
                 write_command(&mut request, &[b"PTTL", key]);
                 write_command(&mut request, &[b"DUMP", key]);
             }
@@ -243,8 +245,10 @@ impl Scan {
         }
     }
 
-    /// Runs one `SCAN` call and queues the returned keys with their sizes from `MEMORY USAGE`. Also
-    /// updates the reply size limit from the server's current free memory.
+    /// Runs one `SCAN` call, measures each returned key with `MEMORY USAGE`, and queues the keys in
+    /// `waiting`.
+    ///
+    /// Also reads the server's free memory, which limits how many values one pipeline may request.
     async fn find_keys(&mut self, client: &mut Client) -> Result<(), Failure> {
         let Some(cursor) = self.next.take() else {
             return Ok(());
@@ -333,9 +337,9 @@ impl SourceDatabase {
                 Err(error) => refused.push(key_error(self.database, &key, &error.to_string())),
             }
         }
-        // Save the cursor that returned these keys, not the next cursor. The same `SCAN` call may
-        // have returned more keys that are not copied yet, so a resumed import must repeat the
-        // call.
+        // Record the cursor that returned these keys as the resume position, not the next cursor.
+        // This batch may hold only some of the keys from that `SCAN` call, so a resumed import must
+        // repeat the call.
         Ok(Batch {
             entries,
             refused,

@@ -24,7 +24,8 @@ pub(super) struct Snapshot {
     /// The size and modification time, which detect a replaced file when an import resumes.
     stamp: String,
     items: Items,
-    /// The number of keys read so far. The first `skip` keys were copied by an earlier run.
+    /// The number of keys read from the file so far, including those that a resumed import skips
+    /// because an earlier run copied them.
     read: u64,
     skip: u64,
     only_db0: bool,
@@ -35,11 +36,11 @@ struct Items {
     file: File,
     reader: Reader,
     database: u32,
-    /// The current entry, whose value may continue in further chunks.
+    /// The key that is being read, with the part of its value that has been decoded so far.
     open: Option<(Bytes, Value, Attributes)>,
     functions: Vec<Bytes>,
-    /// An error message for each key whose value has a type from a newer server that Shoal does not
-    /// support.
+    /// One error message for each key that was skipped because Shoal does not support its value
+    /// type.
     unsupported: Vec<String>,
     ended: bool,
 }

@@ -41,7 +41,9 @@ pub(super) enum Position {
     End,
     /// The import has finished, successfully or not, so there is nothing to resume.
     Done,
-    /// A `SCAN` cursor. `server` identifies the address, the run ID and the database.
+    /// A position in a live server: the `SCAN` cursor to continue from. The cursor is valid only
+    /// for `server`, a string that combines the server's address, its `run_id` and the database
+    /// number.
     Scan { server: String, cursor: String },
     /// The number of keys read from a file. `stamp` holds the file's size and modification time.
     File { stamp: String, keys: u64 },
@@ -136,7 +138,8 @@ impl Source {
         }
     }
 
-    /// Skips to the position of an interrupted import. Returns `false` if it is no longer valid.
+    /// Skips to the `position` that an interrupted import saved. Returns `false` if the position no
+    /// longer applies to this source.
     pub(super) fn seek(&mut self, position: &Position) -> bool {
         match self {
             _ if *position == Position::Start => true,
@@ -145,11 +148,11 @@ impl Source {
         }
     }
 
-    /// Restarts reading from the first key. For a live source, also reconnects and repeats the
-    /// checks of [`Self::open`].
+    /// Starts a new pass over the source, from the first key. If the source is a live server or
+    /// cluster, reconnects and repeats the checks of [`Self::open`].
     ///
-    /// Returns `false` if a slot of the source cluster has changed its primary. The previous pass
-    /// may then have missed keys.
+    /// Returns `false` if a slot has moved to a different primary since the previous pass began.
+    /// That pass may have missed the keys of the slot.
     pub(super) async fn rewind(&mut self, only_db0: bool) -> Result<bool, String> {
         let mut stable = true;
         match self {

@@ -15,8 +15,8 @@ use super::budget::Budget;
 use super::info::{evicted_keys, free_memory};
 use crate::remote::{Access, Address, Client, Failure, encode, field, text_of};
 
-/// How long commands are retried without any success before the import fails. The timeout is longer
-/// than a failover takes.
+/// The import fails if retried commands make no progress for this long. The timeout is long enough
+/// to wait out a failover in the target cluster.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before retrying after a redirection or a transient error.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -90,9 +90,11 @@ impl Target {
         slot_map(&mut client, &self.access, address).await
     }
 
-    /// Sends `width` commands per key to the primary that owns the key, and returns the replies
-    /// grouped by key. `write` appends the commands for the key at the given index. Retries after
-    /// redirections and transient errors.
+    /// Sends `width` commands for each key to the primary that owns the key. Returns one list of
+    /// replies per key.
+    ///
+    /// The callback `write` receives an index into `keys`, and must append that key's commands to
+    /// the buffer. Commands are retried after redirections and transient errors.
     ///
     /// # Errors
     /// Fails if no key succeeds for [`RETRY_TIMEOUT`].
@@ -170,7 +172,8 @@ impl Target {
                     ));
                 }
                 sleep(RETRY_DELAY).await;
-                // Slots may have moved. If no node replies, the next round tries again.
+                // Reload the slot map before retrying, because slots may have moved. Ignore a
+                // failed reload, because the next iteration reloads again.
                 let _ = self.refresh().await;
             }
         }
@@ -223,7 +226,8 @@ impl Target {
         Ok(Budget { free })
     }
 
-    /// Returns the number of keys evicted since the previous call, and 0 at the first call.
+    /// Returns the number of keys that the target's primaries have evicted since the previous call.
+    /// The first call returns 0.
     pub(super) async fn newly_evicted(&mut self) -> Result<u64, String> {
         let mut evicted = 0;
         for (address, info) in self.info("stats").await? {
@@ -273,9 +277,10 @@ pub(super) async fn slot_map(
     Ok(SlotMap::from_topology(&topology, &node.host, tls))
 }
 
-/// Sends a pipeline of commands and reads `count` replies. Uses the pooled connection `idle` if
-/// there is one, and otherwise connects. Returns the connection for reuse, unless the request
-/// failed.
+/// Sends a pipeline of commands to `address`, and reads `count` replies. Uses the existing
+/// connection `idle`, or opens a new one if it is `None`.
+///
+/// On success, returns the connection along with the replies, so that the caller can reuse it.
 async fn exchange(
     idle: Option<Client>,
     access: &Access,

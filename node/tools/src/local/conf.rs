@@ -15,7 +15,8 @@ repl-diskless-sync-delay 0
 cluster-node-timeout 2000
 ";
 
-/// Appends missing options to the redis.conf in `home`, keeping existing lines. Returns its path.
+/// Creates or updates the redis.conf in the node directory `home`, and returns the path of the
+/// file. Required options that are missing are appended, and existing lines are kept.
 pub(super) fn complete(home: &Path, port: u16) -> io::Result<PathBuf> {
     // `CONFIG REWRITE` saves `dir` as a canonical path. Write the same form here, so that the next
     // start finds the option unchanged and does not append it again.

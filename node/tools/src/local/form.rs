@@ -11,7 +11,8 @@ use crate::remote::{Access, Address, may_retry};
 
 const START_MAX: Duration = Duration::from_secs(30);
 
-/// Forms a new cluster or waits for a restarted one, until it serves clients.
+/// Forms a new cluster from `nodes`, unless they were restarted from an existing one. In both
+/// cases, waits until the cluster serves clients.
 pub(crate) async fn form(options: &Options, nodes: &mut Nodes) -> Result<(), String> {
     wait_for_processes(nodes).await?;
     let formed = form_or_wait(options, nodes).await;
@@ -44,8 +45,8 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
     wait_until_up(&mut members).await
 }
 
-/// Waits until each port is served by the child process started for it. Otherwise an unrelated
-/// server on that port could be added to the cluster.
+/// Waits until each node's child process answers on its port. Checks the process ID in `INFO`, so
+/// that an unrelated server on the same port is never added to the cluster.
 async fn wait_for_processes(nodes: &mut Nodes) -> Result<(), String> {
     let deadline = Instant::now() + START_MAX;
     for node in &mut nodes.0 {

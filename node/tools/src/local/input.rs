@@ -69,7 +69,8 @@ pub(super) fn lines() -> UnboundedReceiver<String> {
     receiver
 }
 
-/// Blocks while in the background (`shoal local &`), where a terminal read would raise SIGTTIN.
+/// Waits until this process is in the terminal's foreground. A background job (`shoal local &`)
+/// that reads from the terminal would be stopped by SIGTTIN.
 fn wait_for_foreground() {
     let input = stdin();
     while input.is_terminal()

@@ -38,7 +38,8 @@ pub(super) enum State {
     Exited,
 }
 
-/// All nodes of the local cluster. Initially the primaries come first.
+/// All nodes of the local cluster. At startup, the list holds the primaries followed by the
+/// replicas. `view` may reorder it later.
 pub(crate) struct Nodes(pub(crate) Vec<Node>);
 
 impl Nodes {
@@ -78,8 +79,8 @@ impl Nodes {
         node.filter(|node| node.state == State::Running)
     }
 
-    /// Returns the `CLUSTER NODES` reply of the first node that responds. Rotates the list of
-    /// nodes, so that the next call tries that node first.
+    /// Returns the parsed `CLUSTER NODES` reply of the first node that responds. Also rotates that
+    /// node to the front of the list, so that the next call queries it first.
     pub(super) async fn view(&mut self) -> Vec<NodeLine> {
         for (index, node) in self.0.iter_mut().enumerate() {
             if node.state == State::Running

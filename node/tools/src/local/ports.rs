@@ -30,8 +30,8 @@ pub(super) fn range(base: u16, count: u32) -> Result<Vec<u16>, String> {
     }
 }
 
-/// Returns the first base port of 7000, 7100, ... at which `count` consecutive client ports and
-/// their cluster bus ports are free.
+/// Chooses the client port of the first node, called the base port. Tries 7000, 7100 and so on,
+/// until `count` consecutive client ports and their cluster bus ports are free.
 ///
 /// If `dir` already holds a cluster, returns that cluster's base port even if it is in use. Node
 /// directories are named after their ports, so a different base port would start a new, empty
@@ -49,8 +49,8 @@ pub(super) fn choose_base(
     if let Some(base) = bases.clone().find(has_cluster) {
         return Ok(base);
     }
-    // Fail early if the cluster is too large for the port range. The search below would misreport
-    // this case as a lack of free ports.
+    // Fail now if `count` nodes would need port numbers above 65535. The search below would
+    // misreport that case as a lack of free ports.
     range(DEFAULT_BASE, count)?;
     let is_pair_free = |port: &u16| is_free(*port) && is_free(port + BUS_OFFSET);
     let found = bases.find(|base| range(*base, count).is_ok_and(|it| it.iter().all(is_pair_free)));

@@ -36,7 +36,7 @@ struct Watch {
     /// The latest reply to `CLUSTER NODES`.
     view: Vec<NodeLine>,
     lost: Vec<Outage>,
-    /// Whether the cluster has not yet recovered from the latest event.
+    /// Whether a node has exited or changed its status since the cluster was last reported healthy.
     degraded: bool,
 }
 
@@ -206,7 +206,8 @@ impl Watch {
 }
 
 impl Outage {
-    /// Returns the message to print when the slots are served again.
+    /// Returns the message that reports the end of this outage: which node serves the slots now,
+    /// and for how long they were unavailable.
     fn recovery_message(&self) -> String {
         let Self { port, slots, .. } = self;
         let outage = format!(

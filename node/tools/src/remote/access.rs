@@ -58,8 +58,9 @@ impl Access {
         }
     }
 
-    /// Returns `true` if a password or TLS is configured. The cluster then restricts access, so the
-    /// dashboard must require its token for reads too.
+    /// Returns `true` if a password or TLS is configured, which indicates that the cluster
+    /// restricts access. The dashboard uses this to decide whether viewing it requires an access
+    /// token.
     pub(crate) const fn has_credentials(&self) -> bool {
         self.password.is_some() || self.connector.is_some()
     }

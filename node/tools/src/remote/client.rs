@@ -19,8 +19,8 @@ use super::{Access, Address};
 /// The timeout for connecting and for a single command. Callers retry if the node is starting.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The number of bytes of a pipeline that are written at once. [`CHUNK_TIMEOUT`] applies to each
-/// such write, and to each read of the replies.
+/// The maximum number of request bytes per socket write when sending a pipeline. Each write, and
+/// each read of the replies, must complete within [`CHUNK_TIMEOUT`].
 const CHUNK_LEN: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -14,7 +14,8 @@ pub(crate) use address::Address;
 pub(crate) use client::{Client, Failure, encode, field, text_of};
 pub(crate) use watcher::{Seeds, Watcher};
 
-/// Sleeps before the next attempt and returns `true`, or returns `false` if `deadline` has passed.
+/// Returns whether there is time for another attempt before `deadline`. If there is, first sleeps
+/// for `interval`.
 pub(crate) async fn may_retry(deadline: Instant, interval: Duration) -> bool {
     if Instant::now() >= deadline {
         return false;

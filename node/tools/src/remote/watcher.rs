@@ -1,4 +1,5 @@
-//! The tokio driver of [`Observer`], which sends its queries over one connection per node.
+//! Network I/O for [`Observer`], the sans-IO cluster monitor. Sends the monitor's queries with
+//! tokio, over one connection per node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,8 +39,8 @@ impl Seeds {
 }
 
 enum ConnectionEvent {
-    /// The outcome of a request, with the time at which the connection task received it. The
-    /// watcher may process the event later than that.
+    /// The response to a request, with the time at which the connection task received it. The time
+    /// is included because the event may wait in the channel before it is processed.
     Response(Now, Request, Response),
     Closed(String),
 }
@@ -94,7 +95,8 @@ impl Watcher {
         self.clock.now()
     }
 
-    /// Drives the observer until it produces a message. This method is cancel safe.
+    /// Sends the cluster monitor's queries and processes the replies, until the monitor has a
+    /// message to return. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Message {
         loop {
             self.send_requests();
@@ -156,8 +158,8 @@ impl Watcher {
         let known = self.connections.get(&address);
         let request = match known {
             None => request,
-            // Sending should not fail, because a connection task runs until its sender is dropped.
-            // If it does fail, start a new task below.
+            // Pass the request to the node's existing connection task. If that task has exited
+            // unexpectedly, take the request back and start a new task below.
             Some(connection) => match connection.send(request) {
                 Ok(()) => return,
                 Err(refused) => refused.0,

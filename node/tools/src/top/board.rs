@@ -26,8 +26,9 @@ const HEADINGS: [&str; 7] = [
 pub(super) struct Board {
     cluster: Option<Cluster>,
     nodes: BTreeMap<NodeId, Node>,
-    /// The latest events, each with the Unix time in milliseconds at which its incident began. An
-    /// incident begins with the first event after the cluster was last reported healthy.
+    /// The latest events. Each event is paired with the start time of the incident that it belongs
+    /// to, in Unix milliseconds, so that the screen can show the elapsed time. An incident lasts
+    /// until the cluster is reported healthy again.
     events: VecDeque<(u64, Event)>,
     findings: Vec<Finding>,
 }

@@ -38,7 +38,7 @@ pub(super) enum Action {
     AddReplica { address: String, primary: String },
 }
 
-/// The executor of actions, which runs one at a time.
+/// Executes the operator's actions, such as failovers and slot migrations, one at a time.
 #[derive(Clone)]
 pub(super) struct ActionRunner {
     access: Access,
@@ -99,8 +99,10 @@ impl ActionRunner {
         self.feed.publish(kind, nodes, text.clone()).await;
     }
 
-    /// Queries the current state of all nodes. Only the node addresses come from the dashboard's
-    /// cache, because the cache is not updated while no browser is connected.
+    /// Queries all nodes and returns their current state.
+    ///
+    /// The dashboard's cached state is used only to find the addresses. The cache may be stale,
+    /// because it is not updated while no browser is connected.
     async fn nodes(&self) -> Result<Vec<Node>, String> {
         let known = self.feed.nodes().await;
         let addresses = known.iter().filter_map(|node| node.address.parse().ok());
