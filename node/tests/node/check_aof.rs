@@ -138,7 +138,7 @@ fn invalid_manifest_is_reported_with_line_number() {
 }
 
 #[test]
-fn valid_length_of_damaged_aof_matches_redis_check_aof() {
+fn check_aof_finds_damage_at_the_same_offset_as_redis_check_aof() {
     let Some(theirs) = tool("redis-check-aof") else {
         return;
     };

@@ -284,8 +284,9 @@ fn primary_replaced_by_standalone_server_fails_over_with_data() {
     assert_replaced_primary_fails_over(&shoal(), &[], "cluster-enabled no");
 }
 
+/// The primary is replaced by an empty node. The user may run only `PSYNC`, `REPLCONF` and `PING`.
 #[test]
-fn primary_replaced_by_empty_node_fails_over_even_with_restricted_masteruser() {
+fn replica_takes_over_from_emptied_primary_even_if_masteruser_has_minimal_permissions() {
     let lines = [
         "user repl on >secret +psync +replconf +ping",
         "masteruser repl",

@@ -17,8 +17,9 @@ fn set_everywhere(cluster: &Cluster, args: &[&str]) {
     cluster.wait_until_healthy();
 }
 
+/// Also checks that the cluster is healthy after the secret is rotated.
 #[test]
-fn node_without_secret_cannot_join_and_rotation_keeps_cluster_healthy() {
+fn node_without_the_cluster_secret_cannot_join() {
     let lines = [TIMEOUT, "cluster-auth require", "cluster-auth-secret first"];
     let cluster = Cluster::start(&lines);
     let outsider = Node::start(shoal(), &[TIMEOUT]);

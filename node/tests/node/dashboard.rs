@@ -108,8 +108,9 @@ fn cluster() -> Cluster {
     Cluster::start(&["cluster-node-timeout 2000", "repl-diskless-sync-delay 0"])
 }
 
+/// Also checks the security headers of the page.
 #[test]
-fn page_has_security_headers_and_event_stream_reports_failover() {
+fn dashboard_event_stream_reports_each_stage_of_a_failover() {
     let mut cluster = cluster();
     let dashboard = Dashboard::start(&[&cluster.nodes[1].address()]);
     let page = dashboard.ask("GET", "/", &[], "");

@@ -138,8 +138,9 @@ fn import_from_redis_and_valkey_copies_and_verifies_keys() {
     }
 }
 
+/// With `--keep`, existing keys are not overwritten. A damaged RDB file is refused.
 #[test]
-fn import_reads_cluster_or_rdb_file_and_keep_flag_preserves_existing_keys() {
+fn import_copies_keys_from_a_cluster_and_from_an_rdb_file() {
     let source = Cluster::start();
     for node in &source.0 {
         let mut client = node.client();

@@ -52,7 +52,7 @@ fn generate_activity(client: &mut Client) {
 }
 
 #[test]
-fn metrics_include_every_series_generated_for_real_redis() {
+fn metrics_endpoint_has_every_series_that_can_be_derived_from_a_redis_server() {
     let Some(redis) = tool("redis-server") else {
         return skip("redis-server");
     };

@@ -68,8 +68,9 @@ fn replica_writing_its_first_aof_is_not_ready() {
     assert_eq!(replica.client().number(&["DBSIZE"]), 1000);
 }
 
+/// `shoal ping` without `--cluster` also succeeds while the node has no slots at all.
 #[test]
-fn node_in_down_cluster_is_not_ready_and_plain_ping_passes_only_if_it_has_no_slots() {
+fn node_is_not_ready_until_all_slots_are_assigned() {
     let metrics = free_port();
     let node = Server::start_node(&["--metrics-port", &metrics.to_string()]);
     let check = || {
@@ -157,7 +158,7 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
 }
 
 #[test]
-fn debian_upgrade_starts_stopped_units_and_restarts_none() {
+fn debian_package_upgrade_starts_stopped_services_and_does_not_restart_running_ones() {
     let root = tempfile::tempdir().unwrap();
     let wants = root.path().join("multi-user.target.wants");
     std::fs::create_dir(&wants).unwrap();

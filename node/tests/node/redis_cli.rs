@@ -251,7 +251,7 @@ fn redis_cli_prints_same_output_for_shoal_and_redis_in_every_mode() {
 }
 
 #[test]
-fn rdb_and_replica_modes_receive_snapshot_and_stream() {
+fn redis_cli_can_download_rdb_and_follow_the_replication_stream() {
     let (Some(program), Some(redis)) = (tool("redis-cli"), tool("redis-server")) else {
         return skip("redis-cli and redis-server");
     };

@@ -206,11 +206,11 @@ fn chains(masks: &[usize]) {
 }
 
 #[test]
-fn chains_with_redis_primary_resync_partially_and_stay_consistent() {
+fn replica_chains_under_a_redis_primary_stay_consistent_across_partial_resyncs() {
     chains(&[0b001, 0b010, 0b011]);
 }
 
 #[test]
-fn chains_with_shoal_primary_resync_partially_and_stay_consistent() {
+fn replica_chains_under_a_shoal_primary_stay_consistent_across_partial_resyncs() {
     chains(&[0b100, 0b101, 0b110]);
 }

@@ -75,11 +75,11 @@ fn restore_in_both_orders(appendonly: bool) {
 }
 
 #[test]
-fn restoring_shard_from_backup_with_aof_works_whichever_node_stops_first() {
+fn restoring_a_shard_from_backup_with_aof_works_in_either_node_shutdown_order() {
     restore_in_both_orders(true);
 }
 
 #[test]
-fn restoring_shard_from_backup_without_aof_works_whichever_node_stops_first() {
+fn restoring_a_shard_from_backup_without_aof_works_in_either_node_shutdown_order() {
     restore_in_both_orders(false);
 }

@@ -166,7 +166,7 @@ fn ping() -> Vec<u8> {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn tls_connections_migrate_between_threads() {
+fn tls_connections_keep_working_when_moved_between_io_threads() {
     let authority = Authority::new();
     let threads = ["--io-threads", "4", "--io-threads-always-active", "yes"];
     let (server, port) = authority.start(&shoal(), &threads);

@@ -107,7 +107,7 @@ fn replica_promoted_with_incomplete_aof_refuses_writes_until_aof_rewrite() {
 }
 
 #[test]
-fn shutdown_with_incomplete_aof_after_full_disk_is_refused_only_on_primary() {
+fn shutdown_is_refused_on_primary_but_not_replica_if_full_disk_left_aof_incomplete() {
     for (role, shutdown, exits) in [
         ("REPLICAOF NO ONE", "SHUTDOWN", false),
         ("REPLICAOF NO ONE", "SHUTDOWN FORCE", true),

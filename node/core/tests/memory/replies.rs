@@ -91,7 +91,7 @@ fn reply_over_output_or_client_memory_limit_disconnects_before_it_is_built() {
 }
 
 #[test]
-fn reply_over_limit_in_transaction_still_executes_all_commands() {
+fn transaction_runs_all_commands_even_if_its_reply_exceeds_the_output_buffer_limit() {
     let (mut rig, client) = server(OUTPUT_LIMIT);
     let mget = repeated_mget();
     let request = ["MULTI", &mget, "INCR n", &mget, "INCR n", "EXEC"].map(encode);
@@ -126,7 +126,7 @@ fn reply_over_limit_inside_script_is_an_error() {
 }
 
 #[test]
-fn script_reading_more_than_client_limit_succeeds() {
+fn redis_call_in_script_can_return_more_than_the_client_output_buffer_limit() {
     let (mut rig, client) = server(OUTPUT_LIMIT);
     rig.ask(client, "SETRANGE large 2999999 v");
     let reply = rig.send(client, &eval("return #redis.call('MGET', 'large', 'k')[1]"));
@@ -134,7 +134,7 @@ fn script_reading_more_than_client_limit_succeeds() {
 }
 
 #[test]
-fn reply_over_limit_with_replies_off_keeps_connection() {
+fn reply_skipped_by_client_reply_does_not_count_toward_output_buffer_limit() {
     let (mut rig, client) = server(OUTPUT_LIMIT);
     rig.ask(client, "CLIENT REPLY SKIP");
     let reply = assert_growth_below(GROWTH_MAX, "MGET", || rig.ask(client, &repeated_mget()));
@@ -142,8 +142,9 @@ fn reply_over_limit_with_replies_off_keeps_connection() {
     assert_eq!(rig.ask(client, "PING"), "+PONG\r\n");
 }
 
+/// `CLIENT NO-EVICT` lifts `maxmemory-clients`. Subscribers have their own output buffer limit.
 #[test]
-fn client_exempt_from_limit_receives_complete_reply() {
+fn no_evict_client_and_subscriber_receive_replies_larger_than_normal_clients_may() {
     let subscriber = format!("{OUTPUT_LIMIT}\nclient-output-buffer-limit pubsub 8mb 0 0");
     for (options, exemption) in [
         ("maxmemory-clients 1mb", "CLIENT NO-EVICT ON"),

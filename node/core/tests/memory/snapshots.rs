@@ -131,7 +131,7 @@ fn replica_that_reads_snapshot_too_slowly_is_disconnected() {
 }
 
 #[test]
-fn stalled_replica_does_not_abort_resync_of_another() {
+fn full_resync_of_one_replica_completes_although_another_replica_stops_reading() {
     let (primary, client) = server("repl-diskless-sync-delay 1\n");
     let mut net = Net::new(vec![primary, Rig::seeded(OPTIONS, 2)]);
     net.max_read_len = 64 * 1024;
@@ -145,8 +145,9 @@ fn stalled_replica_does_not_abort_resync_of_another() {
     assert_eq!(digest(&mut net.rigs[1]), digest(&mut net.rigs[0]));
 }
 
+/// The `BGSAVE` restarts, so the finished RDB file also contains those writes.
 #[test]
-fn stalled_disk_restarts_bgsave_without_refusing_writes() {
+fn writes_are_still_accepted_while_bgsave_is_stuck_on_a_stalled_disk() {
     let (mut rig, client) = server("save 3600 1\n");
     rig.disk_stalls = true;
     rig.ask(client, "BGSAVE");
@@ -179,8 +180,9 @@ fn stalled_disk_fails_aof_rewrite() {
     assert_eq!(info(&mut rig, "aof_rewrite_in_progress"), "0");
 }
 
+/// The writes are throttled until the snapshot catches up.
 #[test]
-fn bgsave_that_throttles_writes_saves_data_from_before_them() {
+fn bgsave_under_heavy_writes_saves_the_data_as_it_was_when_the_save_began() {
     let (mut rig, client) = server("");
     let before = digest(&mut rig);
     rig.ask(client, "BGSAVE");
@@ -192,7 +194,7 @@ fn bgsave_that_throttles_writes_saves_data_from_before_them() {
 }
 
 #[test]
-fn transaction_or_script_over_copy_on_write_limit_restarts_bgsave() {
+fn bgsave_restarts_if_one_transaction_or_script_uses_too_much_copy_on_write_memory() {
     let script = format!(
         "for\ti=0,{}\tdo\tredis.call('EXPIRE','k'..i,1000)end",
         KEYS - 1
@@ -211,8 +213,9 @@ fn transaction_or_script_over_copy_on_write_limit_restarts_bgsave() {
     }
 }
 
+/// The limit applies to the copy-on-write memory of the snapshot.
 #[test]
-fn repeated_transactions_over_copy_on_write_limit_abort_bgsave_only_once() {
+fn bgsave_is_aborted_only_once_when_several_transactions_exceed_its_memory_limit() {
     let (mut rig, client) = server("");
     rig.ask(client, "BGSAVE");
     for _ in 0..3 {
@@ -238,7 +241,7 @@ fn write_to_value_larger_than_copy_on_write_limit_does_not_abort_bgsave() {
 }
 
 #[test]
-fn expiry_and_eviction_pause_to_bound_memory_of_stalled_snapshot() {
+fn expiry_and_eviction_pause_while_a_stalled_snapshot_holds_too_much_memory() {
     for (setup, trigger) in [
         (for_each_key("PEXPIRE # 50"), "PING"),
         (
@@ -262,7 +265,7 @@ fn expiry_and_eviction_pause_to_bound_memory_of_stalled_snapshot() {
 }
 
 #[test]
-fn writes_after_flushdb_wait_while_snapshot_holds_old_keys_near_maxmemory() {
+fn writes_near_maxmemory_wait_while_a_snapshot_still_holds_keys_removed_by_flushdb() {
     let (mut rig, client) = server("maxmemory 72mb\n");
     attach_replica(&mut rig);
     assert_eq!(rig.ask(client, "FLUSHDB ASYNC"), "+OK\r\n");
@@ -274,7 +277,7 @@ fn writes_after_flushdb_wait_while_snapshot_holds_old_keys_near_maxmemory() {
 }
 
 #[test]
-fn stalled_bgsave_on_replica_pauses_replication_between_transactions() {
+fn replica_with_stalled_bgsave_pauses_replication_without_splitting_a_transaction() {
     let rigs = [1, 2].map(|seed| Rig::seeded(OPTIONS, seed));
     let mut net = Net::new(rigs.into());
     let client = net.rigs[0].client();

@@ -89,7 +89,7 @@ fn served(events: &[TimedEvent]) -> Vec<usize> {
 }
 
 #[test]
-fn partitioned_primary_counts_as_outage() {
+fn simulation_reports_an_outage_while_a_primary_is_partitioned_from_clients() {
     // The isolated primary keeps serving for the 2 s node timeout, but clients cannot reach it.
     let (report, events) = run(1, 6, BuiltInScenario::Partition);
     let outage = report
@@ -101,7 +101,7 @@ fn partitioned_primary_counts_as_outage() {
 }
 
 #[test]
-fn kill_half_of_six_nodes_kills_three() {
+fn kill_half_scenario_kills_three_of_six_nodes() {
     let (_, events) = run(1, 6, BuiltInScenario::KillHalf);
     let lines = events.iter().map(|event| event.what.to_string());
     let killed: Vec<String> = lines.filter(|text| text.starts_with("> kill")).collect();
@@ -109,7 +109,7 @@ fn kill_half_of_six_nodes_kills_three() {
 }
 
 #[test]
-fn kill_half_of_forty_nodes_recovers_within_12_seconds() {
+fn cluster_of_40_nodes_recovers_within_12_seconds_after_half_are_killed() {
     // Allow for the 2 s node timeout, the failure reports and successive elections.
     let (report, events) = run(3, 40, BuiltInScenario::KillHalf);
     let outage = report.outage.expect("slots were without a primary");
@@ -139,7 +139,7 @@ fn built_in_scenario_is_deterministic() {
 }
 
 #[test]
-fn permanent_outage_is_reported() {
+fn simulation_reports_an_outage_if_the_cluster_never_recovers() {
     // One of two primaries is not a majority, so no replica can be elected.
     let scenario: Scenario = "nodes 4\nprimaries 2\nquiet 1s\nkill 2\nuntil served\n"
         .parse()

@@ -217,7 +217,7 @@ fn replica_with_fewer_databases_logs_sync_error() {
 /// Blocking commands and keyspace notifications apply to the selected database. When the slot
 /// migrates, blocked clients are redirected and tracked keys are invalidated.
 #[test]
-fn blocking_notifications_and_tracking_use_selected_database() {
+fn blpop_and_keyspace_notifications_respect_selected_database_in_cluster_mode() {
     let mut world = cluster_with_keys();
     let [waiting, listening, reading, writing] = core::array::from_fn(|_| world.client(SOURCE));
     world.ask(waiting, "SELECT 2");

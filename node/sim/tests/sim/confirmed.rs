@@ -8,7 +8,7 @@ use crate::seeds::{first_detection, run_scenarios};
 const SEEDS: u64 = 60;
 
 #[test]
-fn confirmed_writes_survive_failover_even_seeds() {
+fn writes_confirmed_by_wait_survive_failover_with_even_seeds() {
     let totals = run_scenarios(0, SEEDS, Scenario::failovers);
     assert!(
         totals.confirmed > 20 * totals.runs,
@@ -21,12 +21,12 @@ fn confirmed_writes_survive_failover_even_seeds() {
 }
 
 #[test]
-fn confirmed_writes_survive_failover_odd_seeds() {
+fn writes_confirmed_by_wait_survive_failover_with_odd_seeds() {
     run_scenarios(1, SEEDS, Scenario::failovers);
 }
 
 #[test]
-fn checker_detects_replica_that_acknowledges_data_it_lacks() {
+fn simulator_detects_injected_bug_where_replica_acknowledges_data_it_lacks() {
     let text = first_detection(50, |seed| {
         let scenario = Scenario::failovers(seed).with_bug(InjectedBug::ConfirmTooMuch);
         scenario.run(&mut |_| {}).outcome

@@ -8,7 +8,7 @@ use crate::seeds::{first_detection, run_half, run_seeds};
 const SEEDS: u64 = 100;
 
 #[test]
-fn durable_writes_survive_crashes_even_seeds() {
+fn durable_writes_survive_crashes_and_disk_faults_with_even_seeds() {
     let totals = run_half(0, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
     assert!(
         totals.acknowledged > 100 * totals.runs,
@@ -17,14 +17,14 @@ fn durable_writes_survive_crashes_even_seeds() {
 }
 
 #[test]
-fn durable_writes_survive_crashes_odd_seeds() {
+fn durable_writes_survive_crashes_and_disk_faults_with_odd_seeds() {
     run_half(1, SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
 }
 
 const REGRESSION_SEEDS: [u64; 1] = [562];
 
 #[test]
-fn disk_fault_run_passes_with_seeds_that_once_failed() {
+fn disk_fault_simulation_passes_with_seeds_that_previously_found_bugs() {
     run_seeds(REGRESSION_SEEDS, |seed| DiskFaultRun::from_seed(seed).run());
 }
 

@@ -63,7 +63,7 @@ fn shutdown_failover_completes_within_one_second() {
 }
 
 #[test]
-fn primary_that_lost_data_serves_again_after_timeout() {
+fn primary_that_restarts_empty_accepts_writes_if_no_replica_takes_over_in_time() {
     let mut world = formed(1, 6, 3, "cluster-lost-data-patience 10\n");
     let primary = world.owner_of(b"user:1").expect("the slot has an owner");
     let copies = |host: &HostId| {
@@ -232,7 +232,7 @@ fn all_databases_fail_over_together() {
 /// Only primaries vote, so a cluster with one shard has no voter left when its primary fails. Only
 /// `CLUSTER FAILOVER TAKEOVER` can promote a replica.
 #[test]
-fn single_shard_cluster_fails_over_only_on_takeover() {
+fn replica_in_single_shard_cluster_is_promoted_only_by_cluster_failover_takeover() {
     let mut world = formed(1, 3, 1, "");
     world.kill(HostId(0));
     let is_served = |world: &World| world.owner_of(b"user:1").is_some();

@@ -134,7 +134,7 @@ fn migrate_sends_whole_value_if_target_refuses_chunks() {
 /// have expired and been recreated by later chunks, so `MIGRATE` must fail instead of accepting an
 /// incomplete value.
 #[test]
-fn chunked_migrate_fails_if_partial_key_loses_its_ttl() {
+fn migrate_in_chunks_fails_if_the_incomplete_key_on_target_loses_its_temporary_ttl() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     open_slot(&mut world);

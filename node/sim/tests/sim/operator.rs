@@ -8,7 +8,7 @@ use crate::seeds::run_half;
 const SEEDS: u64 = 40;
 
 #[test]
-fn resharding_under_faults_preserves_keys_even_seeds() {
+fn resharding_during_random_faults_loses_no_keys_with_even_seeds() {
     let totals = run_half(0, SEEDS, |seed| OperatorRun::from_seed(seed).run());
     assert!(
         totals.acknowledged > 100 * totals.runs,
@@ -17,6 +17,6 @@ fn resharding_under_faults_preserves_keys_even_seeds() {
 }
 
 #[test]
-fn resharding_under_faults_preserves_keys_odd_seeds() {
+fn resharding_during_random_faults_loses_no_keys_with_odd_seeds() {
     run_half(1, SEEDS, |seed| OperatorRun::from_seed(seed).run());
 }

@@ -8,12 +8,12 @@ use crate::seeds::run_scenarios;
 const SEEDS: u64 = 200;
 
 #[test]
-fn random_faults_preserve_invariants_even_seeds() {
+fn cluster_recovers_from_random_faults_with_even_seeds() {
     run_scenarios(0, SEEDS, Scenario::from_seed);
 }
 
 #[test]
-fn random_faults_preserve_invariants_odd_seeds() {
+fn cluster_recovers_from_random_faults_with_odd_seeds() {
     run_scenarios(1, SEEDS, Scenario::from_seed);
 }
 

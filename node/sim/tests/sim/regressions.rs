@@ -36,12 +36,12 @@ fn empty_replica_is_not_elected() {
 }
 
 #[test]
-fn empty_primary_does_not_wipe_its_replica() {
+fn primary_that_restarts_empty_does_not_erase_the_data_on_its_replica() {
     check(&regressions::EMPTY_PRIMARY);
 }
 
 #[test]
-fn candidate_with_stale_epoch_is_elected() {
+fn replica_is_elected_even_if_it_missed_the_last_epoch_bump_of_its_primary() {
     check(&regressions::OUTDATED_CANDIDATE);
 }
 
@@ -66,7 +66,7 @@ fn failover_preserves_migrating_state() {
 }
 
 #[test]
-fn setslot_node_on_source_only_transfers_slot() {
+fn target_becomes_slot_owner_even_if_setslot_node_is_sent_only_to_source() {
     check(&regressions::UNOWNED_SLOT);
 }
 
@@ -81,7 +81,7 @@ fn forget_propagates_to_all_nodes() {
 }
 
 #[test]
-fn meet_completes_after_receiver_crash() {
+fn cluster_meet_completes_even_if_the_other_node_restarts_during_the_handshake() {
     check(&regressions::CRASH_DURING_MEET);
 }
 
@@ -96,7 +96,7 @@ fn nodes_with_swapped_addresses_rejoin() {
 }
 
 #[test]
-fn loser_of_two_elections_in_same_epoch_retries_quickly() {
+fn two_replicas_that_request_votes_in_the_same_epoch_are_both_promoted_quickly() {
     check(&regressions::SHARED_EPOCH);
 }
 
@@ -106,7 +106,7 @@ fn replica_that_missed_fail_message_is_promoted() {
 }
 
 #[test]
-fn old_primaries_follow_winner_after_two_failovers() {
+fn two_former_primaries_of_a_shard_rejoin_as_replicas_of_the_current_primary() {
     check(&regressions::SECOND_PRIMARY);
 }
 
@@ -116,17 +116,17 @@ fn forgotten_running_node_does_not_rejoin() {
 }
 
 #[test]
-fn epoch_bump_of_old_owner_does_not_reclaim_slot() {
+fn slot_stays_with_new_owner_when_the_old_owner_bumps_its_epoch() {
     check(&regressions::EPOCH_BUMP_OF_OLD_OWNER);
 }
 
 #[test]
-fn aborted_migration_is_cleared_on_restarted_replica() {
+fn replica_that_was_down_when_a_migration_was_aborted_clears_its_migrating_state() {
     check(&regressions::ABORTED_MIGRATION);
 }
 
 #[test]
-fn new_node_puts_failed_primary_in_shard_of_its_replica() {
+fn node_that_joins_after_a_primary_failed_sees_it_in_the_same_shard_as_its_replica() {
     check(&regressions::SHARD_OF_FAILED_PRIMARY);
 }
 
@@ -176,12 +176,12 @@ fn reset_replica_gets_new_shard_id() {
 }
 
 #[test]
-fn migrate_retry_after_timeout_succeeds() {
+fn migrate_can_be_retried_after_a_timeout_left_the_key_on_both_nodes() {
     check(&regressions::MIGRATE_TIMEOUT);
 }
 
 #[test]
-fn setslot_node_without_importing_converges() {
+fn all_nodes_agree_on_new_owner_after_setslot_node_without_prior_setslot_importing() {
     check(&regressions::SETSLOT_WITHOUT_IMPORTING);
 }
 

@@ -73,7 +73,7 @@ fn concurrent_manual_failover_does_not_delay_shutdown() {
 }
 
 #[test]
-fn shutdown_abort_after_handover_began_demotes_primary_and_redirects_writes() {
+fn shutdown_abort_keeps_node_running_but_does_not_cancel_its_failover() {
     let mut world = cluster(&[A]);
     let writer = world.client(A);
     world.cmd(A, "SHUTDOWN FAILOVER");

@@ -130,7 +130,7 @@ fn target_crash_before_commit_leaves_keys_on_source() {
 }
 
 #[test]
-fn source_crash_leaves_no_partial_import() {
+fn target_has_all_keys_or_none_after_source_crashes_during_migration() {
     for delay_ms in 0..=12 {
         let mut world = cluster(&[]);
         fill(&mut world, 50);
@@ -148,7 +148,7 @@ fn source_crash_leaves_no_partial_import() {
 }
 
 #[test]
-fn unresponsive_target_causes_no_busy_loop() {
+fn migration_source_does_not_busy_loop_while_target_is_unresponsive() {
     let mut world = cluster(&[]);
     // Drop the target's traffic without closing its connections.
     world.isolate(TARGET);
@@ -186,7 +186,7 @@ fn promoted_replica_of_target_shows_slot_as_importing() {
 }
 
 #[test]
-fn canceled_migration_changes_nothing() {
+fn canceled_migration_leaves_slots_on_source_and_no_keys_on_target() {
     let mut world = cluster(&[]);
     fill(&mut world, 50);
     migrate(&mut world);

@@ -20,13 +20,15 @@ const fn period(nodes: u32) -> Duration {
     Duration::from_secs(if nodes < 1000 { 20 } else { 5 })
 }
 
+/// `cluster-rosters` is enabled by default.
 #[test]
-fn bus_traffic_with_cluster_rosters_enabled_matches_baseline() {
+fn bus_traffic_matches_recorded_packet_and_byte_rates_by_default() {
     compare("rosters", "hz 1\n");
 }
 
+/// Runs with `cluster-rosters no`.
 #[test]
-fn bus_traffic_with_cluster_rosters_disabled_matches_baseline() {
+fn bus_traffic_matches_recorded_packet_and_byte_rates_with_redis_style_gossip() {
     compare("redis", "hz 1\ncluster-rosters no\n");
 }
 

@@ -5,7 +5,7 @@ use shoal_sim::World;
 use crate::support::*;
 
 #[test]
-fn connection_keeps_transaction_state_and_binary_values() {
+fn simulated_connection_supports_transactions_and_binary_values() {
     let mut world = cluster(&[]);
     let client = world.client(A);
     assert_eq!(world.ask(client, "MULTI"), OK);
@@ -17,7 +17,7 @@ fn connection_keeps_transaction_state_and_binary_values() {
 }
 
 #[test]
-fn connection_closed_by_node_keeps_earlier_output() {
+fn simulated_client_can_read_replies_sent_before_its_connection_closed() {
     let mut world = cluster(&[]);
     let (quitting, old) = (world.client(A), world.client(A));
     assert_eq!(world.ask(quitting, "QUIT"), OK);
@@ -34,7 +34,7 @@ fn connection_closed_by_node_keeps_earlier_output() {
 }
 
 #[test]
-fn suspended_data_plane_gets_its_input_on_resume() {
+fn simulated_node_processes_pending_commands_and_replication_when_resumed() {
     let mut world = cluster(&[A]);
     let client = world.client(D);
     world.suspend_data_plane(D);
@@ -47,8 +47,9 @@ fn suspended_data_plane_gets_its_input_on_resume() {
     assert_eq!(world.digest_of(D), world.digest_of(A));
 }
 
+/// The `World` is also dropped on that thread.
 #[test]
-fn world_moved_to_another_thread_runs_scripts_and_is_dropped_there() {
+fn simulated_cluster_still_runs_scripts_after_moving_to_another_thread() {
     let mut world = cluster(&[A]);
     let eval = |world: &mut World| {
         let reply = world.command(

@@ -104,8 +104,9 @@ fn import_from_source_near_maxmemory_evicts_no_keys() {
     }
 }
 
+/// Runs with `--keep`, and with large existing values on the target.
 #[test]
-fn import_with_keep_flag_evicts_no_large_values_from_target_near_maxmemory() {
+fn import_that_skips_existing_keys_causes_no_eviction_on_target_near_maxmemory() {
     let Some(peer) = peers().first() else {
         return;
     };
@@ -145,7 +146,7 @@ fn resumed_import_overwrites_existing_keys_only_with_replace_flag() {
 }
 
 #[test]
-fn reimport_requires_databases_flag_if_source_has_new_database() {
+fn second_import_fails_without_databases_flag_if_source_now_uses_several_databases() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "0"]);
     succeeded(&setup.import(&[]));
@@ -184,8 +185,9 @@ fn import_updates_function_libraries_only_with_replace_flag() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("FUNCTION DELETE"));
 }
 
+/// A second import with `--replace` updates the keys by the same rule.
 #[test]
-fn reimport_of_merged_databases_updates_keys_and_prefers_lowest_database() {
+fn import_that_merges_databases_takes_duplicate_key_from_lowest_numbered_database() {
     let setup = Setup::new();
     let mut client = setup.source.client();
     let mut set = |database, key, value| {
@@ -251,8 +253,9 @@ fn source_cluster_without_slots_or_with_migrating_slot_fails_import() {
     assert_fails(&output, "is migrating a slot");
 }
 
+/// A second run does not resume, but refuses the cluster because it already has keys.
 #[test]
-fn import_without_permission_for_function_command_fails_and_cannot_resume() {
+fn import_fails_with_noperm_if_source_denies_the_function_command() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "1"]);
     setup.run(&["ACL", "SETUSER", "default", "-function"]);

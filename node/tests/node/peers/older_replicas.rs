@@ -246,7 +246,7 @@ fn commands_newer_than_redis_7_0_replicate_correctly_to_redis_and_valkey() {
 }
 
 #[test]
-fn field_ttl_commands_leave_same_data_on_servers_with_field_ttls() {
+fn hash_field_ttl_commands_replicate_correctly_to_servers_that_support_them() {
     Deployment::start(true).run_cases(&cases(WITH_FIELD_TTLS));
 }
 
@@ -336,7 +336,7 @@ fn restore_of_newer_dump_payloads_replicates_correctly_to_redis_and_valkey() {
 }
 
 #[test]
-fn restore_of_field_ttls_leaves_same_data_on_redis_and_valkey() {
+fn restore_of_hash_with_field_ttls_replicates_correctly_to_redis_and_valkey() {
     let script = "HSET h f 1 g 2 i 3; HEXPIRE h 500 FIELDS 1 f; HEXPIRE h 900 FIELDS 1 g";
     restore_payloads(true, script);
 }

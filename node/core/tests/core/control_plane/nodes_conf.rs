@@ -42,7 +42,7 @@ fn new_node_keeps_node_and_shard_id_after_restart() {
 }
 
 #[test]
-fn failed_saveconfig_is_fatal_if_the_same_save_carries_a_new_epoch() {
+fn node_exits_if_saveconfig_fails_while_a_new_epoch_is_still_unsaved() {
     // `BUMPEPOCH` and `SAVECONFIG` each request a save of nodes.conf. The second request arrives
     // before the first is polled, so both become one save.
     let mut plane = plane(NODES_CONF).expect("starts");

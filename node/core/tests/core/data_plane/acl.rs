@@ -129,7 +129,7 @@ fn acl_deluser_disconnects_clients_of_deleted_user() {
 }
 
 #[test]
-fn acl_deluser_of_self_in_transaction_denies_remaining_commands() {
+fn commands_get_noperm_after_a_transaction_deletes_its_own_acl_user() {
     let (mut rig, admin, alice) = with_alice("+@all ~a*");
     rig.ask(admin, "SET a1 x");
     for command in ["MULTI", "ACL DELUSER alice", "GET a1", "SET a1 y"] {
@@ -205,7 +205,7 @@ fn acl_setuser_disconnects_subscriber_of_revoked_channel() {
 }
 
 #[test]
-fn acl_denials_are_logged_grouped_and_counted() {
+fn acl_log_groups_repeated_denials_into_one_entry_with_a_count() {
     let (mut rig, admin, alice) = with_alice("+get ~a");
     for _ in 0..3 {
         rig.ask(alice, "GET b");

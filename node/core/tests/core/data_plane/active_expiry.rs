@@ -18,8 +18,9 @@ fn assert_expired(rig: &mut Rig, client: ClientId, keys: usize, fields: usize) {
     }
 }
 
+/// The deadline is two cron ticks.
 #[test]
-fn active_expiry_finds_few_expired_keys_among_many_within_two_ticks() {
+fn active_expiry_quickly_deletes_a_few_expired_keys_among_many_without_ttl() {
     let rigs = [
         (Rig::standalone(OPTIONS), false),
         (Rig::standalone(OPTIONS), true),

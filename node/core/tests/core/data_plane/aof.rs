@@ -101,7 +101,7 @@ fn appendfsync_always_withholds_replies_until_fsync() {
 }
 
 #[test]
-fn appendfsync_always_syncs_on_data_thread_if_disk_is_fast() {
+fn appendfsync_always_fsyncs_in_the_background_only_while_the_disk_is_slow() {
     let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     let stalled = |rig: &mut Rig| {
         rig.disk_stalls = true;
@@ -230,7 +230,7 @@ fn write_reaches_aof_before_reply_without_fsync() {
 }
 
 #[test]
-fn slow_everysec_fsync_delays_only_writes_after_two_seconds() {
+fn appendfsync_everysec_delays_writes_but_not_reads_once_fsync_takes_two_seconds() {
     let (mut rig, [writer, reader]) = fresh("appendfsync everysec").with_clients();
     rig.advance(Duration::from_secs(2));
     rig.disk_stalls = true;
@@ -504,7 +504,7 @@ fn appendfsync_always_withholds_pubsub_message_about_write_until_fsync() {
 }
 
 #[test]
-fn disconnect_during_script_in_transaction_does_not_stall_aof_writes() {
+fn aof_writes_continue_after_client_disconnects_while_its_transaction_runs_a_script() {
     let (mut rig, [gone, writer]) = fresh("appendfsync always").with_clients();
     for command in ["MULTI", "SET a 1", "EVAL for\ti=1,3e6\tdo\tend 0", "EXEC"] {
         rig.ask(gone, command);

@@ -68,7 +68,7 @@ fn script_in_aof_can_write_on_read_only_replica() {
 }
 
 #[test]
-fn slow_script_in_aof_returns_loading_to_clients() {
+fn clients_get_loading_error_while_a_slow_script_in_the_aof_is_replayed() {
     // With more than 1 MiB of AOF, the server accepts clients before loading finishes.
     let padding = "x".repeat(1 << 20);
     let slow =
@@ -97,7 +97,7 @@ fn slow_script_in_aof_returns_loading_to_clients() {
 }
 
 #[test]
-fn evalsha_in_aof_finds_script_after_many_other_scripts() {
+fn evalsha_in_aof_finds_its_script_even_after_600_other_scripts_were_loaded() {
     const INCR: &str = "return redis.call('incr', 'n')";
     let sha = String::from_utf8_lossy(&shoal_script::sha1_hex(INCR.as_bytes())).into_owned();
     let others: Vec<String> = (0..600).map(|n| format!("return {n}")).collect();
@@ -110,7 +110,7 @@ fn evalsha_in_aof_finds_script_after_many_other_scripts() {
 }
 
 #[test]
-fn eval_rejected_during_loading_is_not_confused_with_script_in_aof() {
+fn eval_rejected_while_aof_is_loading_does_not_affect_replay_of_scripts_in_the_aof() {
     let mut rig = Rig::standalone("");
     rig.plane = DataPlane::from_disk(config("appendonly yes"), 2, rig.now);
     rig.disk = disk_with_aof(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);

@@ -209,7 +209,7 @@ proptest! {
 }
 
 #[test]
-fn io_thread_defers_server_commands_to_data_thread() {
+fn flushall_received_on_io_thread_is_deferred_to_data_thread_with_later_commands() {
     let (mut rig, [client]) = Rig::standalone("save 1 1").with_clients();
     let requests = ["SET a 1", "FLUSHALL", "EVAL return{1} 0", "GET a"].map(encode);
     for bytes in &requests {
@@ -226,7 +226,7 @@ fn io_thread_defers_server_commands_to_data_thread() {
 }
 
 #[test]
-fn list_push_on_io_thread_serves_blocked_client_before_rest_of_pipeline() {
+fn blocked_client_is_served_before_command_pipelined_after_rpush_on_io_thread() {
     let (mut rig, [worker, client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
     assert!(rig.plane.can_execute_inline());
@@ -244,8 +244,9 @@ fn list_push_on_io_thread_serves_blocked_client_before_rest_of_pipeline() {
     assert_eq!(rig.read(worker), "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
 }
 
+/// Covers input that an I/O thread defers to the data thread. An incomplete argument does count.
 #[test]
-fn input_deferred_to_data_thread_does_not_cause_client_eviction() {
+fn long_pipeline_of_complete_commands_does_not_count_toward_maxmemory_clients() {
     for (rest, is_evicted) in [("", false), ("*2\r\n$4\r\nECHO\r\n$300000\r\n", true)] {
         let (mut rig, [client]) = Rig::standalone("maxmemory-clients 200000").with_clients();
         assert_eq!(rig.ask(client, "CLIENT REPLY OFF"), "");
@@ -262,7 +263,7 @@ fn input_deferred_to_data_thread_does_not_cause_client_eviction() {
 }
 
 #[test]
-fn work_deferred_by_io_thread_runs_before_later_commands() {
+fn commands_run_in_arrival_order_when_io_thread_hands_work_to_data_thread() {
     let execute_inline = |rig: &mut Rig, requests: &[(ClientId, &str)]| {
         let (mut buffer, mut inputs) = (Vec::new(), Vec::new());
         for &(client, text) in requests {
@@ -285,8 +286,9 @@ fn work_deferred_by_io_thread_runs_before_later_commands() {
     assert_eq!(rig.ask(worker, "EXISTS a"), ":1\r\n");
 }
 
+/// Before `AUTH`, the command would exceed the argument limit for unauthenticated clients.
 #[test]
-fn request_pipelined_after_auth_is_parsed_with_authenticated_limits() {
+fn long_command_is_accepted_when_pipelined_right_after_auth() {
     let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     let long = format!("MGET{}", " a".repeat(20));
     let pipeline = [encode("PING"), encode("AUTH secret"), encode(&long)].concat();
@@ -298,7 +300,7 @@ fn request_pipelined_after_auth_is_parsed_with_authenticated_limits() {
 }
 
 #[test]
-fn request_pipelined_after_reset_is_parsed_with_unauthenticated_limits() {
+fn long_command_is_rejected_as_unauthenticated_when_pipelined_right_after_reset() {
     let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     rig.ask(client, "AUTH secret");
     let long = format!("MGET{}", " a".repeat(20));

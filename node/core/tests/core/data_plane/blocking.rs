@@ -32,7 +32,7 @@ fn push_serves_blocked_clients_in_fifo_order() {
 }
 
 #[test]
-fn unblocked_client_emits_output_event_and_resumes_pipeline() {
+fn commands_pipelined_after_blpop_run_once_the_client_is_unblocked() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     let pipeline = [encode("BLPOP k 0"), encode("PING"), encode("BLPOP k 0")].concat();
     assert_eq!(rig.send(a, &pipeline), "");
@@ -541,12 +541,13 @@ fn dbsize_after_swapping_in_expired_key(version: &str) -> String {
     keys
 }
 
+/// `SWAPDB` does not delete the expired key either.
 #[test]
-fn swapdb_of_expired_key_neither_serves_blocked_client_nor_deletes_key() {
+fn client_stays_blocked_when_swapdb_brings_in_a_list_that_has_expired() {
     assert_eq!(dbsize_after_swapping_in_expired_key("7.2"), ":1\r\n");
 }
 
 #[test]
-fn swapdb_deletes_expired_key_of_blocked_client_when_emulating_redis_7_0() {
+fn swapdb_deletes_expired_list_that_a_client_is_blocked_on_when_emulating_redis_7_0() {
     assert_eq!(dbsize_after_swapping_in_expired_key("7.0"), ":0\r\n");
 }

@@ -154,7 +154,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn blocked_clients_are_served_as_in_reference_model(steps in prop::collection::vec(step(), 1..120)) {
+    fn random_blpop_and_blmove_sequences_get_same_replies_as_a_simple_model(steps in prop::collection::vec(step(), 1..120)) {
         let mut rig = Rig::standalone("");
         let mut clients: Vec<_> = (0..CLIENTS).map(|_| rig.client()).collect();
         let other = rig.client();

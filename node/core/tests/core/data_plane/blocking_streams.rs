@@ -40,7 +40,7 @@ fn blocked_xread_ignores_entries_below_requested_id() {
 }
 
 #[test]
-fn entry_added_and_deleted_in_transaction_does_not_wake_xread() {
+fn xread_stays_blocked_if_a_transaction_adds_an_entry_and_deletes_it_again() {
     let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "XADD s 1-1 f v");
     rig.block(a, "XREAD BLOCK 0 STREAMS s $");
@@ -154,7 +154,7 @@ fn blocked_xread_on_replica_is_woken_by_replicated_entries() {
 }
 
 #[test]
-fn blocked_xreadgroup_on_deleted_stream_gets_unblocked_when_emulating_redis_7_0() {
+fn deleting_stream_fails_blocked_xreadgroup_with_old_error_when_emulating_redis_7_0() {
     let (mut rig, [a, other]) = Rig::standalone("encoding-version 7.0").with_clients();
     for gone in ["DEL s", "SET s text", "FLUSHALL"] {
         rig.ask(other, "DEL s");

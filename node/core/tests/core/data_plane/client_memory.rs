@@ -43,7 +43,7 @@ fn partial_request_counts_toward_used_memory_until_disconnect() {
 }
 
 #[test]
-fn oom_error_clears_as_soon_as_pending_replies_are_read() {
+fn writes_stop_failing_with_oom_as_soon_as_a_slow_client_reads_its_large_reply() {
     let (mut rig, client) = rig("maxmemory 4050000");
     let slow = rig.client();
     rig.write(slow, &encode("GET large"));
@@ -92,7 +92,7 @@ fn client_no_evict_prevents_client_eviction() {
 }
 
 #[test]
-fn partial_argument_counts_toward_client_memory_at_declared_length() {
+fn partly_received_argument_counts_toward_client_memory_at_its_full_length() {
     let (mut rig, client) = rig("maxmemory-clients 250kb");
     let (modest, greedy) = (rig.client(), rig.client());
     let id = rig.ask(modest, "CLIENT ID").trim().replace(':', "");
@@ -148,7 +148,7 @@ fn tracking_prefixes_count_toward_client_memory() {
 }
 
 #[test]
-fn client_over_limit_is_evicted_before_next_input_of_batch() {
+fn client_over_maxmemory_clients_is_evicted_before_any_other_command_runs() {
     let (mut rig, client) = rig("maxmemory-clients 250kb");
     let greedy = rig.client();
     let mut buffer = b"*2\r\n$300000\r\nx".to_vec();

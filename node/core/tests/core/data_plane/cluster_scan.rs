@@ -30,8 +30,9 @@ fn clusterscan_full_iteration_returns_every_key() {
     assert_eq!(found.len(), 200);
 }
 
+/// A well-formed cursor that this node did not issue restarts the scan of its slot.
 #[test]
-fn clusterscan_restarts_foreign_cursor_and_rejects_malformed_cursor() {
+fn clusterscan_rejects_malformed_cursor() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for n in 0..50 {
         rig.ask(client, &format!("SET {{foo}}{n} x"));
@@ -66,7 +67,7 @@ fn clusterscan_with_hash_tag_pattern_skips_to_its_slot() {
 }
 
 #[test]
-fn clusterscan_with_conflicting_slot_and_pattern_returns_nothing() {
+fn clusterscan_returns_no_keys_if_match_pattern_hashes_to_a_different_slot() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET {foo}1 x");
     for cursor in ["0", "0-{foo}-0"] {

@@ -36,7 +36,7 @@ fn answer(rig: &mut Rig, call: &ClusterCall, reply: &[u8]) {
 }
 
 #[test]
-fn cluster_command_blocks_its_client_and_preserves_reply_order() {
+fn commands_pipelined_after_a_cluster_command_wait_for_its_reply() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(other, "SET foo 1");
     let pipeline = [
@@ -184,7 +184,7 @@ fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
 /// In a manual failover, the replica waits until it reaches the offset at which the primary paused
 /// writes. If that offset were 0, a replica without any data would appear to have caught up.
 #[test]
-fn manual_failover_write_pause_reports_nonzero_replication_offset() {
+fn primary_paused_for_manual_failover_never_reports_replication_offset_zero() {
     for with_replica in [false, true] {
         let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         rig.ask(client, "SET foo 1");
@@ -234,8 +234,9 @@ fn losing_slots_deletes_only_the_keys_in_those_slots() {
     rig.advance_ms(100);
 }
 
+/// One heartbeat is sent per cron tick, and one status per second.
 #[test]
-fn idle_data_plane_sends_heartbeat_per_tick_and_status_per_second() {
+fn idle_data_plane_keeps_sending_heartbeats_and_replication_status_to_control_plane() {
     let mut rig = Rig::cluster(whole_cluster(), "");
     rig.advance_ms(100);
     rig.messages();
@@ -265,7 +266,7 @@ fn idle_data_plane_sends_heartbeat_per_tick_and_status_per_second() {
 }
 
 #[test]
-fn config_set_forwards_only_cluster_options_to_control_plane() {
+fn config_set_passes_only_cluster_options_to_the_cluster_control_plane() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     assert_eq!(

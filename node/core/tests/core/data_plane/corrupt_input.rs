@@ -189,7 +189,7 @@ fn corrupt_replication_stream_leaves_replica_usable() {
 }
 
 #[test]
-fn intact_replication_stream_is_applied_byte_by_byte() {
+fn replica_applies_replication_stream_that_arrives_one_byte_at_a_time() {
     let mut rig = Rig::standalone("replicaof 127.0.0.1 7000");
     rig.primary_link(PrimaryLinkInput::Connected);
     for byte in primary_output(&STREAM) {

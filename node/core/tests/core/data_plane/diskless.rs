@@ -69,7 +69,7 @@ fn every_diskless_load_mode_yields_primary_dataset() {
 }
 
 #[test]
-fn swapdb_load_with_same_replid_serves_old_data_meanwhile() {
+fn replica_serves_old_data_during_async_diskless_load_if_replication_id_is_unchanged() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);
     assert_eq!(net.info(1, "async_loading"), "1");
@@ -85,7 +85,7 @@ fn swapdb_load_with_same_replid_serves_old_data_meanwhile() {
 }
 
 #[test]
-fn config_set_during_swapdb_load_applies_to_new_dataset() {
+fn config_set_during_async_diskless_load_applies_to_the_loaded_dataset() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);
     assert_eq!(net.info(1, "async_loading"), "1");
@@ -109,8 +109,9 @@ fn interrupted_swapdb_load_keeps_old_data() {
     assert!(net.rigs[1].logged("Internal error in RDB reading offset "));
 }
 
+/// Runs with `repl-diskless-load swapdb`.
 #[test]
-fn swapdb_load_with_different_replid_returns_loading() {
+fn replica_returns_loading_error_during_diskless_load_if_replication_id_has_changed() {
     let mut net = servers("swapdb");
     net.ask(1, "SET own 1");
     net.ask(0, "DEBUG POPULATE 50 key 70000");
@@ -156,7 +157,7 @@ fn rdb_write_error_on_replica_keeps_old_data_until_retry() {
 }
 
 #[test]
-fn interrupted_full_resync_allows_partial_resync_with_old_primary() {
+fn replica_can_partially_resync_with_old_primary_after_unfinished_sync_with_another() {
     let mut net = servers("disabled");
     net.ask(0, "SET a 1");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -184,7 +185,7 @@ fn interrupted_full_resync_allows_partial_resync_with_old_primary() {
 }
 
 #[test]
-fn promotion_during_load_aborts_it_and_accepts_writes() {
+fn replica_promoted_while_loading_rdb_stops_loading_and_accepts_writes() {
     for load in ["disabled", "on-empty-db"] {
         let mut net = servers(load);
         net.ask(0, "DEBUG POPULATE 50 key 10");
@@ -199,7 +200,7 @@ fn promotion_during_load_aborts_it_and_accepts_writes() {
 }
 
 #[test]
-fn slow_load_pauses_reading_from_primary() {
+fn replica_stops_reading_from_primary_while_diskless_load_is_too_slow() {
     let mut net = servers("swapdb");
     net.ask(0, "CONFIG SET rdbcompression no");
     net.ask(0, "DEBUG POPULATE 20 key 200000");

@@ -36,7 +36,7 @@ fn info_reports_process_and_memory_stats_supplied_by_io_layer() {
 }
 
 #[test]
-fn config_rewrite_blocks_until_io_layer_reports_result() {
+fn config_rewrite_replies_only_after_writing_the_file_has_succeeded_or_failed() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "CONFIG REWRITE"),
@@ -71,7 +71,7 @@ fn config_rewrite_blocks_until_io_layer_reports_result() {
 }
 
 #[test]
-fn config_set_rejected_by_io_layer_is_rolled_back() {
+fn config_set_rolls_back_all_options_if_the_new_port_cannot_be_bound() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = "CONFIG SET maxclients 77 port 7777";
     rig.options_refused = Some(NotApplied {
@@ -131,7 +131,7 @@ fn shutdown_abort_returns_error_to_shutdown_caller() {
 }
 
 #[test]
-fn debug_sleep_emits_stall_event_and_continues_pipeline() {
+fn debug_sleep_requests_a_sleep_from_the_io_layer_and_replies_ok() {
     let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
     let answer = rig.send(
         client,
@@ -170,7 +170,7 @@ fn client_unblock_ends_wait_command() {
 }
 
 #[test]
-fn wait_timeout_after_disconnect_is_ignored() {
+fn server_keeps_working_when_wait_times_out_for_a_disconnected_client() {
     let (mut rig, [blocked]) = Rig::standalone("").with_clients();
     rig.ask(blocked, "WAIT 1 100");
     rig.disconnect(blocked);
@@ -180,7 +180,7 @@ fn wait_timeout_after_disconnect_is_ignored() {
 }
 
 #[test]
-fn command_count_getkeys_and_info_return_metadata() {
+fn command_subcommands_return_command_count_keys_and_details() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(rig.ask(client, "COMMAND COUNT").starts_with(':'));
     assert_eq!(
@@ -194,7 +194,7 @@ fn command_count_getkeys_and_info_return_metadata() {
 }
 
 #[test]
-fn float_formatting_follows_encoding_version_option() {
+fn scores_are_formatted_with_17_digits_when_emulating_redis_7_0() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "ZADD z INCR 0.1 m"), "$3\r\n0.1\r\n");
     assert_eq!(
@@ -221,7 +221,7 @@ fn client_list_counts_current_request_in_qbuf() {
 
 /// A connection is idle if no data flows in either direction. Monitors never time out.
 #[test]
-fn writing_output_resets_client_idle_timeout() {
+fn client_slowly_reading_a_reply_is_not_disconnected_as_idle() {
     let mut rig = Rig::standalone("timeout 5");
     let [reader, monitor, idle, waiting, other] = [0; 5].map(|_| rig.client());
     rig.write(reader, &encode("ECHO 0123456789"));
@@ -242,7 +242,7 @@ fn writing_output_resets_client_idle_timeout() {
 }
 
 #[test]
-fn client_recent_max_buffer_sizes_reset_after_inactivity() {
+fn recent_max_buffer_sizes_in_info_clients_drop_to_zero_after_inactivity() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let largest = |rig: &mut Rig| -> Vec<u64> {
         let info = rig.ask(client, "INFO clients");

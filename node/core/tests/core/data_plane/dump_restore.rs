@@ -45,7 +45,7 @@ fn large_restore_does_not_block_other_clients() {
 }
 
 #[test]
-fn large_restore_to_existing_key_fails_before_decoding() {
+fn restore_of_large_payload_to_existing_key_returns_busykey_at_once() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET a 1");
     let payload = payload(false);
@@ -63,7 +63,7 @@ fn large_restore_with_duplicate_field_fails() {
 }
 
 #[test]
-fn disconnect_during_large_restore_starts_next_restore() {
+fn large_restore_completes_after_client_of_an_earlier_restore_disconnects() {
     let (mut rig, [client, second]) = Rig::standalone("").with_clients();
     let payload = payload(false);
     restore(&mut rig, client, "a", &payload);

@@ -243,7 +243,7 @@ fn replica_redirects_clients_with_capa_redirect_to_primary() {
 }
 
 #[test]
-fn failover_redirects_blocked_clients_unless_readonly() {
+fn failover_redirects_blocked_clients_except_those_that_sent_readonly() {
     let mut net = servers(2);
     let (waiting, staying) = (net.rigs[0].client(), net.rigs[0].client());
     for client in [waiting, staying] {

@@ -23,14 +23,14 @@ fn catch_up(rig: &mut Rig) {
 }
 
 #[test]
-fn io_thread_may_reply_to_write_at_once_without_aof_or_replicas() {
+fn io_thread_can_reply_to_a_write_immediately_if_there_is_no_aof_or_replica() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(!execute_inline(&mut rig, client, "SET a 1"));
     assert!(rig.plane.may_reply_inline());
 }
 
 #[test]
-fn io_thread_may_not_reply_to_write_before_the_aof_is_written() {
+fn io_thread_withholds_reply_to_a_write_until_the_aof_is_written() {
     for fsync in ["no", "everysec"] {
         let config = format!("appendonly yes\nappendfsync {fsync}");
         let (mut rig, [client]) = Rig::boot(&config, MemoryDisk::default()).with_clients();
@@ -50,7 +50,7 @@ fn io_thread_may_not_reply_to_write_before_the_aof_is_written() {
 }
 
 #[test]
-fn io_thread_may_not_reply_to_write_before_it_is_sent_to_replicas() {
+fn io_thread_withholds_replies_until_the_write_has_been_sent_to_replicas() {
     let (mut rig, [replica, client]) = Rig::standalone("repl-diskless-sync-delay 0").with_clients();
     rig.ask(replica, "PSYNC ? -1");
     for _ in 0..5 {
@@ -72,8 +72,9 @@ fn io_thread_may_not_reply_to_write_before_it_is_sent_to_replicas() {
     assert!(rig.plane.may_reply_inline());
 }
 
+/// The I/O thread leaves the invalidation to the data thread.
 #[test]
-fn write_on_io_thread_leaves_bcast_invalidations_to_data_thread() {
+fn write_executed_on_io_thread_sends_invalidation_to_bcast_tracking_client() {
     let (mut rig, [cache, client]) = Rig::standalone("").with_clients();
     rig.ask(cache, "HELLO 3");
     rig.ask(cache, "CLIENT TRACKING ON BCAST");

@@ -7,7 +7,7 @@ use crate::support::{Rig, encode};
 const LOCKED: &str = "requirepass secret";
 
 #[test]
-fn large_headers_are_refused_before_auth() {
+fn large_argument_count_or_length_is_a_protocol_error_before_auth() {
     for (bytes, error) in [
         (
             &b"*11\r\n"[..],
@@ -68,7 +68,7 @@ fn unauthenticated_client_with_unread_errors_is_disconnected() {
 }
 
 #[test]
-fn pipeline_stops_soon_after_output_limit() {
+fn pipeline_stops_executing_soon_after_client_exceeds_output_buffer_limit() {
     let mut rig = Rig::standalone("client-output-buffer-limit normal 100000 0 0");
     let client = rig.client();
     assert_eq!(
@@ -87,7 +87,7 @@ fn pipeline_stops_soon_after_output_limit() {
 
 /// Checking the limit only after each batch would let a few large replies exhaust memory.
 #[test]
-fn large_replies_of_one_batch_stop_at_the_output_limit() {
+fn pipeline_of_large_gets_stops_as_soon_as_replies_exceed_client_memory_limits() {
     let limits = [
         "client-output-buffer-limit normal 1000000 0 0",
         "maxmemory-clients 1000000",
@@ -126,7 +126,7 @@ fn transaction_over_output_limit_completes_and_disconnects_client() {
 }
 
 #[test]
-fn unbounded_random_member_reply_stops_at_output_limit() {
+fn srandmember_and_hrandfield_with_huge_negative_count_stop_at_output_buffer_limit() {
     for (add, draw) in [
         ("SADD c a b c", "SRANDMEMBER c -9000000000000000000"),
         ("HSET c f v", "HRANDFIELD c -4000000000000000000 WITHVALUES"),
@@ -142,7 +142,7 @@ fn unbounded_random_member_reply_stops_at_output_limit() {
 }
 
 #[test]
-fn unauthenticated_requests_return_specific_errors() {
+fn unauthenticated_client_gets_noauth_for_commands_and_wrongpass_for_bad_password() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     for (command, answer) in [
         ("GET x", "-NOAUTH Authentication required.\r\n"),
@@ -211,7 +211,7 @@ fn authenticated_client_over_input_limit_is_disconnected() {
 }
 
 #[test]
-fn complete_arguments_do_not_count_toward_query_buffer_limit() {
+fn command_may_exceed_query_buffer_limit_if_each_argument_is_below_it() {
     let (mut rig, [client]) = Rig::standalone("client-query-buffer-limit 1mb").with_clients();
     let long = "x".repeat(700_000);
     let request = encode(&format!("MSET a {long} b {long} c {long}"));
@@ -375,7 +375,7 @@ fn client_over_output_buffer_limit_is_disconnected() {
 }
 
 #[test]
-fn large_arguments_survive_fragmented_reads_and_pauses() {
+fn large_arguments_received_in_pieces_are_stored_intact_even_during_client_pause() {
     let values = ["a", "bc", "def"].map(|text| text.repeat(1_300_000));
     let [a, b, c] = &values;
     let commands = [
@@ -408,7 +408,7 @@ fn large_arguments_survive_fragmented_reads_and_pauses() {
 }
 
 #[test]
-fn client_over_output_limit_does_not_cause_eviction_of_others() {
+fn reply_over_output_buffer_limit_does_not_get_other_clients_evicted() {
     let limits = "maxmemory-clients 3mb\nclient-output-buffer-limit normal 500000 0 0";
     let (mut rig, [greedy, large]) = Rig::standalone(limits).with_clients();
     rig.ask(greedy, "SETRANGE big 600000 x");

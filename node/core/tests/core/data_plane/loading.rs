@@ -154,7 +154,7 @@ fn restarted_primary_accepts_partial_resync_with_previous_replid() {
 }
 
 #[test]
-fn restarted_replica_restores_replid_from_rdb_and_connects() {
+fn restarted_replica_loads_replication_id_from_rdb_and_connects_to_its_primary() {
     let (mut rig, client) = primary_with_backlog();
     let replid = info(&mut rig, "master_replid");
     rig.ask(client, "SAVE");
@@ -172,8 +172,9 @@ fn first_view() -> ToData {
     ToData::View(Arc::new(whole_cluster()))
 }
 
+/// The node then reports the slots of the loaded keys to the control plane.
 #[test]
-fn cluster_node_reports_slots_of_loaded_keys_only_after_receiving_topology() {
+fn cluster_node_finishes_loading_rdb_only_after_it_knows_the_cluster_topology() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo bar");
     rig.ask(client, "SAVE");
@@ -209,7 +210,7 @@ fn shutdown_before_cluster_topology_is_known_does_not_overwrite_rdb() {
 /// The node finds that its data file is missing before it learns from the cluster topology that it
 /// has a replica. It must still report the data loss to the control plane.
 #[test]
-fn primary_with_replica_and_no_data_file_reports_data_loss() {
+fn primary_that_starts_without_its_data_file_reports_data_loss_if_it_has_a_replica() {
     for appendonly in ["no", "yes"] {
         let text = format!("cluster-enabled yes\nappendonly {appendonly}");
         let mut rig = Rig::boot(&text, MemoryDisk::default());

@@ -18,7 +18,7 @@ fn allocated(bytes: u64) -> MemoryStats {
 }
 
 #[test]
-fn used_memory_is_last_allocator_sample_plus_later_changes() {
+fn used_memory_tracks_writes_and_deletes_between_reads_of_allocator_stats() {
     let (mut rig, [client]) = Rig::standalone("latency-tracking no").with_clients();
     rig.plane.set_memory_stats(allocated(10_000_000));
     assert_eq!(rig.stat(client, "used_memory"), 10_000_000);

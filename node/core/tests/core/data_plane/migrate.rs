@@ -345,8 +345,9 @@ fn migrate_is_aborted_when_node_becomes_replica() {
     assert_eq!(pair.ask("GET k"), "$1\r\nv\r\n");
 }
 
+/// The other client starts while the transaction waits for its own `MIGRATE`.
 #[test]
-fn transaction_with_migrate_waits_for_key_migrated_by_other_client() {
+fn transaction_waits_before_writing_a_key_that_another_client_is_migrating() {
     let mut pair = pair();
     pair.ask("MSET a 1 b 2");
     pair.ask("MULTI");
@@ -378,8 +379,9 @@ fn transaction_with_migrate_waits_for_key_migrated_by_other_client() {
     assert_eq!(pair.source.read(pair.client), ":1\r\n");
 }
 
+/// Access to an undeclared key that `MIGRATE` is moving fails with `TRYAGAIN`.
 #[test]
-fn script_waits_for_declared_migrating_key_and_fails_on_undeclared() {
+fn script_waits_for_key_being_migrated_only_if_the_key_is_declared() {
     let mut pair = pair();
     pair.ask("SET k v");
     let migrate = "EVAL return(redis.call('migrate','h','7000','k',0,1000)) 0";

@@ -138,7 +138,7 @@ fn accept_links(rig: &mut Rig) {
 }
 
 #[test]
-fn replication_stream_matches_redis_capture() {
+fn replication_stream_matches_stream_recorded_from_redis() {
     let (mut rig, client, replica) = server();
     let captures: Value =
         serde_json::from_str(include_str!("../../data/propagation-7.2.6.json")).expect("json");
@@ -289,7 +289,7 @@ fn transaction_propagates_multi_only_for_several_writes() {
 }
 
 #[test]
-fn keys_of_lost_slot_propagate_as_del() {
+fn primary_that_loses_a_slot_sends_del_for_its_keys_to_replicas() {
     let mut rig = Rig::cluster(whole_cluster(), "repl-diskless-sync no");
     let (client, replica) = (rig.client(), rig.client());
     rig.ask(client, "SET {foo}1 x");

@@ -240,7 +240,7 @@ fn all_subscribers_share_one_copy_of_a_message() {
 }
 
 #[test]
-fn shared_messages_and_replies_keep_order_across_partial_writes() {
+fn subscriber_gets_messages_and_replies_in_order_across_partial_socket_writes() {
     let large = "x".repeat(20_000);
     // Try all five-step sequences of: partial write, reply, short message, large message.
     for steps in 0..1 << 10 {

@@ -290,8 +290,9 @@ fn unassigned_slot_returns_clusterdown() {
     );
 }
 
+/// Also checks `SELECT`, `REPLICAOF` and the `CLUSTER` subcommands that need no slots.
 #[test]
-fn new_cluster_node_serves_no_slots_and_validates_commands() {
+fn new_cluster_node_without_slots_rejects_key_commands_with_clusterdown() {
     let (mut rig, [client]) = Rig::standalone("cluster-enabled yes").with_clients();
     for (command, answer) in [
         ("GET foo", "-CLUSTERDOWN Hash slot not served\r\n"),
@@ -323,7 +324,7 @@ fn new_cluster_node_serves_no_slots_and_validates_commands() {
 }
 
 #[test]
-fn moved_for_outside_client_uses_cluster_outside_host() {
+fn moved_reply_uses_cluster_outside_host_option_only_for_clients_on_other_networks() {
     let (mut rig, near) = rig(A, ViewOptions::default());
     let far = PeerInfo {
         addr: "127.0.0.1:50000".into(),

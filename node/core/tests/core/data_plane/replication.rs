@@ -428,7 +428,7 @@ fn primary_disconnects_replica_that_sends_a_command_needing_a_reply() {
 }
 
 #[test]
-fn writable_replica_expires_only_its_own_keys() {
+fn writable_replica_expires_keys_written_to_it_but_not_keys_from_its_primary() {
     let mut net = Net::start(2, "replica-read-only no");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);

@@ -89,8 +89,9 @@ fn replica(text: &str) -> (Rig, ClientId) {
     (rig, client)
 }
 
+/// The replica also keeps its RDB file and its replication ID.
 #[test]
-fn full_resync_with_corrupt_rdb_keeps_old_data_file_and_replid() {
+fn replica_keeps_its_data_when_full_resync_delivers_a_corrupt_rdb() {
     let long = noise(2 << 20);
     let valid = snapshot(&[("key", b"value"), ("long", &long)]);
     let mut wrong_sum = valid.clone();
@@ -161,7 +162,7 @@ fn link_closed_before_rdb_is_reported_in_link_down_reason() {
 }
 
 #[test]
-fn resync_retries_after_corrupt_rdb_back_off_exponentially() {
+fn replica_doubles_its_reconnect_delay_after_each_corrupt_rdb() {
     let (mut rig, _) = replica("");
     let mut pauses = Vec::new();
     for _ in 0..5 {
@@ -176,7 +177,7 @@ fn resync_retries_after_corrupt_rdb_back_off_exponentially() {
 }
 
 #[test]
-fn full_resync_with_small_rdb_never_returns_loading_to_clients() {
+fn replica_keeps_serving_reads_throughout_a_full_resync_with_a_small_rdb() {
     for load in ["disabled", "on-empty-db", "swapdb"] {
         let (mut rig, client) = replica(&format!("repl-diskless-load {load}"));
         let payload = snapshot(&[("own", b"2"), ("long", &noise(500_000))]);
@@ -271,7 +272,7 @@ fn propagation_error_behavior_ignore_keeps_link_up() {
 
 /// Local writes on a writable replica may conflict with the stream, so errors are expected.
 #[test]
-fn failed_replicated_command_keeps_link_up_only_on_writable_replica() {
+fn replica_stays_connected_after_a_replicated_command_fails_only_if_it_is_writable() {
     for (text, up) in [
         ("replica-read-only yes", "down"),
         ("replica-read-only no", "up"),
@@ -289,7 +290,7 @@ fn failed_replicated_command_keeps_link_up_only_on_writable_replica() {
 }
 
 #[test]
-fn replica_that_fails_a_replicated_command_reports_it_has_no_valid_data() {
+fn replica_reports_its_data_as_invalid_after_a_replicated_command_fails() {
     let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
     let mut rig = Rig::cluster(view.build(), "");
@@ -403,7 +404,7 @@ fn aof_with_out_of_range_database_is_fatal() {
 }
 
 #[test]
-fn ignored_rdb_or_aof_with_data_logs_warning_at_startup() {
+fn startup_warns_if_appendonly_setting_leaves_a_nonempty_data_file_unloaded() {
     let saved = Bytes::from(snapshot(&[("a", b"1")]));
     let log = encode("SET a 1");
     let empty = snapshot(&[]);

@@ -308,7 +308,7 @@ fn shutdown_waits_for_lagging_replica_until_timeout() {
 }
 
 #[test]
-fn shutdown_saves_only_with_save_points() {
+fn shutdown_writes_rdb_only_if_save_points_are_configured() {
     for (text, saves) in [("save 3600 1", true), ("", false)] {
         let (mut rig, [client]) = rig(text).with_clients();
         rig.ask(client, "SHUTDOWN");
@@ -320,7 +320,7 @@ fn shutdown_saves_only_with_save_points() {
 }
 
 #[test]
-fn shutdown_before_loading_starts_keeps_rdb() {
+fn shutdown_before_rdb_is_loaded_does_not_overwrite_it() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "SAVE");
     rig.run_pending();
@@ -336,8 +336,9 @@ fn shutdown_before_loading_starts_keeps_rdb() {
     assert_eq!(rig.disk.file("dump.rdb").map(<[u8]>::to_vec), file);
 }
 
+/// `SHUTDOWN ABORT` cancels the pending shutdown in the meantime.
 #[test]
-fn shutdown_signal_is_deferred_and_abortable_while_cron_is_paused() {
+fn shutdown_signal_takes_no_effect_until_debug_pause_cron_is_turned_off() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "DEBUG PAUSE-CRON 1");
     let signal = |rig: &mut Rig| {
@@ -455,7 +456,7 @@ fn write_to_huge_value_waits_until_snapshot_has_saved_it() {
 }
 
 #[test]
-fn exec_with_select_waits_for_snapshot_of_key_in_selected_database() {
+fn transaction_waits_for_bgsave_to_save_a_huge_key_that_it_writes_after_select() {
     let mut rig = rig("rdbcompression no");
     add_hash(&mut rig, "huge", 20_000);
     let (saver, writer) = (rig.client(), rig.client());

@@ -32,7 +32,7 @@ fn value_after_restart(rig: &Rig, config: &str) -> String {
 }
 
 #[test]
-fn aof_rewrite_due_during_script_applies_its_writes_once() {
+fn aof_rewrite_scheduled_to_start_during_a_script_does_not_duplicate_its_writes() {
     let mut rig = start("appendonly yes\nsave \"\"", MemoryDisk::default());
     let operator = rig.client();
     rig.disk_stalls = true;
@@ -82,7 +82,7 @@ fn shutdown_requested_during_script_saves_all_its_writes() {
 }
 
 #[test]
-fn full_resync_due_during_script_starts_after_it() {
+fn full_resync_does_not_start_while_a_script_is_running() {
     let mut rig = start("repl-diskless-sync-delay 1", MemoryDisk::default());
     let replica = rig.client();
     rig.ask(replica, "REPLCONF capa eof");

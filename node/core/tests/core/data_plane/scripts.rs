@@ -29,7 +29,7 @@ fn stream(rig: &mut Rig, replica: ClientId) -> String {
 }
 
 #[test]
-fn script_replies_match_redis_capture() {
+fn script_replies_match_replies_recorded_from_redis() {
     let text = include_str!("../../data/scripts-7.2.6.json");
     let captured: Vec<Value> = serde_json::from_str(text).expect("the capture is JSON");
     for (version, field) in [("2", "resp2"), ("3", "resp3")] {
@@ -242,7 +242,7 @@ fn answer_cluster(rig: &mut Rig, request: &str, reply: &str) {
 }
 
 #[test]
-fn script_stays_atomic_while_waiting_for_reply_to_cluster_command() {
+fn other_clients_wait_while_a_script_runs_a_cluster_command() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     let script = "local id = redis.call('CLUSTER', 'MYID') redis.call('SET', KEYS[1], id)
         return {id, redis.pcall('CLUSTER', 'SLOTS')}";
@@ -262,7 +262,7 @@ fn script_stays_atomic_while_waiting_for_reply_to_cluster_command() {
 }
 
 #[test]
-fn transaction_waits_for_reply_to_cluster_command_in_its_script() {
+fn transaction_continues_only_after_its_script_finishes_a_cluster_command() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "MULTI");
     call(
@@ -364,7 +364,7 @@ fn server_is_alias_of_redis_in_scripts_and_functions() {
 }
 
 #[test]
-fn lua_os_clock_reads_injected_stopwatch_in_scripts_and_functions() {
+fn lua_os_clock_returns_time_from_the_clock_passed_to_set_stopwatch() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut nanos = 0;
     rig.plane.set_stopwatch(Box::new(move || {
@@ -376,8 +376,9 @@ fn lua_os_clock_reads_injected_stopwatch_in_scripts_and_functions() {
     assert_eq!(eval_and_fcall(&mut rig, client, body), [":4\r\n"; 2]);
 }
 
+/// The default applies unless `set_stopwatch` is called.
 #[test]
-fn lua_os_clock_without_injected_stopwatch_follows_server_clock() {
+fn lua_os_clock_advances_with_server_time_by_default() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let script = "local start = os.clock() while os.clock() == start do end return 1";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
@@ -407,7 +408,7 @@ fn blocking_command_in_script_replies_without_blocking() {
 }
 
 #[test]
-fn touch_under_no_touch_updates_access_time_in_script_and_transaction() {
+fn touch_in_script_or_transaction_resets_idle_time_despite_client_no_touch() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MSET script 1 transaction 1 read 1");
     rig.ask(client, "CLIENT NO-TOUCH ON");

@@ -64,7 +64,7 @@ fn scripts_and_functions_still_run_after_server_moves_between_threads() {
 }
 
 #[test]
-fn paused_script_continued_on_another_thread_is_aborted() {
+fn slow_script_is_aborted_if_server_resumes_it_on_another_thread() {
     let (mut rig, client) = with_paused_script();
     on_another_thread(|| rig.advance_ms(10));
     let aborted = "-ERR Script aborted because the server moved to another thread";
@@ -76,7 +76,7 @@ fn paused_script_continued_on_another_thread_is_aborted() {
 }
 
 #[test]
-fn paused_script_finishes_when_server_returns_to_original_thread() {
+fn slow_script_finishes_after_server_is_moved_to_another_thread_and_back() {
     let (mut rig, client) = with_paused_script();
     let other = on_another_thread(|| {
         let other = rig.client();

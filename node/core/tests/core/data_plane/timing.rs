@@ -74,7 +74,7 @@ fn slowlog_records_blocked_command_once_on_completion() {
 }
 
 #[test]
-fn commandstats_split_time_of_pipeline_equally_among_fast_commands() {
+fn commandstats_divide_the_run_time_of_a_pipeline_equally_among_its_fast_commands() {
     let (mut rig, client, _) = with_stopwatch_step(8_000, "");
     let pipeline = ["SET a 1", "GET a", "GET a", "GET a"].map(encode).concat();
     rig.send(client, &pipeline);
@@ -96,8 +96,9 @@ fn commandstats_split_time_of_pipeline_equally_among_fast_commands() {
     );
 }
 
+/// Fast commands are timed as a batch, and individually only for a while after a slow batch.
 #[test]
-fn fast_commands_are_timed_individually_for_a_while_after_a_slow_batch() {
+fn slowlog_misses_first_slow_get_but_records_the_next_one() {
     let (mut rig, client, step) =
         with_stopwatch_step(20_000_000, "slowlog-log-slower-than 10000\n");
     rig.ask(client, "GET a");

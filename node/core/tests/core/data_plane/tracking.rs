@@ -26,7 +26,7 @@ fn invalidation(keys: &[&str]) -> String {
 }
 
 #[test]
-fn tracked_key_is_invalidated_once_per_read() {
+fn tracking_client_gets_only_one_invalidation_until_it_reads_the_key_again() {
     let mut rig = Rig::standalone("");
     let (reader, writer) = (resp3_client(&mut rig), rig.client());
     assert_eq!(rig.ask(reader, "CLIENT TRACKING on"), "+OK\r\n");
@@ -197,7 +197,7 @@ fn full_tracking_table_invalidates_unmodified_key() {
 }
 
 #[test]
-fn bcast_without_prefix_adds_empty_prefix_to_existing_ones() {
+fn client_tracking_bcast_without_prefix_adds_the_empty_prefix_to_earlier_prefixes() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "CLIENT TRACKING ON BCAST PREFIX foo");
     rig.ask(client, "CLIENT TRACKING ON BCAST");

@@ -83,7 +83,7 @@ fn error_while_queueing_aborts_exec() {
 }
 
 #[test]
-fn nested_multi_and_watch_do_not_abort_transaction() {
+fn multi_or_watch_inside_transaction_returns_error_but_does_not_abort_it() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(
@@ -248,8 +248,9 @@ fn wait_in_transaction_does_not_block() {
     assert_eq!(rig.ask(client, "EXEC"), "*1\r\n:0\r\n");
 }
 
+/// The transaction waits for the reply of the control plane.
 #[test]
-fn cluster_command_in_transaction_waits_for_control_plane() {
+fn cluster_command_in_transaction_finishes_before_the_next_command_runs() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     for command in ["MULTI", "SET a 1", "CLUSTER MYID", "GET a"] {
@@ -374,7 +375,7 @@ fn client_list_shows_last_received_command() {
 }
 
 #[test]
-fn killed_clients_are_removed_before_next_queued_command() {
+fn client_kill_in_transaction_takes_effect_before_the_next_command() {
     let (mut rig, [client, subscriber, blocked]) = Rig::standalone("").with_clients();
     rig.ask(subscriber, "SUBSCRIBE c");
     rig.block(blocked, "BLPOP list 0");

@@ -59,7 +59,7 @@ fn pipeline_resumes_as_soon_as_waitaof_completes() {
 }
 
 #[test]
-fn waitaof_with_appendfsync_no_times_out_with_zero() {
+fn waitaof_times_out_and_reports_no_fsync_when_appendfsync_is_no() {
     let mut net = servers(["no", "no"]);
     net.ask(0, "SET a 1");
     assert_eq!(net.ask(0, "WAITAOF 1 0 100"), "");
@@ -93,7 +93,7 @@ fn waitaof_counts_replica_only_after_its_fsync() {
 }
 
 #[test]
-fn waitaof_succeeds_when_replication_pings_follow_last_write() {
+fn waitaof_succeeds_even_if_pings_advanced_replication_offset_after_last_write() {
     let mut net = servers(["everysec", "everysec"]);
     net.ask(0, "CONFIG SET repl-ping-replica-period 1");
     replicate(&mut net);
@@ -133,7 +133,7 @@ fn waitaof_local_fails_when_aof_is_disabled() {
 }
 
 #[test]
-fn waitaof_on_replica_validates_arguments_before_role() {
+fn waitaof_on_replica_reports_invalid_arguments_before_the_replica_error() {
     let mut net = servers(["no", "no"]);
     replicate(&mut net);
     for (command, error) in [

@@ -43,7 +43,7 @@ fn replica_never_synced_since_start_is_not_promoted() {
 /// with its new primary. A late status report about the link to the old primary must not clear that
 /// flag.
 #[test]
-fn status_of_old_primary_link_does_not_mark_moved_replica_as_synced() {
+fn replica_assigned_to_new_primary_ignores_late_link_status_about_old_primary() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(1000);
@@ -203,7 +203,7 @@ fn primary_resumes_writes_after_manual_failover_times_out() {
 }
 
 #[test]
-fn unforced_failover_of_failed_primary_is_refused() {
+fn cluster_failover_without_force_is_refused_if_the_primary_is_down() {
     let mut world = cluster_with(&[A], "cluster-replica-no-failover yes\n");
     world.kill(A);
     world.advance_ms(6000);
@@ -215,7 +215,7 @@ fn unforced_failover_of_failed_primary_is_refused() {
 }
 
 #[test]
-fn starting_node_sends_no_packets_until_loaded() {
+fn starting_node_sends_no_cluster_bus_packets_until_its_data_is_loaded() {
     let mut world = cluster(&[A]);
     world.with_planes(A, |control, _, now| {
         control.handle_data(now, ToControl::Starting)
@@ -232,7 +232,7 @@ fn starting_node_sends_no_packets_until_loaded() {
 }
 
 #[test]
-fn primary_with_hung_data_plane_is_failed_over_and_rejoins() {
+fn primary_whose_data_thread_hangs_is_replaced_and_rejoins_as_replica() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(500);
@@ -267,7 +267,7 @@ fn manual_failover_of_hung_primary_completes_within_two_node_timeouts() {
 }
 
 #[test]
-fn node_with_hung_data_plane_neither_votes_nor_starts_election() {
+fn node_whose_data_thread_hangs_neither_votes_nor_starts_an_election() {
     let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
     world.suspend_data_plane(B);
     world.suspend_data_plane(D);
@@ -299,8 +299,9 @@ fn hang_shorter_than_node_timeout_causes_no_failure() {
     assert!(world.is_primary(A));
 }
 
+/// The slow cron must not be mistaken for a hung data plane.
 #[test]
-fn low_hz_is_not_mistaken_for_hung_data_plane() {
+fn node_with_hz_1_keeps_sending_bus_packets_despite_a_short_node_timeout() {
     let mut world = cluster(&[A]);
     assert_eq!(world.cmd(A, "CONFIG SET hz 1"), OK);
     for n in [A, B, C, D] {
@@ -354,7 +355,7 @@ fn spare_replica_migrates_to_orphaned_primary_after_five_seconds() {
 }
 
 #[test]
-fn replicas_stay_when_replica_migration_is_disabled() {
+fn replicas_do_not_move_to_orphaned_primary_when_replica_migration_is_disabled() {
     let mut world = cluster_with(&[A, A, B, C], "cluster-allow-replica-migration no\n");
     world.kill(F);
     world.advance_ms(20_000);

@@ -247,7 +247,7 @@ fn primary_losing_last_slot_follows_new_owner_with_its_replicas() {
 /// before the first `ASK`, however. Otherwise a key could be created on the target, and after a
 /// power failure the source would report that key as missing.
 #[test]
-fn migrating_state_is_fsynced_before_first_ask_reply_not_on_setslot() {
+fn first_ask_redirect_waits_until_migrating_state_is_fsynced_to_nodes_conf() {
     let mut world = cluster(&[]);
     let client = world.client(SOURCE);
     world.ask(client, "SET {la2} here");
@@ -282,7 +282,7 @@ fn setslot_on_uninvolved_primary_does_not_wait_for_replicas() {
 /// Resharding tools send `SETSLOT NODE` to every primary. Most primaries already know the new owner
 /// from the cluster bus, and need not save nodes.conf before they reply.
 #[test]
-fn setslot_node_on_third_primary_saves_before_reply_only_if_owner_changed() {
+fn setslot_node_does_not_wait_for_nodes_conf_save_if_new_owner_is_already_known() {
     const BYSTANDER: HostId = C;
     let saves = |world: &World| {
         world.count_steps(BYSTANDER, "save") + world.count_steps(BYSTANDER, "save with fsync")

@@ -149,7 +149,7 @@ fn votes_and_vote_requests_are_durable_before_sending() {
 }
 
 #[test]
-fn promoted_node_changes_role_before_serving_slots() {
+fn promoted_replica_switches_to_primary_role_before_it_starts_serving_slots() {
     let mut world = cluster(&[A]);
     world.clear_steps(D);
     world.kill(A);
@@ -162,7 +162,7 @@ fn promoted_node_changes_role_before_serving_slots() {
 }
 
 #[test]
-fn demoted_primary_redirects_paused_writes() {
+fn write_paused_by_manual_failover_gets_moved_redirect_to_the_new_primary() {
     let mut world = cluster(&[A]);
     let client = world.client(A);
     world.ask(client, "SET la2 old");

@@ -246,8 +246,9 @@ fn cluster_shards_and_links_replies_match_redis() {
     }
 }
 
+/// `CLUSTER SHARDS` shows such a replica as loading.
 #[test]
-fn replica_at_offset_zero_is_hidden_by_cluster_slots_and_shown_as_loading_by_shards() {
+fn cluster_slots_omits_replica_whose_replication_offset_is_zero() {
     let mut world = cluster(&[A]);
     for n in [A, D] {
         for entry in entries("CLUSTER SLOTS", SLOTS_NOTE) {

@@ -100,7 +100,7 @@ fn target_deletes_imported_keys_at_once_when_source_aborts() {
 }
 
 #[test]
-fn flush_on_source_ends_import_at_once() {
+fn flushall_on_source_fails_a_running_migration_on_both_nodes_at_once() {
     let mut world = cluster_with_keys();
     migrate(&mut world);
     while world.cmd(TARGET, "CLUSTER GETSLOTMIGRATIONS") == "*0\r\n" {
@@ -125,8 +125,9 @@ fn target_deletes_imported_keys_at_once_when_connection_breaks() {
     }
 }
 
+/// A key deleted on the source after the cancellation must not reappear on the target.
 #[test]
-fn reshard_after_cancel_keeps_moved_keys_and_deletions() {
+fn migrate_after_canceled_atomic_migration_leaves_only_the_moved_key_on_target() {
     let mut world = cluster_during_import();
     assert_eq!(world.cmd(SOURCE, "CLUSTER CANCELSLOTMIGRATIONS"), OK);
     world.advance_ms(20);
@@ -171,16 +172,18 @@ fn flush_on_target_fails_migration() {
     }
 }
 
+/// The target also rejects a `SWAPDB`, which does not affect the migration either.
 #[test]
-fn flushslot_of_other_slot_and_swapdb_leave_migration_running() {
+fn migration_succeeds_although_target_flushes_an_unrelated_slot() {
     let mut world = cluster_during_import();
     assert_eq!(world.cmd(TARGET, "CLUSTER FLUSHSLOT 1"), OK);
     assert!(world.cmd(TARGET, "SWAPDB 0 1").starts_with("-ERR"));
     assert_succeeds(&mut world);
 }
 
+/// So does `DEBUG LOADAOF`. A retry of the migration succeeds.
 #[test]
-fn reload_on_target_fails_migration_and_allows_retry() {
+fn debug_reload_on_target_fails_a_running_migration() {
     for command in ["DEBUG RELOAD", "DEBUG RELOAD NOSAVE", "DEBUG LOADAOF"] {
         let mut world = cluster_with_keys();
         if command == "DEBUG LOADAOF" {
@@ -218,7 +221,7 @@ fn limit_target(world: &mut World, policy: &str) {
 }
 
 #[test]
-fn target_without_memory_fails_migration() {
+fn migration_fails_with_oom_if_target_reaches_maxmemory() {
     for policy in [
         "noeviction",
         "allkeys-lru",
@@ -315,7 +318,7 @@ fn migration_fails_if_target_runs_delslots_or_forgets_source() {
 }
 
 #[test]
-fn reset_or_replicate_on_empty_target_fails_migration() {
+fn migration_fails_if_target_runs_cluster_reset_or_becomes_a_replica() {
     let replicate = format!("CLUSTER REPLICATE {}", id(THIRD));
     let changes: [&[&str]; 2] = [&["CLUSTER RESET"], &["CLUSTER FLUSHSLOTS", &replicate]];
     for commands in changes {
@@ -346,7 +349,7 @@ fn clients_cannot_access_imported_keys_before_commit() {
 }
 
 #[test]
-fn migration_into_slot_in_importing_state_is_refused() {
+fn atomic_migration_is_refused_while_target_has_the_slot_marked_as_importing() {
     let mut world = cluster_with_keys();
     open_slot(&mut world);
     assert_eq!(setslot(&mut world, SOURCE, "STABLE"), OK);
@@ -358,7 +361,7 @@ fn migration_into_slot_in_importing_state_is_refused() {
 }
 
 #[test]
-fn migration_is_refused_if_target_holds_keys_moved_by_migrate() {
+fn atomic_migration_is_refused_if_target_already_has_keys_of_the_slot() {
     for closed in [&[SOURCE][..], &[SOURCE, TARGET]] {
         let mut world = cluster_with_keys();
         open_slot(&mut world);
@@ -401,7 +404,7 @@ fn migration_retry_after_target_failover_succeeds_after_flushslot() {
 }
 
 #[test]
-fn migration_commit_is_refused_after_source_has_resumed_writes() {
+fn target_cannot_take_over_slots_after_source_has_timed_out_and_resumed_writes() {
     let mut world = cluster_during_import();
     assert_eq!(world.cmd(TARGET, "CLIENT PAUSE 6000 ALL"), OK);
     world.advance_ms(10);
@@ -446,7 +449,7 @@ fn migration_while_a_primary_is_down_fails() {
 }
 
 #[test]
-fn slotsrange_with_trailing_nul_is_accepted() {
+fn cluster_migrateslots_accepts_nul_byte_after_the_slotsrange_keyword() {
     // valkey-cli 9.1 sends `SLOTSRANGE` with a trailing NUL byte.
     let mut world = cluster_with_keys();
     let (range, id) = (format!("{SLOT} {SLOT}"), id(TARGET));

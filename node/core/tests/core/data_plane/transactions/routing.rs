@@ -74,7 +74,7 @@ fn assert_exec(rig: &mut Rig, asking: bool, cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn exec_on_migration_source_looks_for_keys_in_selected_database() {
+fn transaction_in_migrating_slot_gets_ask_if_key_is_missing_from_selected_database() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     let cases = [
@@ -112,7 +112,7 @@ fn exec_on_migration_target_looks_for_keys_in_selected_database() {
 }
 
 #[test]
-fn exec_after_invalid_select_looks_for_keys_in_previous_database() {
+fn transaction_is_redirected_based_on_its_last_valid_select_during_migration() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     for index in ["4", "-1", "x", "00", "4294967296"] {
@@ -144,7 +144,7 @@ fn exec_after_slot_starts_migrating_returns_ask_or_tryagain() {
 }
 
 #[test]
-fn exec_with_revoked_select_does_not_recreate_migrated_key() {
+fn transaction_does_not_recreate_migrated_key_when_acl_denies_its_queued_select() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     let (admin, client) = (rig.client(), rig.client());
@@ -158,8 +158,9 @@ fn exec_with_revoked_select_does_not_recreate_migrated_key() {
     assert_eq!(rig.ask(admin, "DBSIZE"), ":1\r\n");
 }
 
+/// Covers a replica, and the source and target of a slot migration.
 #[test]
-fn exec_with_only_spublish_runs_on_replica_and_during_slot_migration() {
+fn transaction_with_spublish_and_no_keys_is_not_redirected() {
     for (relation, asking) in [
         (Relation::Replica, false),
         (Relation::Source, false),
@@ -179,7 +180,7 @@ fn exec_with_only_spublish_runs_on_replica_and_during_slot_migration() {
 }
 
 #[test]
-fn exec_with_shard_channel_and_key_is_redirected_by_replica() {
+fn replica_returns_moved_for_transaction_with_both_spublish_and_a_key_command() {
     for command in ["GET #a", "SET #a 1"] {
         let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         queue(&mut rig, client, &format!("SPUBLISH #a x, {command}"));
