@@ -31,7 +31,10 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// Creates a builder. A relative `dir` is resolved against the current directory at the start.
+    /// Creates a builder from a parsed configuration.
+    ///
+    /// If the `dir` option is a relative path, it is resolved against the process's working
+    /// directory when the node starts.
     pub fn new(config: Config) -> Self {
         Self {
             config,
@@ -69,9 +72,11 @@ impl Builder {
 
     /// Lets the operating system choose the TCP ports. [`Server::addresses`] returns them.
     ///
-    /// This applies to the cluster bus, and to `port`, `tls-port` and `metrics-port` unless they
-    /// are 0, which still disables a listener. The bus port is then unrelated to the client port,
-    /// so `CLUSTER MEET` needs both.
+    /// This applies to the cluster bus port, `port`, `tls-port` and `metrics-port`. Setting one of
+    /// the last three to 0 still disables that listener.
+    ///
+    /// The bus port is then no longer the client port plus 10000, so `CLUSTER MEET` must be given
+    /// both ports.
     pub fn ephemeral_ports(mut self, enabled: bool) -> Self {
         self.ephemeral_ports = enabled;
         self
@@ -116,8 +121,10 @@ impl Builder {
         node::run(self, context, None)
     }
 
-    /// Creates a builder from a redis-server command line. A `dir` directive in the configuration
-    /// takes effect immediately, by changing the [`WorkingDir`] that is passed in.
+    /// Creates a builder from a redis-server command line.
+    ///
+    /// `dir` is the node's working directory. A `dir` directive in the configuration changes it as
+    /// soon as the directive is read.
     pub(crate) fn load(
         line: &CommandLine,
         stdin: &[u8],
@@ -144,8 +151,9 @@ impl Builder {
 
     fn context(&mut self) -> Result<Arc<Context>, StartError> {
         let dir = std::mem::take(&mut self.dir);
-        // Only a private working directory needs to be set here. With `WorkingDir::Process`,
-        // reading the configuration has already changed the directory of the process.
+        // Apply the `dir` option if the node has its own working directory. If the node uses the
+        // process's working directory instead, reading the configuration has already applied the
+        // option.
         if matches!(dir, WorkingDir::Private(_)) {
             let path = self.config.dir();
             dir.change(Path::new(&path)).map_err(|error| {

@@ -1,11 +1,12 @@
-//! Cluster bus links, with one task per TCP connection that splits its bytes into packets.
+//! Cluster bus links. Each link is a TCP connection, served by one task that splits the received
+//! bytes into packets.
 //!
-//! The control plane (the cluster state machine) assigns the IDs of outbound links, and this module
-//! those of inbound links. When the control plane closes a link, the closure is not reported back
-//! to it.
+//! The control plane (the cluster state machine) assigns the IDs of outbound links. This module
+//! assigns the IDs of inbound links. A link that the control plane closes is not reported back to
+//! it as closed.
 //!
-//! A peer is *unknown* until one of its packets identifies it as a cluster member. The connections
-//! and the memory that unknown peers can use are limited.
+//! A peer is *unknown* until one of its packets identifies it as a cluster member. This module
+//! limits the number of connections and the memory that unknown peers can use.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -63,12 +64,14 @@ struct Link {
     has_backlog: Cell<bool>,
     /// The bytes that this link contributes to [`Bus::buffered_bytes`].
     buffered_bytes: Cell<usize>,
-    /// Present on an inbound link until its peer is identified as a member.
+    /// `Some` while this is an inbound link whose peer is not yet identified as a cluster member.
     unknown: RefCell<Option<Unknown>>,
 }
 
-/// The state of an inbound link whose peer is not yet identified as a cluster member: its admission
-/// permit, and the task that closes the link if the permit times out or is evicted.
+/// The state of an inbound link whose peer is not yet identified as a cluster member.
+///
+/// The number of such links is limited, and each one holds a `Permit`. A watchdog task closes the
+/// link if the permit times out or is evicted.
 #[derive(Debug)]
 struct Unknown {
     permit: Rc<Permit>,
@@ -102,8 +105,10 @@ impl Bus {
         self.add(link, outbox, spawn_local(session.dial(ip, port)), None);
     }
 
-    /// Starts the task that serves an inbound connection, and a watchdog task that closes the
-    /// connection if `permit` expires.
+    /// Spawns the task that serves an inbound bus connection.
+    ///
+    /// `permit` counts the connection toward the limit on unidentified peers. A second task closes
+    /// the connection if the permit expires.
     fn accept(&self, control: &Rc<Control>, stream: TcpStream, peer: IpAddr, permit: Permit) {
         let number = self.accepted.get();
         self.accepted.set(number + 1);
@@ -165,8 +170,10 @@ impl Bus {
         }
     }
 
-    /// Updates an unidentified inbound link after a valid packet. If the packet identified a
-    /// cluster member, releases the link's admission permit. Otherwise restarts its idle timeout.
+    /// Records a valid packet on an inbound link whose peer was not yet identified.
+    ///
+    /// If the packet identified a cluster member, the link stops counting toward the limit on
+    /// unidentified peers. If not, the link's idle timeout restarts.
     fn record_packet(&self, control: &Control, link: LinkId) {
         let links = self.links.borrow();
         let Some(mut unknown) = links.get(&link).map(|link| link.unknown.borrow_mut()) else {
@@ -177,8 +184,8 @@ impl Bus {
         };
         let plane = control.plane.lock();
         if plane.gossip().packet_max(link) < Framer::DEFAULT_MAX {
-            // The peer is still unknown. It may be joining the cluster, in which case a later
-            // heartbeat identifies it, so allow time for that.
+            // The peer is not yet identified as a cluster member. It may be a joining node that a
+            // later heartbeat will identify, so extend the link's idle timeout.
             permit.extend_timeout(plane.gossip().config().node_timeout * 2);
             permit.touch();
         } else {
@@ -186,11 +193,12 @@ impl Bus {
         }
     }
 
-    /// Returns the maximum number of inbound links whose peer is not yet identified.
+    /// Returns the maximum number of inbound links whose peer is not yet identified as a cluster
+    /// member.
     ///
-    /// The limit is a fixed pool size, plus one for each cluster member that has no inbound link
-    /// yet. Every new link starts out unidentified, so without this allowance, members that connect
-    /// at the same time would evict each other.
+    /// The limit is a fixed base, plus one for each member that has no inbound link yet. The extra
+    /// room is needed because a member's new link also starts out unidentified. Without it, members
+    /// that connect at the same time would evict each other's links.
     fn unknown_max(&self, control: &Control) -> usize {
         let links = self.links.borrow();
         let is_member =
@@ -241,8 +249,8 @@ impl Bus {
         self.links.borrow().contains_key(&link)
     }
 
-    /// Reports to the control plane the size of each send buffer that is non-empty or has just
-    /// drained.
+    /// Reports the number of unsent bytes of each link to the control plane. Skips links that have
+    /// no unsent bytes now and had none at the previous report.
     pub(crate) fn report_queues(&self, control: &Rc<Control>) {
         let links = self.links.borrow();
         let mut sizes = Vec::new();
@@ -364,14 +372,14 @@ impl Protocol for Session {
         self.bus().has(self.link)
     }
 
-    /// Enforces the limits on bytes buffered for peers that are not yet identified as cluster
-    /// members. An error closes this link.
+    /// Enforces the memory limit for peers that are not yet identified as cluster members.
+    /// Returning an error closes this link.
     fn sent(&mut self, _: usize) -> io::Result<()> {
         let (control, link) = (&self.control, self.link);
         let max = control.plane.lock().gossip().packet_max(link);
         let is_unknown = max < Framer::DEFAULT_MAX;
-        // Count unsent output toward the buffer limit only on an inbound link. There the peer can
-        // make the output grow, by sending requests and not reading the replies. On an outbound
+        // Count unsent output toward the memory limit only on an inbound link. An inbound peer can
+        // make the output grow by sending requests and never reading the replies. On an outbound
         // link, this node decides how much to send.
         let unread = if link.is_inbound() {
             self.outbox.waiting()

@@ -44,8 +44,10 @@ pub(crate) struct Lifetime {
 }
 
 impl Lifetime {
-    /// Requests that the node exit, with `exit` as the reason. If there are several requests, the
-    /// first failure is recorded. Without a failure, the first reason is recorded.
+    /// Requests that the node exit, and records `exit` as the reason.
+    ///
+    /// The first reason is kept, with one exception: a failure replaces a reason that is not a
+    /// failure.
     pub(crate) fn stop(&self, exit: Exit) {
         let mut current = lock(&self.exit);
         if current
@@ -122,14 +124,15 @@ pub(crate) fn crash(reason: String) -> ! {
     halt(Exit::Crashed(reason))
 }
 
-/// Abandons the calling task because the node is stopping. The panic hook does not run.
+/// Ends the calling task by unwinding its stack, without running the panic hook. Used when the node
+/// is already stopping.
 #[cold]
 pub(crate) fn unwind() -> ! {
     resume_unwind(Box::new(Halted))
 }
 
-/// The panic payload of [`unwind`], by which [`catch`] distinguishes a deliberate stop from a
-/// panic.
+/// The payload with which [`unwind`] unwinds the stack. [`catch`] checks for this type to
+/// distinguish a deliberate stop from a real panic.
 struct Halted;
 
 /// Runs `work`. If it panics or halts, stops the node and returns `None`.
@@ -187,8 +190,10 @@ pub(crate) fn runtime() -> io::Result<Runtime> {
         .build()
 }
 
-/// Shuts a runtime down, and waits for its blocking pool. Skips the wait if the node has
-/// [`ProcessControl::EXIT`], because a DNS lookup in the pool can take 30 seconds.
+/// Shuts down a tokio runtime, and waits for the tasks on its blocking pool.
+///
+/// Does not wait if the process will exit together with the node ([`ProcessControl::EXIT`]). A DNS
+/// lookup on the pool could delay that exit by 30 seconds.
 pub(crate) fn shut_down(runtime: Runtime) {
     if controls(ProcessControl::EXIT) {
         runtime.shutdown_background();

@@ -75,7 +75,8 @@ impl ToControlThread {
 
 /// The channel endpoints through which the control thread communicates with the data thread.
 pub(crate) struct ControlQueues {
-    /// Time of the data thread's last heartbeat, in microseconds on the monotonic clock.
+    /// The time at which the data thread last reported that it is alive, in microseconds on the
+    /// monotonic clock.
     heartbeat: Arc<AtomicU64>,
     from_data: mpsc::UnboundedReceiver<ToControl>,
     to_data: mpsc::UnboundedSender<ToData>,
@@ -195,10 +196,12 @@ impl ControlEventHandler for Handler<'_> {
         self.control.io.resolver.look_up(control, lookup);
     }
 
-    /// Saves nodes.conf. If no fsync is needed and no other save is pending, writes the file
-    /// immediately, so that the change survives even if the process is killed right after replying
-    /// `OK`. Otherwise the save runs on tokio's blocking pool, so that it does not stall the
-    /// cluster bus.
+    /// Saves nodes.conf.
+    ///
+    /// A save normally runs on tokio's blocking pool, so that it does not stall the cluster bus.
+    ///
+    /// A save without fsync is written immediately instead, provided that no other save is pending.
+    /// The change then survives even if the process is killed right after replying `OK`.
     fn save(&mut self, generation: Generation, text: String, fsync: bool) {
         let io = &self.control.io;
         match io.file.borrow_mut().as_mut() {

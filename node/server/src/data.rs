@@ -123,8 +123,8 @@ impl Plane for DataPlane {
         data.plane.lock().record_timeout_duration(took);
     }
 
-    /// Serves the clients that became ready while the timer task yielded, so that their commands
-    /// run before the data plane's timeout work.
+    /// Serves the clients that became ready while the driver was waiting for the next deadline.
+    /// Their commands therefore run before the data plane handles that deadline.
     fn after_yield(data: &Rc<Data>) {
         clients::serve_ready(data);
     }
@@ -362,9 +362,12 @@ impl DataEventHandler for Handler<'_> {
     }
 }
 
-/// Periodically refreshes the statistics for `INFO`. CPU time is read every second. Memory usage is
-/// read every 100 ms while the node is active, but only every second while it is idle, because
-/// querying the allocator is the main CPU cost of an idle node.
+/// Periodically refreshes the statistics for `INFO`.
+///
+/// - CPU time is read every second.
+/// - Memory usage is read every 100 ms while the node is active, and every second while it is idle.
+///
+/// The idle rate is lower because querying the allocator is the main CPU cost of an idle node.
 async fn refresh_stats(data: Rc<Data>, mut info: ProcessInfo) {
     const BUSY: Duration = Duration::from_millis(100);
     const IDLE: Duration = Duration::from_secs(1);

@@ -18,17 +18,17 @@ const BASE: u64 = 32;
 /// The error returned when the limit on open files is too low for `maxclients`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shortage {
-    /// The limit that `maxclients` requires.
+    /// The limit on open files that the configured `maxclients` requires.
     pub(crate) required: u64,
-    /// The largest `maxclients` that fits the actual limit.
+    /// The largest `maxclients` value that the current limit on open files allows.
     pub(crate) maxclients: u32,
 }
 
-/// Raises the limit on open files to what the configuration requires, as far as the system and
-/// [`ProcessControl::LIMITS`] allow.
+/// Raises the soft limit on open files to the number that the configuration requires, but not above
+/// the hard limit. The limit is changed only if the node has [`ProcessControl::LIMITS`].
 ///
 /// # Errors
-/// Returns the shortage if `maxclients` does not fit.
+/// Returns an error if the resulting limit is too low for `maxclients`.
 pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
     let clients = u64::from(config.maxclients());
     let wanted = clients + reserve(config, POOL_MAX as u64);
@@ -49,8 +49,8 @@ pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
     })
 }
 
-/// Raises the limit on open files for a newly enabled port, and logs a warning if that is not
-/// possible. `option` is the name of the port's option, for the warning.
+/// Raises the limit on open files to cover the connections of a newly enabled port. Logs a warning
+/// if the limit stays too low. The warning names `option`, such as `metrics-port`.
 pub(crate) fn raise_limit_for_port(option: &str, config: &Config) {
     if let Err(Shortage { maxclients, .. }) = raise_limit(config) {
         log::warning(&format!(
@@ -61,8 +61,9 @@ pub(crate) fn raise_limit_for_port(option: &str, config: &Config) {
 
 /// Returns the number of descriptors that are not available to clients.
 fn reserve(config: &Config, pool_size: u64) -> u64 {
-    // Reserve one pool of descriptors each for metrics and TLS handshakes, and three for the
-    // cluster bus: unidentified peers, inbound links from members, and outbound links.
+    // Reserve `pool_size` descriptors for each kind of connection that `maxclients` does not count.
+    // Metrics requests and TLS handshakes are one kind each. The cluster bus has three kinds: links
+    // from unidentified peers, inbound links from members, and outbound links.
     let pools = 3 * u64::from(config.cluster_enabled())
         + u64::from(config.metrics_port() != 0)
         + u64::from(config.tls_port() != 0);

@@ -26,15 +26,17 @@ pub(crate) trait Plane: Sized + 'static {
     /// The I/O resources (sockets, threads and channels) that the state machine needs.
     type Io;
 
-    /// The longest wait for a deadline that does not use the timer. For such a short wait, the
-    /// driver yields to other tasks in a loop, which is faster than arming the timer.
+    /// A deadline at most this far away is awaited by yielding to other tasks in a loop. For such a
+    /// short wait, yielding is faster than arming the timer.
     const YIELD_THRESHOLD: Duration;
 
     /// Returns the time at which the state machine next needs [`Self::handle_deadline`].
     fn deadline(&self) -> Option<Instant>;
 
-    /// Runs at the start of each [`Driver::call`]. The data plane uses it to record that the node
-    /// is not idle, and the control plane to read the data thread's latest heartbeat.
+    /// A hook that runs at the start of each [`Driver::call`].
+    ///
+    /// - The data plane records that the node is not idle.
+    /// - The control plane reads the time at which the data thread last reported that it is alive.
     fn before_call(&mut self, io: &Self::Io);
 
     /// Executes all pending events and sends all pending messages.
@@ -43,8 +45,8 @@ pub(crate) trait Plane: Sized + 'static {
     /// Handles an expired deadline.
     fn handle_deadline(driver: &Rc<Driver<Self>>);
 
-    /// Runs after the driver has yielded to other tasks while waiting for an imminent deadline.
-    /// Handles the work that became ready in the meantime.
+    /// A hook for handling work that became ready while the driver was yielding to other tasks. The
+    /// driver yields instead of arming the timer when the next deadline is very close.
     fn after_yield(_driver: &Rc<Driver<Self>>) {}
 }
 
@@ -63,8 +65,9 @@ impl<P> Shared<P> {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, P> {
-        // A poisoned mutex means that a panic or a fatal error may have left the state machine
-        // inconsistent. The node is already stopping, so abandon the calling task.
+        // The mutex is poisoned if a panic or a fatal error interrupted the state machine, which
+        // may then be inconsistent. The node is already stopping in that case, so end the calling
+        // task by unwinding.
         self.0.lock().unwrap_or_else(|_| context::unwind())
     }
 

@@ -10,8 +10,8 @@ use tokio::task::yield_now;
 
 /// Reschedules the calling task to run after tokio has next polled for I/O.
 ///
-/// Calling the task's own waker would not do that: tokio would run the task dozens of times before
-/// polling for I/O, which delays other connections.
+/// Waking the task directly would delay other connections, because tokio would run the task dozens
+/// of times before it polls for I/O.
 pub(crate) fn continue_after_others(cx: &mut Context<'_>) {
     yield_cpu();
     // Polling `yield_now` once is enough to make tokio wake this task after its next I/O poll.
@@ -83,7 +83,8 @@ pub(crate) fn work_in_background() {
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
 
-/// Does nothing, because on other systems the nice value applies to the whole process.
+/// Does nothing. Outside Linux, the nice value applies to the whole process, so it cannot lower the
+/// priority of a single thread.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn work_in_background() {}
 

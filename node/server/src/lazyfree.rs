@@ -26,7 +26,8 @@ impl Lazyfree {
     /// Frees `garbage` on the lazy-free thread, or synchronously if there is none.
     pub(crate) fn free(&self, garbage: LazyFreeQueue) {
         if let Some(sender) = &self.sender {
-            // If the thread has exited, dropping the send error frees the values.
+            // Sending fails if the lazy-free thread has exited. The error then contains `garbage`,
+            // so dropping the error frees the values on this thread.
             let _ = sender.send(garbage);
         }
     }

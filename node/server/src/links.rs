@@ -42,7 +42,8 @@ struct Link {
     outbox: Outbox,
     /// Whether reading is suspended.
     paused: Cell<bool>,
-    /// A duplicate of the socket, to shut it down without waiting for the task to be aborted.
+    /// A duplicate of the socket's file descriptor. `Links::close` uses it to shut the connection
+    /// down immediately, because aborting the task that owns the socket takes effect only later.
     socket: OnceCell<std::net::TcpStream>,
 }
 

@@ -51,7 +51,7 @@ impl Kind {
 pub(crate) struct Ports(BTreeMap<u16, Vec<TcpListener>>);
 
 impl Ports {
-    /// Binds an ephemeral port for each enabled listener, and writes it into `config`.
+    /// Binds an ephemeral port for each enabled listener, and stores the port numbers in `config`.
     pub(crate) fn ephemeral(config: &mut Config) -> Result<Self, StartError> {
         /// Number of attempts to find a port that is free on all `bind` addresses. The operating
         /// system chooses the port for the first address only, and it may be in use on another.
@@ -81,7 +81,8 @@ impl Ports {
         Ok(ports)
     }
 
-    /// Returns the listeners for `port`, and binds them unless they are bound already.
+    /// Returns the listeners for `port`. Takes those that `Self::ephemeral` bound earlier, or binds
+    /// new ones if there are none.
     pub(crate) fn listen(&mut self, config: &Config, port: u16) -> io::Result<Vec<TcpListener>> {
         self.0.remove(&port).map_or_else(|| tcp(config, port), Ok)
     }
@@ -245,9 +246,13 @@ pub(crate) fn info_lines(config: &Config) -> Vec<String> {
     info_lines
 }
 
-/// Listens on every address of the `bind` option. Skips an address if the system lacks its
-/// protocol, or if it is unavailable and marked optional by a leading `-`. If `port` is 0, all
-/// listeners use the port that the operating system assigns to the first.
+/// Listens on `port` at every address of the `bind` option. If `port` is 0, the operating system
+/// chooses a port for the first address, and the other addresses use the same port.
+///
+/// An address is skipped in two cases:
+///
+/// - The system does not support its protocol, such as IPv6.
+/// - It is unavailable, and a leading `-` marks it as optional.
 ///
 /// # Errors
 /// Returns the first error of an address that cannot be skipped, or the last error if all addresses

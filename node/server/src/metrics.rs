@@ -40,8 +40,8 @@ const QUEUE_MAX: usize = 256;
 /// The content type of the Prometheus text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// An internal client connection for one HTTP request: the data thread's end of the in-memory pipe,
-/// and the address of the HTTP client.
+/// The connection through which one HTTP request sends commands to the data thread. It consists of
+/// the data thread's end of an in-memory pipe and the address of the HTTP client.
 type InternalClient = (DuplexStream, PeerInfo);
 
 /// The metrics server, which runs only if `metrics-port` is set.
@@ -63,7 +63,8 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// Restarts the server on the configured port and returns its addresses. Port 0 stops it.
+    /// Restarts the metrics HTTP server on `metrics-port`, and returns the addresses that it
+    /// listens on. Only stops the server if `metrics-port` is 0.
     pub(crate) fn serve(
         &self,
         config: &Config,

@@ -11,8 +11,8 @@ static ROUTES: OnceLock<Routes> = OnceLock::new();
 
 /// The kernel's IPv4 routing table.
 ///
-/// IPv6 routes are not read, and all IPv6 clients count as local. A client that connects through a
-/// container's published port does not appear with an IPv6 address.
+/// All IPv6 clients count as local, so IPv6 routes are not read. That is sufficient for containers,
+/// because a client that connects through a published port never appears with an IPv6 address.
 #[derive(Debug, Default, Eq, PartialEq)]
 struct Routes {
     /// The address and mask of each directly connected network.

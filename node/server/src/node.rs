@@ -142,7 +142,7 @@ impl Node {
         Ok(true)
     }
 
-    /// Binds the listeners and starts the planes with their threads.
+    /// Binds the listeners, and starts the data plane, the control plane and their threads.
     fn start(
         &mut self,
         mut ports: Ports,
@@ -241,15 +241,15 @@ impl Node {
     /// Stops the node's threads and removes its Unix socket and pid file. Skips unnecessary cleanup
     /// if the process is about to exit.
     ///
-    /// After a graceful shutdown, this logs "ready to exit" as its last step. When that line
-    /// appears, the ports and files are free for a new node.
+    /// After a graceful shutdown, the last step is to log "ready to exit". Once that line appears,
+    /// a new node can use the same ports and files.
     fn release(self, graceful: bool) {
         let context = context::current();
         let exits_process = controls(ProcessControl::EXIT);
         if exits_process {
-            // Leak this reference, so that the data plane is never dropped. The I/O threads are
-            // still running when the process exits. Without the leak, one of them could drop the
-            // last reference, and so free the Lua state on the wrong thread.
+            // Leak this reference to the data plane, so that the data plane is never dropped. The
+            // I/O threads keep running until the process exits. If one of them dropped the last
+            // reference, it would free the Lua state, which only the data thread may do.
             std::mem::forget(self.plane);
             if !graceful {
                 return;

@@ -30,8 +30,9 @@ pub(crate) async fn apply_changes(
         let now = data.clock.now();
         data.call(|plane| plane.options_applied(now, ticket, result));
         if failed {
-            // After a failure, the data plane has restored the old values. Apply them to undo the
-            // changes that had already succeeded.
+            // `CONFIG SET` failed, so the data plane has restored the old option values in its
+            // configuration. Apply the options again, to roll back those that took effect before
+            // the failure.
             let _ = apply_all(&data, &mut accepting, &options).await;
         }
     }
@@ -109,7 +110,7 @@ async fn apply(
             served.map_err(|error| error.to_string())?;
         }
         Concern::IoThreads => data.use_io_threads(config)?,
-        // `apply_all` updates the title after every change.
+        // Nothing to do here: `apply_all` updates the process title whenever options change.
         Concern::ProcessTitle => {}
     }
     Ok(())

@@ -206,9 +206,9 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    // Disable tokio's cooperative budget. If this is called from a task that has used up its
-    // budget, the future would never make progress, because the budget is renewed only when that
-    // task yields.
+    // Disable tokio's cooperative scheduling budget. The caller may be a tokio task that has used
+    // up its budget. That task cannot yield to renew the budget while it blocks here, so the future
+    // would never make progress.
     let mut future = pin!(unconstrained(future));
     loop {
         match future.as_mut().poll(&mut task::Context::from_waker(&waker)) {

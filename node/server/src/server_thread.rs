@@ -11,7 +11,8 @@ use tokio::task::LocalSet;
 
 use crate::context;
 
-/// Maximum wait for the thread to exit. It is reached only if a disk hangs.
+/// Maximum time to wait for the thread to exit. The thread takes this long only if it is blocked on
+/// a hung disk.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A handle to a thread that serves the cluster bus or metrics. Dropping the handle stops the

@@ -56,7 +56,8 @@ fn request_of(flags: ShutdownFlags) -> ShutdownRequest {
     }
 }
 
-/// Returns the current flags for a signal, which `CONFIG SET` may have changed.
+/// Returns the current value of `shutdown-on-sigint` or `shutdown-on-sigterm`, depending on
+/// `signal`. `CONFIG SET` can change both options at run time.
 fn flags_of(signal: &str, config: &Config) -> ShutdownFlags {
     match signal {
         "SIGINT" => config.shutdown_on_sigint(),

@@ -9,8 +9,9 @@ use crate::context::controls;
 use crate::working_dir::resolve;
 use crate::{ProcessControl, descriptors, log};
 
-/// Logs the version and the warnings from reading the configuration. `warnings` is `None` if the
-/// server was started without any configuration.
+/// Logs the startup banner with the version, followed by the `warnings` that reading the
+/// configuration produced. `warnings` is `None` if the server was started without any
+/// configuration.
 pub(crate) fn log_banner(warnings: Option<&[String]>) {
     let (version, pid) = (env!("CARGO_PKG_VERSION"), std::process::id());
     log::notice("oO0OoO0OoO0Oo Shoal is starting oO0OoO0OoO0Oo");

@@ -38,7 +38,8 @@ pub(crate) fn refresh_cpu_time(info: &mut ProcessInfo) {
     }
 }
 
-/// Returns the current memory statistics. Uses the RSS if the allocator reports nothing.
+/// Returns the current memory statistics of the process. If the allocator provides none, the
+/// resident set size is used instead.
 pub(crate) fn memory(probe: &Probe) -> MemoryStats {
     if !context::controls(ProcessControl::ALLOCATOR) {
         // An embedded node shares the process with other code, so process-wide statistics would be

@@ -68,8 +68,11 @@ impl Tls {
         handshake(&contexts.clients, stream, "a client").await
     }
 
-    /// Accepts a bus peer. With `tls-cluster`, performs a handshake that always requires a
-    /// certificate, regardless of `tls-auth-clients`, and logs a failure.
+    /// Wraps an inbound cluster bus connection, and performs the TLS handshake if `tls-cluster` is
+    /// set.
+    ///
+    /// The peer must present a certificate, regardless of `tls-auth-clients`. A failed handshake is
+    /// logged.
     pub(crate) async fn accept_peer(&self, stream: TcpStream) -> io::Result<Stream> {
         let state = self.state();
         if !state.cluster {

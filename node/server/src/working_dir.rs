@@ -18,8 +18,8 @@ pub(crate) enum WorkingDir {
     /// The node uses and changes the working directory of the process.
     #[default]
     Process,
-    /// The node has its own working directory, independent of the process's. The path is empty
-    /// until the first change, and absolute after it.
+    /// The node has its own working directory, independent of the process's. The stored path is
+    /// empty until `WorkingDir::change` first sets it to an absolute path.
     Private(Mutex<PathBuf>),
 }
 

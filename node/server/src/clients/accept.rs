@@ -19,7 +19,7 @@ use crate::{neighbors, socket};
 /// Time after which a TLS handshake can be evicted in favor of a new client. It is long enough that
 /// real clients that connect in a burst do not evict each other.
 const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
-/// The description of the peer in the log line for a failed `accept`.
+/// The text that identifies the kind of connection in the log line for a failed `accept`.
 const CLIENT: &str = "a client connection";
 
 /// Registers a connection with the data plane, or sends the error reply if it is rejected.

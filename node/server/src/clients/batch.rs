@@ -15,7 +15,8 @@ pub(super) const INPUTS_MAX: usize = 128;
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     buffer: Vec<u8>,
-    /// Bytes of `buffer` in use, including the gaps that io_uring reads leave.
+    /// The number of bytes of `buffer` in use. Each io_uring read reserves a fixed-size chunk, and
+    /// the unfilled part of that chunk counts as used too.
     used: usize,
     received: usize,
     /// The client and the buffer range of each read. An empty range means that the client

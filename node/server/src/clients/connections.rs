@@ -1,7 +1,8 @@
 //! The client connections of one thread, with their read and write queues.
 //!
-//! A client that does not read its replies is still read from, because some clients send a whole
-//! pipeline first. The data plane's output buffer limits bound the memory that this uses.
+//! The server keeps reading from a client that does not read its replies, because some clients send
+//! a whole pipeline before they read anything. The replies accumulate meanwhile, up to the client's
+//! output buffer limit.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,12 +25,13 @@ use crate::log;
 /// Maximum bytes read from one connection before the next connection is served. The limit is small
 /// because executing the commands in those bytes may be slow, which delays the other clients.
 const READ_PER_POLL: usize = 16 * 1024;
-/// The upper bound on the bytes read from one connection at a time while its client is sending a
-/// large argument. Even larger reads would delay other clients: storing the bytes touches new
-/// memory pages, and each page fault can take 15 µs in a virtual machine.
+/// Maximum bytes read from one connection at a time while its client is sending a large argument.
+///
+/// Larger reads would delay other clients. Storing the bytes touches new memory pages, and each
+/// page fault can take 15 µs in a virtual machine.
 const READ_PER_POLL_MAX: usize = 64 * 1024;
-/// Buffer size in bytes of each io_uring read. The size is deliberately not a power of two, which
-/// would map all the adjacent buffers to the same CPU cache sets.
+/// Buffer size in bytes of each io_uring read. The buffers are adjacent in memory, so a power of
+/// two would map all of them to the same CPU cache sets.
 const SHORT_READ: usize = 1024 + 64;
 /// Minimum number of sockets for which io_uring beats one system call per socket.
 const RING_SOCKETS_MIN: usize = 3;
@@ -104,9 +106,10 @@ impl Connections {
         self.table.insert(client, connection);
     }
 
-    /// Removes a connection so that another thread can take it over, and registers its socket with
-    /// that thread's `runtime`. Returns `None`, and keeps the connection, if it is closing or the
-    /// registration fails.
+    /// Removes and returns a connection, so that another thread can take it over. The socket is
+    /// first registered with `runtime`, the tokio runtime of that thread.
+    ///
+    /// Returns `None` and keeps the connection if it is closing or the registration fails.
     pub(crate) fn release(
         &mut self,
         client: ClientId,
@@ -210,9 +213,13 @@ impl Connections {
         }
     }
 
-    /// Reads from several connections with one io_uring call. It takes connections from the front
-    /// of the read queue as long as they are plain TCP and their previous read was small. Returns
-    /// `false` if there are too few of them or io_uring is disabled.
+    /// Reads from several connections with one io_uring call.
+    ///
+    /// Takes connections from the front of the read queue. Stops at the first one that is not plain
+    /// TCP or whose previous read was large.
+    ///
+    /// Returns `false` without reading if io_uring is disabled or fewer than `RING_SOCKETS_MIN`
+    /// connections qualify.
     fn read_with_ring(&mut self, batch: &mut Batch) -> bool {
         let Some(ring) = &mut self.ring else {
             return false;
@@ -328,8 +335,9 @@ struct Connection {
     last_read_was_small: bool,
     /// The last write left output pending.
     is_blocked: bool,
-    /// Whether the connection is in the read queue and the write queue, respectively.
+    /// Whether the connection is in `Connections::to_read`.
     in_read_queue: bool,
+    /// Whether the connection is in `Connections::to_write`.
     in_write_queue: bool,
 }
 
@@ -349,8 +357,11 @@ impl Connection {
         }
     }
 
-    /// Reads from the socket into `batch` until it has no more data or `limit` bytes have been
-    /// read. The `already_read` bytes that io_uring has just read count toward the limit.
+    /// Reads from the socket into `batch`, until the socket has no more data or `limit` bytes have
+    /// been read.
+    ///
+    /// `already_read` is the number of bytes that a preceding io_uring read took from this socket.
+    /// Those bytes count toward `limit`.
     fn read(&mut self, batch: &mut Batch, already_read: usize, limit: usize) {
         if !self.accepts_input() {
             return;
@@ -381,18 +392,19 @@ impl Connection {
         }
     }
 
-    /// Marks the socket as not readable in tokio, which does not know that io_uring has drained it.
+    /// Clears tokio's "readable" flag for the socket after an io_uring read has drained it. That
+    /// read bypasses tokio, so tokio cannot clear the flag itself.
     ///
-    /// Data that arrived after the io_uring read is not missed. tokio polls for new events on this
-    /// same thread, so it sees that data only after this call.
+    /// Clearing the flag cannot hide data that arrived after the read. tokio polls for I/O on this
+    /// same thread, so it receives the event for that data only after this call.
     fn wait_for_input(&self) {
         let Some(tcp) = self.stream.plain_tcp() else {
             return;
         };
         let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
         let _ = tcp.try_io(Interest::READABLE, drained);
-        // Register the waker for the next input. A socket that the client has half-closed stays
-        // readable. In that case, schedule another read to detect the EOF.
+        // Register the waker for the next input. If the socket is still readable, the client has
+        // half-closed it. Schedule another read in that case, to detect the EOF.
         let ready = tcp.poll_read_ready(&mut Context::from_waker(&self.waker));
         if ready.is_ready() {
             self.waker.wake_by_ref();

@@ -22,7 +22,8 @@ pub(crate) async fn serve(data: Rc<Data>) {
     .await
 }
 
-/// Reads, executes and replies once for every ready connection.
+/// Serves each ready connection once: reads its input, executes the commands and writes the
+/// replies.
 pub(crate) fn serve_ready(data: &Rc<Data>) {
     let connections = &data.io.connections;
     let mut batch = data.io.batch.borrow_mut();

@@ -15,8 +15,8 @@ pub(super) struct ReadyList(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     clients: Vec<ClientId>,
-    /// The waker of the task that serves the connections, set only while that task is idle. Waking
-    /// the task while it runs would make tokio run it again before polling for I/O.
+    /// The waker of the task that serves the connections. It is `None` while that task runs,
+    /// because waking a running task would make tokio run it again before polling for I/O.
     task: Option<Waker>,
 }
 
@@ -26,7 +26,8 @@ impl ReadyList {
         Arc::new(ConnectionWaker { list, client }).into()
     }
 
-    /// Appends the woken clients that pass `admit` to `queue`, and clears the list.
+    /// Empties the list of ready clients. Those for which `admit` returns `true` are appended to
+    /// `queue`.
     pub(super) fn drain_into(
         &self,
         queue: &mut VecDeque<ClientId>,

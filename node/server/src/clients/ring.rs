@@ -1,8 +1,11 @@
 //! Batched socket reads and writes through io_uring.
 //!
-//! The ring only saves system calls; tokio still tracks readiness. Every operation uses
-//! `MSG_DONTWAIT`, so it completes before the call returns and the kernel retains no buffer. A
-//! failed operation reports zero bytes, and the caller retries it normally to get the error.
+//! io_uring is used only to reduce the number of system calls. tokio still tracks which sockets are
+//! ready.
+//!
+//! Every operation uses `MSG_DONTWAIT`, so it completes before the batch returns, and the kernel
+//! keeps no pointer to its buffer. A failed operation reports zero bytes. The caller repeats it
+//! with an ordinary system call to get the error.
 
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
@@ -84,8 +87,8 @@ impl Ring {
             if let Err(error) = ring.submit_and_wait(open)
                 && !matches!(error.raw_os_error(), Some(libc::EINTR | libc::EAGAIN))
             {
-                // The submitted entries are still queued and point to buffers that will be freed
-                // when `crash` unwinds the stack. Close the ring first, which discards the entries.
+                // Close the ring before calling `crash`, to discard the operations that are still
+                // queued. They point to buffers that are freed when `crash` unwinds the stack.
                 self.0 = None;
                 context::crash(format!(
                     "io_uring failed: {error}. Start with `io-uring no`"

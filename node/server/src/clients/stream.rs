@@ -37,9 +37,9 @@ impl ClientStream for TcpStream {
     }
 
     fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
-        // Register a duplicate of the descriptor. A TLS stream exposes its socket only by
-        // reference, so the socket cannot be moved out. This also leaves the original intact if the
-        // registration fails.
+        // Register a duplicate of the file descriptor with `runtime`, and replace `self` with it.
+        // The socket itself cannot be moved, because a TLS stream exposes it only by reference.
+        // Using a duplicate also leaves `self` intact if the registration fails.
         let socket = self.as_fd().try_clone_to_owned()?;
         let _entered = runtime.enter();
         *self = Self::from_std(socket.into())?;

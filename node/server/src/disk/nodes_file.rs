@@ -80,9 +80,10 @@ impl NodesFile {
         ))
     }
 
-    /// Replaces nodes.conf with `text`. Returns the old file if it is still open. The caller should
-    /// close that file on another thread, because freeing its disk blocks takes longer than a save
-    /// without `sync`.
+    /// Replaces nodes.conf with `text`, and returns the replaced file if it is still open.
+    ///
+    /// The caller should close the returned file on another thread. Closing it frees its disk
+    /// blocks, which takes longer than an entire save without fsync.
     pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<Option<File>> {
         let old = match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
             Err(error) if is_out_of_descriptors(&error) => {
@@ -100,18 +101,20 @@ impl NodesFile {
     fn save_from_reserve(&mut self, text: &str, sync: bool) -> io::Result<()> {
         self.reserve = None;
         match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
-            // Another thread took the spare descriptors that were just closed, so overwrite the
-            // file in place.
+            // Closing the spare descriptors did not help, because another thread took them first.
+            // Overwrite the file in place, which needs no new descriptor.
             Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
-            // Replacing `self.locked` closes the old file. That frees a descriptor, which is needed
-            // to refill `self.reserve`.
+            // Assigning to `self.locked` closes the old nodes.conf. `save` needs the freed
+            // descriptor to reopen the spare descriptors in `self.reserve`.
             result => result.map(|new| self.locked = new),
         }
     }
 
-    /// Overwrites nodes.conf in place, which needs no new descriptor. This is the last resort,
-    /// because a power failure can leave the file half written. Shorter text is first padded with
-    /// empty lines to the old length, so that the file is valid even before it is truncated.
+    /// Overwrites nodes.conf in place. This is the last resort when no file descriptor is
+    /// available, because a power failure can leave the file half written.
+    ///
+    /// If `text` is shorter than the file, it is padded with empty lines. The file is therefore
+    /// also valid between the write and the truncation.
     fn overwrite(&self, text: &str, sync: bool) -> io::Result<()> {
         let old_len = usize::try_from(self.locked.metadata()?.len()).map_err(io::Error::other)?;
         let mut padded = text.as_bytes().to_vec();
@@ -161,10 +164,10 @@ fn open_locked(path: &str) -> Result<Option<File>, StartError> {
     }
 }
 
-/// Returns whether `path` no longer refers to the open `file`.
+/// Returns whether another file has replaced the open `file` at `path`.
 ///
-/// The file counts as replaced only if its link count is zero and `path` has a different inode
-/// number. Both are checked because shared folders may report either one incorrectly.
+/// That requires both that the link count of `file` is zero and that `path` has a different inode
+/// number. One check is not enough, because shared folders may report either value incorrectly.
 fn is_replaced(file: &File, path: &str) -> bool {
     let (Ok(ours), Ok(named)) = (file.metadata(), resolve(path).metadata()) else {
         return true;

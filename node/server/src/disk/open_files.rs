@@ -19,8 +19,10 @@ use crate::context::lock;
 pub(super) struct OpenFiles(Arc<Mutex<BTreeMap<FileKey, Arc<File>>>>);
 
 impl OpenFiles {
-    /// Executes a file operation. `file` is the file that it applies to, if that file was already
-    /// open when the operation was submitted.
+    /// Executes a file operation.
+    ///
+    /// `file` is the open file that the operation applies to. It is `None` if that file was not
+    /// open when the operation was submitted, or if the operation needs no open file.
     pub(super) fn execute(
         &self,
         operation: DiskOperation,

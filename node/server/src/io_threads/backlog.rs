@@ -23,8 +23,8 @@ pub(super) struct Backlogs {
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     chunks: VecDeque<Bytes>,
-    /// Bytes received from the data thread that have not yet been reported back as written. They
-    /// count against the client's [`OUTPUT_WINDOW`].
+    /// Bytes of output that this I/O thread has received from the data thread but not yet reported
+    /// as written. They count toward the client's flow control limit, [`OUTPUT_WINDOW`].
     unreported_bytes: usize,
     /// The backlog size last reported to the data thread, in bytes.
     reported: usize,
@@ -35,8 +35,8 @@ pub(super) struct Backlog {
 pub(super) enum Progress {
     /// The socket is full. The value is the number of bytes that the I/O thread still buffers.
     Blocked(usize),
-    /// All buffered output has been written. The value is the number of bytes that the data thread
-    /// may stop counting against the client's [`OUTPUT_WINDOW`].
+    /// The I/O thread has written all of the client's buffered output. The value is the number of
+    /// bytes that no longer count toward the client's flow control limit, [`OUTPUT_WINDOW`].
     Done(usize),
 }
 
@@ -98,9 +98,10 @@ impl Outputs for Backlogs {
             chunk.advance(len);
             chunk.is_empty()
         });
-        // Report progress rarely, because each report wakes the data thread. Report an empty
-        // backlog only if the client was last reported as blocked, or if at least a quarter of
-        // `OUTPUT_WINDOW` has been written since the last such report.
+        // Each report wakes the data thread, so report that all output is written only in two
+        // cases:
+        // - The previous report said that the client's socket was full.
+        // - At least a quarter of `OUTPUT_WINDOW` has been written since the last `Done` report.
         if chunks.is_empty()
             && (std::mem::take(reported) > 0 || *unreported_bytes >= OUTPUT_WINDOW / 4)
         {

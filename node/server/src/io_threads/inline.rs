@@ -26,7 +26,8 @@ const LOCK_SPINS: u32 = 100;
 pub(crate) struct Notifier {
     /// Whether the data plane has been active since memory statistics were last read.
     active: AtomicBool,
-    /// Notified when an idle node becomes active, so that memory statistics are refreshed sooner.
+    /// Wakes the task that refreshes the memory statistics when an idle node becomes active. That
+    /// task refreshes them less often while the node is idle.
     activated: Notify,
     /// Notified when an I/O thread has executed commands that need follow-up work on the data
     /// thread.
@@ -40,12 +41,13 @@ impl Notifier {
         }
     }
 
-    /// Waits until the data plane is marked active.
+    /// Waits until the node goes from idle to active.
     pub(crate) async fn active(&self) {
         self.activated.notified().await;
     }
 
-    /// Marks the data plane as idle, so that its next activity wakes [`Self::active`] again.
+    /// Marks the node as idle. The next activity in the data plane then wakes the task that waits
+    /// in [`Self::active`].
     pub(crate) fn clear_active(&self) {
         self.active.store(false, Ordering::Relaxed);
     }
@@ -65,11 +67,13 @@ pub(crate) struct InlineExecutor {
 }
 
 impl InlineExecutor {
-    /// Executes a batch on the calling I/O thread, and moves the replies to `backlogs` unless they
-    /// must wait for the AOF or a replica. Returns `false` if the batch was not executed.
+    /// Executes a batch of client input on the calling I/O thread. Returns `false` if it could not.
+    ///
+    /// The replies are moved to `backlogs`, the thread's output buffers, unless they must wait for
+    /// the AOF or a replica.
     ///
     /// `pending_replies` counts the reply messages in transit from the data thread to this I/O
-    /// thread. While there are any, the batch is not executed, because its replies would overtake
+    /// thread. The batch is not executed while there are any, because its replies would overtake
     /// them.
     pub(super) fn execute(
         &self,
@@ -94,9 +98,9 @@ impl InlineExecutor {
         let mut has_deferred = plane.handle_inputs_inline(now, batch.buffer(), batch.inputs());
         let may_reply = plane.may_reply_inline();
         for client in batch.inputs().iter().map(|input| input.client) {
-            // Take up to `OUTPUT_WINDOW` bytes of replies, unless this thread still has unsent
-            // output for the client. The data thread sends any remaining replies later, subject to
-            // flow control.
+            // Take the client's replies, up to `OUTPUT_WINDOW` bytes. Take none if this thread
+            // still has unsent output for the client. The data thread later sends any replies that
+            // are left, subject to flow control.
             if may_reply
                 && backlogs.output(client).is_empty()
                 && let Some(bytes) = plane.take_output(client, OUTPUT_WINDOW)

@@ -46,8 +46,8 @@ enum FromWorker {
     Progress(ClientId, Progress),
     /// The worker's recent CPU usage, in percent.
     Load(usize),
-    /// This client should migrate to another worker, because its assignment changed with the number
-    /// of active workers.
+    /// The client should migrate to another I/O thread. Its assigned thread depends on the number
+    /// of active I/O threads, and that number has changed.
     NeedsMigration(ClientId),
     /// The reply to [`ClientAction::Release`]. It carries the connection to migrate, or `None` if
     /// the worker keeps the connection.
@@ -70,21 +70,25 @@ enum ToWorker {
     ActiveCount(usize),
     /// Enable or disable io_uring, as set by the `io-uring` option.
     UseRing(bool),
-    /// Replies and instructions for clients. If the data thread has executed one of the worker's
-    /// batches, the batch is returned so that its buffer can be reused.
+    /// Output and instructions for the worker's clients.
+    ///
+    /// The optional `Batch` is input from this worker that the data thread has finished executing.
+    /// It is sent back so that the worker can reuse the buffer.
     Replies(Vec<(ClientId, ClientAction)>, Option<Batch>),
 }
 
-/// Output or an instruction that the data thread sends to a worker for one client.
+/// A request from the data thread to an I/O thread about one client, such as writing output or
+/// closing the connection.
 enum ClientAction {
     Output(Bytes),
     Close(Close),
     /// Disable `TCP_NODELAY`, so that the kernel can coalesce small writes.
     MergeWrites,
-    /// Release the connection for migration to the worker with this runtime.
+    /// Give up the client's connection, so that it can migrate to another I/O thread. The `Handle`
+    /// is that thread's tokio runtime.
     Release(Handle),
-    /// Release a replica's connection for migration to the data thread, but only if it has no
-    /// unsent output.
+    /// Give up a replica's connection, so that it can migrate to the data thread. The I/O thread
+    /// keeps the connection if it still has unsent output.
     ReleaseIfDrained(Handle),
 }
 

@@ -82,8 +82,8 @@ struct RemoteClient {
     is_blocked: bool,
     /// The thread that the connection is migrating to.
     moves_to: Option<Destination>,
-    /// The client is a replica, and its migration to the data thread has been attempted. The flag
-    /// prevents a second attempt.
+    /// Set once the client has become a replica and the pool has tried to move its connection to
+    /// the data thread. The move is attempted only once.
     is_replica: bool,
     is_queued: bool,
     /// A close request not yet sent to the worker.
@@ -116,9 +116,10 @@ impl IoThreads {
         }
     }
 
-    /// Applies `io-threads` and related options, and returns the thread count including the data
-    /// thread. With a count of 1 there are no active workers, and the data thread serves new
-    /// clients itself. Fails if a thread cannot be started.
+    /// Applies `io-threads` and related options. Fails if a thread cannot be started.
+    ///
+    /// Returns the number of threads, including the data thread. A result of 1 means that no I/O
+    /// thread is active, so the data thread serves new clients itself.
     pub(crate) fn configure(&mut self, config: &Config) -> io::Result<usize> {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         let io_threads = config.io_threads().unwrap_or(auto_thread_count(cpus));
@@ -241,8 +242,8 @@ impl IoThreads {
         }
     }
 
-    /// Adds a client to those whose output [`Self::collect`] will take. Returns `false` if the
-    /// client was already queued or belongs to no worker.
+    /// Adds a client to `output_queue`, so that [`Self::collect`] passes its output to its I/O
+    /// thread. Returns `false` if the client is already queued or no I/O thread serves it.
     fn queue(&mut self, client: ClientId) -> bool {
         let remote = self.clients.get_mut(client);
         let is_new = remote.is_some_and(|it| !std::mem::replace(&mut it.is_queued, true));
@@ -250,10 +251,10 @@ impl IoThreads {
         is_new
     }
 
-    /// Applies a worker's flow control report for a client.
+    /// Handles an I/O thread's report on how much of a client's output it has written.
     ///
-    /// Returns `Some` if the client's socket is full or has just drained. The value is the number
-    /// of bytes that the worker still buffers, and the caller must report it to the data plane.
+    /// Returns the number of bytes that the I/O thread still buffers, which the caller must pass to
+    /// the data plane. Returns `None` if the client's socket is not full and was not full before.
     fn record_progress(&mut self, client: ClientId, progress: Progress) -> Option<usize> {
         let remote = self.clients.get_mut(client)?;
         match progress {
@@ -367,15 +368,18 @@ impl IoThreads {
 
     /// Handles a client's EOF: sends the pending output and closes the connection.
     fn handle_disconnect(&mut self, client: ClientId) {
-        // Cancel any pending migration to another thread. It would never complete, because a worker
-        // does not release the connection of a disconnected client.
+        // Cancel any pending migration of the connection to another thread. The migration would
+        // never complete, because an I/O thread does not hand over a disconnected client.
         if let Some(remote) = self.clients.get_mut(client) {
             remote.moves_to = None;
         }
         self.close(client, Close::Now);
     }
 
-    /// Sends the collected output to the workers, and returns an executed batch to its owner.
+    /// Sends the collected client output to the I/O threads.
+    ///
+    /// `executed` is a finished input batch, with the index of the I/O thread that read it. The
+    /// batch is sent back to that thread for reuse.
     fn send_replies(&mut self, mut executed: Option<(usize, Batch)>) {
         for (number, thread) in self.threads.iter_mut().enumerate() {
             let batch = executed.take_if(|(owner, _)| *owner == number);
@@ -393,11 +397,12 @@ impl Thread {
         let _ = self.to_worker.send(message);
     }
 
-    /// Adds output or an instruction to the worker's next message.
+    /// Adds client output or an instruction to the next message for this I/O thread.
     ///
-    /// Output is added while the data plane is locked. A worker that then takes the lock sees that
-    /// `pending_replies` is nonzero and does not execute commands inline, so the replies of a
-    /// client stay in order.
+    /// The first addition increments `pending_replies`, which keeps each client's replies in order:
+    /// the I/O thread does not execute commands itself while that counter is nonzero. Output is
+    /// added with the data plane locked, so the thread sees the increment as soon as it takes the
+    /// lock.
     fn push(&mut self, client: ClientId, action: ClientAction) {
         if self.actions.is_empty() {
             self.pending_replies.fetch_add(1, Ordering::Relaxed);

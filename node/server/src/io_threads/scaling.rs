@@ -16,8 +16,9 @@ const PERIOD: Duration = Duration::from_millis(100);
 const IDLE_AFTER: Duration = Duration::from_millis(300);
 /// Average CPU percentage above which another worker is activated.
 const SCALE_UP: usize = 75;
-/// The CPU percentage below which the pool shrinks. A worker is deactivated if the remaining
-/// workers would average less than this. The gap to [`SCALE_UP`] keeps the count from oscillating.
+/// The CPU percentage below which an I/O thread is deactivated. It is compared with the average
+/// load that the remaining threads would have. It is well below [`SCALE_UP`], so that the number of
+/// active threads does not oscillate.
 const SCALE_DOWN: usize = 50;
 
 /// Returns the index of the worker that should serve a client when `size` workers are active, or
@@ -43,8 +44,8 @@ impl ActiveWorkers {
         self.size
     }
 
-    /// Lets the number of active workers vary with the load, up to `workers`. The maximum is also
-    /// limited so that one CPU is left to the data thread.
+    /// Enables automatic scaling of the number of active I/O threads. At most `workers` threads
+    /// become active, or fewer if that is necessary to leave one of the `cpus` to the data thread.
     pub(super) fn scale_with_load(&mut self, workers: usize, cpus: usize) {
         self.min = workers.min(1);
         self.max = workers.min(cpus.saturating_sub(1)).max(self.min);

@@ -37,7 +37,8 @@ pub(super) struct Queues {
     pub(super) pending_replies: Arc<AtomicUsize>,
 }
 
-/// Starts a worker that runs until `stopped` is closed, and returns its runtime.
+/// Spawns an I/O thread, and returns a handle to its tokio runtime. The thread exits when the
+/// sender of `stopped` is dropped.
 pub(super) fn start(
     queues: Queues,
     tls: Tls,
@@ -108,13 +109,13 @@ impl Worker {
         for client in self.closed.drain(..) {
             batch.push_disconnect(client);
         }
-        // Always use the default read size. A larger size would help a client that is sending a
-        // large argument, but detecting that case requires locking the data plane, which is not
-        // worth the cost.
+        // Always use the default read size. A larger read would help a client that is sending a
+        // large argument. However, only the data plane can detect such a client, and locking it for
+        // that check costs too much.
         self.connections.read(&mut batch, |_| 0);
-        // Execute the batch on this thread only if the data thread has returned all earlier
-        // batches. Otherwise commands would run out of order. A batch that contains a disconnection
-        // always goes to the data thread.
+        // Execute the batch on this thread only if no earlier batch is still waiting on the data
+        // thread, because its commands would be overtaken. A batch that reports a client's
+        // disconnection always goes to the data thread.
         let may_inline = self.spare.len() + 1 == BATCHES && !batch.has_disconnect();
         let pending_replies = &self.queues.pending_replies;
         if batch.is_empty()

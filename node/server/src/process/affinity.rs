@@ -1,6 +1,7 @@
 //! CPU affinity of threads (`server_cpulist` and related options).
 
-/// Pins this thread, and threads that it starts later, to the CPUs in `list`, if there is one.
+/// Pins the calling thread to the CPUs in `list`. Threads that it spawns later inherit this
+/// affinity. Does nothing if `list` is `None`.
 #[cfg(target_os = "linux")]
 pub(crate) fn pin(list: Option<&str>) {
     use rustix::thread::{CpuSet, sched_setaffinity};

@@ -9,7 +9,8 @@ use std::process::{Command, ExitCode, Stdio};
 
 use crate::log;
 
-/// Set in the child's environment.
+/// The environment variable that marks the daemonized child process, so that it does not daemonize
+/// again.
 const CHILD_ENV: &str = "SHOAL_IN_BACKGROUND";
 
 /// Returns whether this process is the daemonized child.

@@ -46,11 +46,14 @@ bitflags::bitflags! {
         /// Raise the limit on open files for `maxclients`, and apply `oom-score-adj` and
         /// `disable-thp`.
         const LIMITS = 1 << 3;
-        /// Exit or abort the process on a fatal error or any panic (`crash-log-enabled`,
-        /// `use-exit-on-panic`), and re-execute the binary on `DEBUG RESTART`.
+        /// Let the node end the process:
         ///
-        /// After a shutdown the node neither frees its memory nor joins its threads. The caller is
-        /// expected to exit the process, which is faster than freeing each key.
+        /// - A fatal error or any panic exits or aborts it (`crash-log-enabled`,
+        ///   `use-exit-on-panic`).
+        /// - `DEBUG RESTART` re-executes the binary.
+        ///
+        /// With this flag, a node that shuts down neither frees its memory nor joins its threads.
+        /// The caller is expected to exit the process, which is faster than freeing each key.
         const EXIT = 1 << 4;
     }
 }

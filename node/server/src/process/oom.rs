@@ -7,7 +7,8 @@ use shoal_config::OomScores;
 
 const FILE: &str = "/proc/self/oom_score_adj";
 
-/// The original score, saved while the node overrides it.
+/// The process's original `oom_score_adj` value, saved so that it can be restored. `None` while the
+/// node has not changed that value.
 static BEFORE: Mutex<Option<i32>> = Mutex::new(None);
 
 /// Sets `oom_score_adj` to the value configured for a primary or a replica, or restores the

@@ -11,7 +11,8 @@ use shoal_platform::error_text;
 /// The running binary, even if it has been unlinked. Exists only on Linux.
 const RUNNING_BINARY: &str = "/proc/self/exe";
 
-/// How this process was started.
+/// The binary's path and the working directory at process startup, which `DEBUG RESTART` needs to
+/// re-execute the binary.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Launch {
     /// The binary's path, saved at startup so that a restart picks up an upgraded file.
@@ -25,8 +26,9 @@ impl Launch {
     pub(crate) fn capture() -> Self {
         let directory = std::env::current_dir().unwrap_or_default();
         let called = std::env::args_os().next().unwrap_or_default();
-        // Resolve `argv[0]` against the working directory only if it contains a slash. Otherwise
-        // the shell found the binary through `PATH`.
+        // If `argv[0]` contains a slash, it is a path to the binary, possibly relative to the
+        // working directory. A name without a slash was found through `PATH`, so use `current_exe`
+        // instead.
         let named = called.as_bytes().contains(&b'/');
         let named = named.then(|| directory.join(&called));
         let program = match named.filter(|program| program.is_file()) {

@@ -17,9 +17,12 @@ use crate::context::controls;
 /// Size of the title buffer in bytes, including the title's NUL terminator and a nonzero last byte.
 const LEN: usize = 2048;
 
-/// The buffer that holds the NUL-terminated process title. Its last byte is nonzero, which makes
-/// Linux treat the buffer as a title and show it only up to the first NUL. The buffer is on the
-/// heap because the kernel does not read a title from file-backed memory, such as a static.
+/// The buffer that holds the NUL-terminated process title.
+///
+/// The last byte of the buffer is nonzero. Linux then shows the buffer only up to the first NUL.
+///
+/// The buffer is on the heap, because the kernel does not read a title from file-backed memory such
+/// as a static array.
 static TITLE: OnceLock<Box<[AtomicU8]>> = OnceLock::new();
 
 /// Allocates the title buffer and registers it with the kernel, if titles are enabled.
