@@ -18,7 +18,7 @@ pub enum Violation {
     TwoPrimaries {
         /// The contested slot.
         slot: Slot,
-        /// The config epoch of both nodes.
+        /// The config epoch in which both nodes claim the slot.
         epoch: Epoch,
         /// The first claimant.
         one: HostId,
@@ -106,9 +106,11 @@ pub(crate) struct Checker {
     claims: Vec<Option<Claim>>,
     /// The candidate that each voter voted for in each epoch.
     votes: BTreeMap<(NodeId, Epoch), HostId>,
-    /// Disables the check that no two primaries claim a slot in the same epoch. Commands such as
-    /// `CLUSTER BUMPEPOCH` raise an epoch without an election, so both sides of a partition may
-    /// legitimately use the same epoch until they reconnect.
+    /// Disables the check that no two primaries claim a slot in the same config epoch.
+    ///
+    /// Commands such as `CLUSTER BUMPEPOCH` raise an epoch without an election. Two primaries on
+    /// different sides of a partition can then legitimately have the same epoch until they
+    /// reconnect.
     pub(crate) allows_epoch_conflicts: bool,
 }
 
@@ -127,10 +129,12 @@ impl Checker {
         &mut self.claims[index]
     }
 
-    /// Checks after an event that the node's epochs have not decreased, and that none of the
-    /// `others` claims one of its slots in the same config epoch.
+    /// Checks two invariants after a node has handled an event:
     ///
-    /// Returns whether the node's ID, role, slots or config epoch changed.
+    /// - The node's epochs have not decreased.
+    /// - No node in `others` claims one of this node's slots in the same config epoch.
+    ///
+    /// Returns whether the node's ID, role, slots or config epoch changed since the last check.
     pub(crate) fn check_node<'a>(
         &mut self,
         host: HostId,
@@ -171,10 +175,13 @@ impl Checker {
         Ok(before.is_none_or(|before| claim.differs(&before)))
     }
 
-    /// Checks that an outgoing failover vote is already on disk, and that the voter has not voted
-    /// for another candidate in the same epoch. Resending a vote is allowed.
+    /// Checks a failover vote that a node is sending:
     ///
-    /// `candidate` is `None` if the connection is closed. Only durability is checked in that case.
+    /// - The vote is already saved in nodes.conf on disk.
+    /// - The node has not voted for another candidate in the same epoch. Resending a vote is
+    ///   allowed.
+    ///
+    /// `candidate` is `None` if the connection to it is closed. The second check is then skipped.
     pub(crate) fn vote(
         &mut self,
         host: HostId,

@@ -53,7 +53,8 @@ impl EventLog {
         self.tail.push_back(entry);
     }
 
-    /// Records an event for observers, without changing the event count or the fingerprint.
+    /// Records a scenario event for `take_recorded`, if recording is enabled. The event does not
+    /// affect the log's event count or its fingerprint (the hash of the run).
     pub(crate) fn emit(&mut self, now: Instant, what: impl FnOnce() -> ScenarioEvent) {
         if let Some(recorded) = &mut self.recorded {
             recorded.push(TimedEvent {
@@ -72,7 +73,8 @@ impl EventLog {
         recorded.map(core::mem::take).unwrap_or_default()
     }
 
-    /// Adds an event without text, such as a packet, to the count and the fingerprint.
+    /// Counts an event, and mixes its `bytes` into the fingerprint (the hash of the run). No log
+    /// line is stored, so this suits binary events such as packets.
     pub(crate) fn digest(&mut self, bytes: &[u8]) {
         self.events += 1;
         // Each hashing step depends on the previous one. Hash into four independent accumulators,

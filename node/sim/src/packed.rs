@@ -8,7 +8,7 @@ use core::ops::Range;
 
 use bytes::Bytes;
 
-/// The position of the slot bitmap in a full header.
+/// The byte range of the sender's slot bitmap in a cluster bus packet with a full-size header.
 const SLOTS: Range<usize> = 80..2128;
 
 /// The first byte of a compressed packet. No uncompressed bus packet starts with this byte.

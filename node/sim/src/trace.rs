@@ -3,13 +3,15 @@
 use bytes::Bytes;
 use shoal_core::ToData;
 
-/// The output of one process since its start, for assertions about order.
+/// A record of everything that one simulated process has output since it started. Tests use it to
+/// check the order of events.
 ///
-/// A trace is empty until [`World::enable_traces`](crate::World::enable_traces), and then grows
-/// until the caller clears it or the node restarts.
+/// Recording starts with [`World::enable_traces`](crate::World::enable_traces). The trace then
+/// grows until the caller clears it or the node restarts.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
-    /// The output of the control plane and the completion of its saves, in order.
+    /// The packets, messages and nodes.conf saves of the control plane, in the order in which they
+    /// occurred. A save has one entry for its start and one for its completion.
     pub events: Vec<TraceEvent>,
     /// The server log, at all levels.
     pub log: Vec<String>,
@@ -22,7 +24,7 @@ pub struct Trace {
 pub enum TraceEvent {
     /// A save of nodes.conf started.
     SaveStarted {
-        /// Whether the file is synced.
+        /// Whether the save includes an fsync.
         fsync: bool,
     },
     /// A save of nodes.conf completed.

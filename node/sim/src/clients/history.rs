@@ -43,10 +43,10 @@ impl WriteHistory {
 
     /// Records the reply to a write or `FLUSHALL`.
     ///
-    /// `is_owner` is `true` if the replying node serves the slot. Otherwise the node is a stale
-    /// primary, and the write is not required to survive.
+    /// `is_owner` is `true` if the replying node serves the slot. If it is `false`, the node is a
+    /// stale primary, and the write may be lost.
     ///
-    /// `is_unchanged` returns `false` for a node that has restarted or begun a full resync since
+    /// `is_unchanged(host)` returns `false` if that node has restarted or begun a full resync since
     /// the command was sent. Such a node is not required to hold the write.
     pub(crate) fn note(
         &mut self,
@@ -138,8 +138,11 @@ impl WriteHistory {
         self.records.get(&group).is_some_and(Record::is_certain)
     }
 
-    /// Resets the history to the values `found` on the primary after a crash. Later checks treat
-    /// these values as durable. Valid only for a cluster with a single primary.
+    /// Resets the write history after the primary has crashed and restarted.
+    ///
+    /// `found` holds the sequence number that the primary loaded from disk for each key group.
+    /// Later checks require those writes to survive. Call this only for a cluster with a single
+    /// primary.
     pub(crate) fn reset_to(&mut self, found: &[(Group, u64)]) {
         self.flushes.clear();
         for (group, number) in found {

@@ -24,7 +24,8 @@ pub(crate) struct Flush {
 /// sequence number of the write that stored it.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Allowed {
-    /// The lowest acceptable write sequence number. Zero allows the keys to be absent.
+    /// The lowest write sequence number that the keys may hold. A lower one means that a write was
+    /// lost. If this is zero, the keys may also be absent.
     pub(crate) least: u64,
     /// The sequence number of the last write that `FLUSHALL` deleted. That write and all earlier
     /// ones must not reappear.
@@ -61,8 +62,8 @@ impl Record {
         self.acknowledged.push(Acknowledged { number, sent, at });
     }
 
-    /// Resets the history after a restart. `found` is the sequence number that the node loaded from
-    /// disk, and later checks require at least that number.
+    /// Resets the write history after a node has restarted. `found` is the sequence number that the
+    /// keys held after the node loaded its data. Later checks treat a lower number as a lost write.
     pub(crate) fn reset_to(&mut self, found: u64) {
         self.base = found;
         self.acknowledged.clear();
@@ -78,8 +79,10 @@ impl Record {
         !self.acknowledged.is_empty() || self.base > 0
     }
 
-    /// Returns the values that the keys may hold, given that all writes acknowledged by `until`
-    /// must survive unless one of the `flushes` deleted them.
+    /// Returns the values that the keys may hold without violating durability.
+    ///
+    /// Every write acknowledged by the time `until` must survive, unless one of the `FLUSHALL`
+    /// commands in `flushes` may have deleted it.
     pub(crate) fn allowed(&self, until: Instant, flushes: &[Flush]) -> Allowed {
         let survives = |sent: Instant| {
             flushes
@@ -102,7 +105,8 @@ impl Record {
         }
     }
 
-    /// Returns the values that the keys may hold if no write is required to survive.
+    /// Returns the most permissive set of allowed values: the keys may be absent, or hold the value
+    /// of any write that was sent.
     pub(crate) fn anything(&self) -> Allowed {
         Allowed {
             most: self.sent,

@@ -56,8 +56,10 @@ impl Kind {
         }
     }
 
-    /// Parses the reply to [`Self::read`] and returns the last number written, or zero if there is
-    /// none. Fails if the reply shows a partial write.
+    /// Parses the reply to the command from [`Self::read`]. Returns the sequence number that the
+    /// last write stored, or zero if the keys are absent.
+    ///
+    /// Fails if the values show that a write was only partially applied.
     pub(crate) fn number_in(self, reply: &Frame) -> Result<u64, String> {
         let items = reply.as_items().ok_or_else(|| format!("{reply:?}"))?;
         let numbers: Vec<u64> = items.iter().map(number).collect();

@@ -30,7 +30,7 @@ pub(crate) struct Report {
     pub(crate) writer: usize,
     pub(crate) operation: Operation,
     pub(crate) sent: Instant,
-    /// `false` if the node replied with an error.
+    /// Whether the command succeeded. `false` if the node replied with an error.
     pub(crate) done: bool,
     /// The node that replied.
     pub(crate) by: HostId,
@@ -53,8 +53,9 @@ pub(crate) struct Writer {
     connection: Option<Connection>,
     pending: Option<Pending>,
     target: HostId,
-    /// The kind of write that an `ASK` reply redirected to `target`. The next write must be of this
-    /// kind, because other kinds use other keys, which may not have been migrated yet.
+    /// The kind of write (such as `SET` or `MSET`) to retry on the node `target` after an `ASK`
+    /// redirection. The retry must be of the same kind, because each kind uses its own keys, and
+    /// the other keys may not have been migrated yet.
     asked: Option<Kind>,
     think: Duration,
     next: Instant,

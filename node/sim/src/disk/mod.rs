@@ -66,14 +66,15 @@ const SYNC_FACTOR: u32 = 10;
 pub(crate) enum Done {
     /// nodes.conf was replaced.
     Saved(Generation),
-    /// The save failed, and nodes.conf is unchanged.
+    /// Saving nodes.conf failed, and the file is unchanged.
     NotSaved(Generation),
     /// An operation of the data plane succeeded or failed.
     Answer(DiskAnswer),
 }
 
 impl Disk {
-    /// Queues a replacement of nodes.conf that completes no earlier than `done`.
+    /// Queues a save of nodes.conf. The save completes at the time `done`, or later if earlier
+    /// saves are still pending then.
     pub(crate) fn write(
         &mut self,
         done: Instant,
@@ -170,7 +171,8 @@ impl Disk {
         self.fault.is_some()
     }
 
-    /// Executes an operation without queuing it. `delay` is the duration of a sync.
+    /// Executes a disk operation immediately, without queuing it. `delay` is the simulated duration
+    /// of an fsync, from which the operation's duration is derived.
     pub(crate) fn do_now(&mut self, delay: Duration, request: DiskRequest) -> DiskAnswer {
         let takes = takes(&request, delay);
         self.carry_out(request, takes)
@@ -239,8 +241,10 @@ impl Disk {
         }
     }
 
-    /// Applies a crash to nodes.conf. The latest unsynced version survives if `arrives` is set, and
-    /// is lost otherwise. It is never torn, because the file is replaced atomically.
+    /// Simulates the effect of a crash on nodes.conf.
+    ///
+    /// The latest unsynced version of the file survives if `arrives` is `true`, and is lost if it
+    /// is `false`. The file is never partially written, because each save replaces it atomically.
     fn crash_nodes_conf(&mut self, arrives: bool) {
         let last = self.writes.drain(..).next_back().map(|write| write.text);
         let unsynced = last.or_else(|| self.visible.take());

@@ -15,16 +15,20 @@ use crate::clients::{ClientOptions, Group};
 use crate::disk::Loss;
 use crate::world::{InjectedBug, Options, SimError, World};
 
-/// With `appendfsync everysec`, a power failure may lose the writes acknowledged during this
-/// period. A node blocks writes once its oldest unsynced write is 2 s old. The node may take 100 ms
-/// to detect that, and its last reply may take another 100 ms to arrive.
+/// The longest period of acknowledged writes that a power failure may lose with
+/// `appendfsync everysec`. It is the sum of three parts:
+///
+/// - 2 s, the age of the oldest unsynced write at which a node blocks further writes.
+/// - 100 ms for the node to detect that age.
+/// - 100 ms for its last reply to reach the client.
 const EVERYSEC_MAX: Duration = Duration::from_millis(2200);
-/// With `appendfsync everysec`, a process crash may lose the writes acknowledged during the time
-/// that this many fsyncs take.
+/// The longest period of acknowledged writes that a process crash may lose with
+/// `appendfsync everysec`, as a multiple of the duration of one fsync.
 const SYNCS: u32 = 6;
-/// The simulated delay before the data thread does the follow-up work for commands that an I/O
-/// thread executed. A reply can reach its client within this delay. A crash can therefore reveal a
-/// bug in which the reply is sent before the write reaches the AOF.
+/// How long the simulated data thread takes to wake up after an I/O thread has executed commands.
+///
+/// The delay is long enough for a reply to reach its client first. If a bug sent the reply before
+/// the AOF write, a crash during this delay would lose the write, and the checks would detect that.
 const WAKE_DELAY: Duration = Duration::from_millis(3);
 /// The longest time that a node needs, after its disk is repaired, to retry a failed AOF write.
 const RETRY_MAX: Duration = Duration::from_secs(1);
@@ -39,9 +43,11 @@ pub enum Fsync {
 }
 
 impl Fsync {
-    /// Returns the redis.conf lines for this policy. They include `cluster-lost-data-patience 0`,
-    /// so that a restarted primary does not wait for a replica with more data to take over. Such a
-    /// failover would hide the primary's data loss.
+    /// Returns the redis.conf lines for this `appendfsync` policy.
+    ///
+    /// By default, a restarted primary that has lost data waits for a replica to take over. That
+    /// failover would hide the data loss from the checks, so `cluster-lost-data-patience 0`
+    /// disables the wait.
     const fn conf(self) -> &'static str {
         match self {
             Self::Always => "appendonly yes\nappendfsync always\ncluster-lost-data-patience 0\n",
@@ -54,15 +60,16 @@ impl Fsync {
 
 /// A randomized fault-injection run that checks durability. See [`DiskFaultRun::from_seed`].
 ///
-/// The run crashes the primary (keeping, losing or tearing unsynced writes) and its replicas, cuts
-/// links, and makes disks slow, full or broken. Meanwhile it runs `BGSAVE`, `BGREWRITEAOF` and
-/// `FLUSHALL`, and toggles `appendonly`.
+/// The run crashes the primary and its replicas, cuts links, and makes disks slow, full or broken.
+/// A crash of the primary may keep, lose or truncate its unsynced writes. Meanwhile the run sends
+/// `BGSAVE`, `BGREWRITEAOF` and `FLUSHALL`, and toggles `appendonly`.
 ///
 /// The run checks these guarantees:
 ///
 /// - With `appendfsync always`, every acknowledged write survives a restart.
-/// - With `everysec`, at most the 2.2 s before the last reply are lost. A process crash loses at
-///   most the duration of a few syncs, and nothing if the disk was idle.
+/// - With `everysec`, only writes acknowledged in the 2.2 s before the last reply may be lost.
+/// - With `everysec`, a process crash loses only the writes made during the last few fsyncs.
+/// - With `everysec`, a process crash loses nothing if the disk was idle.
 /// - Flushed keys do not reappear.
 /// - No `MULTI`, `MSET` or `LPUSH` is applied in part.
 /// - At the end, every replica has the same data as its primary.
@@ -178,8 +185,8 @@ struct Run {
     /// The time at which the primary's disk finishes the operations that were queued while it was
     /// slow.
     slow_until: Instant,
-    /// The time by which the node will have retried any AOF writes that the last disk fault made
-    /// fail.
+    /// The time by which the node will have retried the AOF writes that failed during the last disk
+    /// fault.
     retried_by: Instant,
     rng: Pcg64Mcg,
 }
@@ -238,8 +245,9 @@ impl Run {
             world.set_disk_fault(PRIMARY, None);
         }
         world.restart(PRIMARY)?;
-        // Without an AOF the node loads its last RDB snapshot, which may be of any age. No write is
-        // then required to survive, but none may be partially applied.
+        // Without an AOF, the node loads its last RDB snapshot, which may be of any age. Pass
+        // `None` in that case, so that `check` accepts lost writes and rejects only partially
+        // applied ones.
         let until = self.has_aof.then_some(until);
         let found = check(world, until)?;
         world.clients.history.reset_to(&found);
@@ -260,8 +268,9 @@ impl Run {
             (Fsync::Everysec, Loss::Nothing) if quick => usual.min(EVERYSEC_MAX),
             (Fsync::Everysec, _) => EVERYSEC_MAX,
         };
-        // Measure the period of permitted loss backward from the last acknowledged write, not from
-        // now. That write may be much older, because a slow fsync blocks all replies.
+        // The writes that may be lost are those of the period `lost` before the last acknowledged
+        // write. The period does not end at the current time, because a slow fsync blocks all
+        // replies, so the last acknowledgment may be long past.
         before(world.clients.history.last_acknowledged(), lost)
     }
 
@@ -339,7 +348,8 @@ impl Run {
             return Ok(());
         }
         world.send_commands(PRIMARY, &[&["CONFIG", "SET", "appendonly", "yes"]]);
-        // The initial rewrite may be queued behind operations on a slow disk.
+        // Poll for up to 50 s until the AOF is ready. Enabling it starts an AOF rewrite, which may
+        // have to wait for earlier operations on a slow disk.
         for _ in 0..1000 {
             world.run_for(Duration::from_millis(50))?;
             if is_aof_ready(world)? {

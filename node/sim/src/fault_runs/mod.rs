@@ -33,8 +33,8 @@ pub struct Outcome {
     pub acknowledged: u64,
     /// The number of acknowledged writes that `WAIT` also confirmed on a replica.
     pub confirmed: u64,
-    /// The number of replicas that were promoted. A [`Scenario`](crate::Scenario) counts only
-    /// replicas that had confirmed a client's write through `WAIT`.
+    /// The number of replicas that were promoted to primary. In a [`Scenario`](crate::Scenario), a
+    /// promotion counts only if the replica held a write that `WAIT` had confirmed.
     pub promoted: u64,
     /// The number of slots that the operator migrated.
     pub moved: u64,
@@ -100,7 +100,9 @@ pub(crate) fn check_replicas_converge(world: &mut World) -> Result<(), SimError>
     Ok(())
 }
 
-/// Reads a key group from a node, and returns the sequence number of the last write applied to it.
+/// Returns the sequence number of the last write that `host` has applied to `group`, a set of keys
+/// that are written together.
+///
 /// Returns `None` if the node is down or replies with an error.
 pub(crate) fn number_at(
     world: &mut World,

@@ -87,9 +87,9 @@ impl Node {
         };
         match process.wires.receive(conn) {
             Some(Wire::Bus(link)) => {
-                // Decompress the packet if it is still compressed. Large simulations compress
-                // packets in flight. Prefetching normally decompresses them, but skips those whose
-                // connection was not yet accepted.
+                // Large simulations compress packets in flight, so decompress this one if
+                // necessary. The prefetch step has usually done that already, but it skips packets
+                // whose connection was not yet accepted.
                 let unpacked = unpack(payload);
                 let payload = unpacked.as_deref().unwrap_or(payload);
                 let fatal = process

@@ -27,7 +27,8 @@ const AUTH_REQUEST: &[u8] = &[0, 5];
 /// The message type of a failover vote (`FAILOVER_AUTH_ACK`), as encoded in the packet header.
 const AUTH_ACK: &[u8] = &[0, 6];
 
-/// A running process and the resources of its machine.
+/// Performs the simulated I/O that a node's control plane and data plane request. It borrows the
+/// running process and the resources of its machine.
 pub(super) struct Driver<'a, 'w> {
     pub(super) host: HostId,
     pub(super) process: &'a mut Process,
@@ -253,11 +254,13 @@ impl DataEventHandler for Driver<'_, '_> {
     fn serve(&mut self) {}
     fn role_changed(&mut self, _: bool) {}
 
-    // There is no allocator to control, and memory is freed synchronously.
+    // These events need no action. Dropping the `LazyFreeQueue` frees its values immediately, and a
+    // simulated node has no allocator to control.
     fn free(&mut self, _: LazyFreeQueue) {}
     fn allocator(&mut self, _: Ticket, _: AllocatorRequest) {}
 
-    // Ignore these events, because no scenario sends the commands that cause them.
+    // Ignore the following events. They result from commands such as `CONFIG REWRITE` and
+    // `DEBUG RESTART`, which no scenario sends.
     fn rewrite_config(&mut self, _: Ticket) {}
     fn crash(&mut self, _: String) {}
     fn start_again(&mut self, _: Duration) {}

@@ -15,7 +15,7 @@ pub(super) struct LocalClients {
 
 #[derive(Default)]
 struct LocalClient {
-    /// `None` once the node has closed the connection or exited.
+    /// The client's ID in the data plane. `None` once the node has closed the connection or exited.
     id: Option<ClientId>,
     /// Input that a suspended data plane has not read yet.
     input: Vec<u8>,
@@ -34,7 +34,8 @@ impl LocalClient {
 }
 
 impl LocalClients {
-    /// Closes the node's end of the selected connections. Their output remains readable.
+    /// Closes the node's end of each connection for which `selected` returns `true`. The client can
+    /// still read the replies that were produced before.
     pub(super) fn close(&mut self, data: &mut DataPlane, selected: impl Fn(ClientId) -> bool) {
         for client in self.clients.values_mut() {
             if client.id.is_some_and(&selected) {

@@ -54,11 +54,11 @@ pub(crate) struct Process {
     deferred: Vec<Arrival<Bytes>>,
     /// The data plane's next timeout, cached after its last call.
     data_due: Option<Instant>,
-    /// Whether the process simulates `io-threads`, where an I/O thread executes client commands
-    /// itself when it can.
+    /// Whether the process simulates `io-threads`. If so, client commands run on a simulated I/O
+    /// thread when possible, and not on the data thread.
     has_io_threads: bool,
-    /// The time at which the simulated data thread next wakes up. It then does the follow-up work
-    /// for commands that an I/O thread executed.
+    /// The time at which the simulated data thread next wakes up to finish the work that an I/O
+    /// thread left to it after executing commands.
     catch_up_at: Option<Instant>,
     /// The fatal error that the process exited with.
     pub(crate) died: Option<String>,
@@ -101,9 +101,10 @@ pub(crate) struct Node {
     pub(crate) process: Option<Process>,
     /// The lines appended to the base redis.conf.
     pub(crate) conf: String,
-    /// When the node last started or began a full resync.
+    /// The time of the node's last start or of the beginning of its last full resync, whichever is
+    /// later. Either event can discard data.
     pub(crate) changed: Instant,
-    /// The offset of the wall clock, in microseconds.
+    /// The offset of this machine's wall clock from the simulation's time, in microseconds.
     pub(crate) clock: i64,
     /// How long the simulated data thread takes to wake up after an I/O thread has executed
     /// commands.

@@ -156,9 +156,11 @@ pub const SHARED_EPOCH: Regression = Regression {
     },
 };
 
-/// A replica misses the FAIL message about its primary because it is isolated at the time. It must
-/// still take over. Nine of twenty primaries crash, so marking a node FAIL needs reports from all
-/// surviving primaries.
+/// A replica is isolated when its primary is marked FAIL, so it misses the FAIL message. The
+/// replica must still take over.
+///
+/// Nine of twenty primaries crash in this scenario. Marking a node FAIL therefore needs a failure
+/// report from every surviving primary.
 pub const MISSED_FAIL: Regression = Regression {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",

@@ -28,15 +28,16 @@ pub enum Prevention {
     /// A safety rule in the code. The named patch in `fuzz/mutants` removes the rule, which makes
     /// the scenario fail.
     Mutant(&'static str),
-    /// A rule that could formerly be disabled at run time.
+    /// A safety rule that prevents the failure. Earlier versions of Shoal could disable such a rule
+    /// at run time.
     #[deprecated = "rules cannot be switched off any more"]
     Rule(shoal_slots::Rule),
     /// Two safety rules, either of which prevents the failure. Earlier versions could disable them
     /// at run time.
     #[deprecated = "rules cannot be switched off any more"]
     Either(shoal_slots::Rule, shoal_slots::Rule),
-    /// An option whose default in Shoal prevents the failure. The given redis.conf lines restore
-    /// the behavior of Redis or Valkey.
+    /// A configuration option whose default in Shoal prevents the failure. The string holds the
+    /// redis.conf lines that switch the option back to the behavior of Redis or Valkey.
     Default(&'static str),
     /// An option that prevents the failure but is off by default, as in Redis or Valkey. The given
     /// redis.conf lines enable it.
@@ -105,9 +106,10 @@ impl Regression {
         (self.body)(&mut World::new(seed, options))
     }
 
-    /// Runs the scenario with its safeguard disabled, to reproduce the original failure. A
-    /// [`Prevention::Mutant`] safeguard can be removed only by a patch, so in that case this is the
-    /// same as [`Self::run`].
+    /// Runs the scenario with its safeguard disabled, to reproduce the original failure.
+    ///
+    /// A [`Prevention::Mutant`] safeguard is disabled only by patching the source code. For such a
+    /// scenario, this method does the same as [`Self::run`].
     ///
     /// # Errors
     /// Returns [`SimError`] if the original failure occurs.

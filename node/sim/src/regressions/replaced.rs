@@ -16,8 +16,10 @@ const OBSERVER: HostId = HostId(1);
 const KEY: &str = "{06S}";
 
 /// The redis.conf variants that each test runs with. They cover both ways in which a replica
-/// verifies its primary's node ID: on the cluster bus if `masteruser` is set, and with
-/// `CLUSTER MYID` otherwise.
+/// verifies its primary's node ID:
+///
+/// - With `masteruser`, the replica uses the cluster bus.
+/// - Without `masteruser`, the replica sends `CLUSTER MYID`.
 const CONFIGS: [&str; 3] = [
     "",
     "cluster-rosters no\n",
@@ -33,7 +35,8 @@ fn restart(world: &mut World, host: HostId) {
     expect_ok(world, host, &words).unwrap();
 }
 
-/// Runs `test` on a cluster of three shards with `KEY` replicated, for each configuration.
+/// Runs `test` on a new three-shard cluster for each entry of `CONFIGS`. `extra` holds additional
+/// redis.conf lines. `KEY` is written and replicated before `test` starts.
 fn for_each_cluster(extra: &str, test: impl Fn(&mut World)) {
     for (seed, conf) in (0..6).zip(CONFIGS.iter().cycle()) {
         let options = Options {

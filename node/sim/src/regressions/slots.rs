@@ -80,8 +80,8 @@ pub const TWO_OWNERS: Regression = Regression {
     },
 };
 
-/// The old owner of a slot bumps its epoch before a third node has learned of the new owner. The
-/// third node must still accept the new owner.
+/// A slot moves to a new owner. Before a third node learns of the move, the old owner bumps its
+/// config epoch. The third node must still accept the new owner.
 pub const EPOCH_BUMP_OF_OLD_OWNER: Regression = Regression {
     issue: "redis 12336",
     fault: "a node permanently maps a slot to its old owner",

@@ -16,8 +16,9 @@ use crate::disk::Loss;
 pub enum BuiltInScenario {
     /// One primary is killed.
     KillOne,
-    /// Half of the nodes are killed at once. The victims are just under half of the primaries, plus
-    /// replicas of the surviving primaries. Fewer nodes are killed if there are too few replicas.
+    /// Up to half of the nodes are killed at once. Just under half of the primaries are killed, so
+    /// that a majority survives. The other victims are replicas of the surviving primaries, as far
+    /// as there are enough of them.
     KillHalf,
     /// Just under half of the primaries are partitioned from the other nodes for a while.
     Partition,
@@ -188,8 +189,8 @@ impl Scenario {
             if number == 5 {
                 steps.extend(kill(HostId(1).into()));
                 steps.push(Step::UntilWell);
-                // The migration target was killed, and its replica took over. Fail back to the
-                // original target, so that the remaining migrations can still use it.
+                // The migration target was killed, and its replica took over. Make the original
+                // target a primary again, because the remaining migrations name it as their target.
                 let command = ["CLUSTER", "FAILOVER"].map(str::to_owned).to_vec();
                 steps.push(Step::Act(Action::Tell(HostId(1).into(), command)));
                 steps.push(Step::Wait(Duration::from_secs(2)));

@@ -43,7 +43,8 @@ impl ConfirmedWrites {
         self.check(world)
     }
 
-    /// Checks that every node still has the writes that it is known to hold.
+    /// Checks that no node has lost a write that it is known to have applied, such as one that it
+    /// acknowledged for `WAIT`.
     pub(super) fn check(&mut self, world: &mut World) -> Result<(), SimError> {
         for host in world.hosts() {
             let held: Vec<(Group, u64)> = world.clients.history.held_by(host).collect();

@@ -23,7 +23,8 @@ impl Draw {
         u8::try_from(self.below(below)).unwrap_or(0)
     }
 
-    /// Returns random network conditions within the given delay and loss percentage.
+    /// Returns random network conditions. `delay_millis` is the upper bound for the packet delay,
+    /// and `loss` is the upper bound for the percentage of lost packets.
     pub(crate) fn network_faults(&mut self, delay_millis: u32, loss: u32) -> Faults {
         Faults {
             delay_max: Duration::from_millis(u64::from(1 + self.below(delay_millis))),

@@ -60,8 +60,8 @@ impl fmt::Display for ScenarioEvent {
         /// The maximum number of nodes listed in the text. Any others appear as "and N more".
         const NAMED: usize = 5;
         let kind = match self {
-            // Format a `Served` event as `Kind::Unserved` even when all slots are served, because
-            // only that kind's text shows the slot count.
+            // Always format `Served` with the text of `Kind::Unserved`, because that text includes
+            // the number of served slots. The text of `Kind::Served` does not.
             Self::Served(_) => Kind::Unserved,
             _ => self.kind(),
         };
@@ -126,7 +126,12 @@ impl ScenarioEvent {
         }
     }
 
-    /// Returns the action, message or slot count as text. Empty for other events.
+    /// Returns the event's payload as text:
+    ///
+    /// - The action, for `Done`.
+    /// - The message, for `Refused` and `Noted`.
+    /// - The number of slots, for `Served`.
+    /// - An empty string, for all other events.
     #[must_use]
     pub fn text(&self) -> String {
         match self {

@@ -81,8 +81,10 @@ impl<'a> Feed<'a> {
         }
     }
 
-    /// Emits an event as an observer message. `by` holds the nodes that flag the event's nodes as
-    /// PFAIL or FAIL. `outage` is the duration of the current outage.
+    /// Converts a scenario event to a `shoal-observer` message, and emits it.
+    ///
+    /// `by` holds the nodes that reported the affected nodes as PFAIL or FAIL. `outage` is how long
+    /// slots have been unserved, which the message includes when all slots are served again.
     pub(super) fn event(&mut self, timed: &TimedEvent, by: &BTreeSet<HostId>, outage: Duration) {
         let TimedEvent { at, what } = timed;
         let mut event = Event::new(millis(*at), what.kind(), what.hosts(), what.text());

@@ -13,7 +13,8 @@ use crate::node::config::config;
 use crate::world::Options;
 
 const NODES_MAX: u32 = 5000;
-/// The largest number of databases on all nodes together. Each one takes about 800 kB when empty.
+/// The limit on the total number of databases across all simulated nodes. An empty database takes
+/// about 800 kB.
 const DATABASES_MAX: u64 = NODES_MAX as u64;
 
 /// Returns an error if `cluster-databases` is so large that the empty databases of all simulated
@@ -82,7 +83,7 @@ impl Reader {
     fn read(&mut self, words: &[&str]) -> Result<(), String> {
         match *words {
             [] => {}
-            // An action may follow the time on the same line.
+            // Treat the line `at <time> <action>` as two lines: `at <time>` and `<action>`.
             ["at", time, ref action @ ..] if !action.is_empty() => {
                 self.read(&["at", time])?;
                 self.read(action)?;
@@ -127,7 +128,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Validates the scenario. By default, half of the nodes are primaries.
+    /// Finishes parsing, and returns the validated scenario. If the file has no `primaries`
+    /// setting, half of the nodes are primaries.
     fn end(mut self) -> Result<Scenario, String> {
         let nodes = self.scenario.options.nodes;
         let half = u16::try_from(nodes / 2).unwrap_or(u16::MAX).max(1);
@@ -296,8 +298,8 @@ mod tests {
         assert!(refusal.starts_with("line 2: cluster-databases 2000000000 is too large"));
         assert!(error("config CLUSTER-DATABASES 16\nnodes 1000").contains("for 1000 nodes"));
 
-        // `run` must check the limit too, because the command line can raise the number of nodes
-        // after the file is parsed.
+        // `Scenario::run` must also reject too many databases. Checking only in the parser is not
+        // enough, because the command line can raise the number of nodes afterward.
         let mut scenario: Scenario = "config cluster-databases 500"
             .parse()
             .expect("the scenario parses");

@@ -49,8 +49,8 @@ pub struct Scenario {
     pub options: Options,
     /// The number of shards.
     pub shards: u16,
-    /// Whether the cluster forms with `CLUSTER MEET`. Otherwise each node starts from a nodes.conf
-    /// that lists all nodes.
+    /// If `true`, the cluster is formed with `CLUSTER MEET`. If `false`, each node starts from a
+    /// nodes.conf that already lists all nodes.
     pub meet: bool,
     /// The number of simulated clients. Each client sends `WAIT 1` after every write.
     pub clients: usize,
@@ -70,7 +70,8 @@ pub enum Step {
     At(Duration),
     /// Waits until every slot is served by a primary.
     UntilServed,
-    /// Waits until all nodes are running and agree, and all replicas are connected.
+    /// Waits until all nodes are running, all agree on the owner of every slot, and all replicas
+    /// are connected to their primaries.
     UntilWell,
     /// Executes an action.
     Act(Action),
@@ -104,8 +105,11 @@ impl Scenario {
         self.run_with_progress(on_event, None, &mut |_| ())
     }
 
-    /// Like [`Self::run`], and also calls `show` with the [`Message`]s that `shoal-observer` would
-    /// produce for this cluster, as seen by the clients. The messages include every event.
+    /// Runs the scenario like [`Self::run`], and also produces monitoring data for the dashboard.
+    ///
+    /// `show` receives the [`Message`]s that `shoal-observer` would produce if it watched this
+    /// cluster from the clients' side of the network. Every scenario event is also sent as a
+    /// message.
     pub fn run_with_observer(
         &self,
         on_event: &mut dyn FnMut(&TimedEvent),
@@ -198,8 +202,10 @@ impl Scenario {
         Ok(())
     }
 
-    /// Minimizes a failing scenario to fewer steps, fewer nodes and shorter waits, using at most
-    /// about `runs` runs. Returns `None` if the scenario passes.
+    /// Minimizes a failing scenario to fewer steps, fewer nodes and shorter waits. `runs` is the
+    /// approximate limit on the number of simulations to try.
+    ///
+    /// Returns `None` if the scenario does not fail.
     #[must_use]
     pub fn shrink(&self, runs: u32) -> Option<Shrunk> {
         Shrunk::of(self, runs)

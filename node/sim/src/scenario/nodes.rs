@@ -62,7 +62,8 @@ impl Nodes {
         self.hosts.is_empty() && self.shards.is_empty()
     }
 
-    /// Returns whether `host` is selected by its number.
+    /// Returns whether the selector lists `host` by its node number. Shard selectors such as `p2`
+    /// are ignored.
     pub(super) fn names(&self, host: HostId) -> bool {
         self.hosts.contains(&host)
     }

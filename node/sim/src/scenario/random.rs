@@ -64,7 +64,8 @@ impl Scenario {
         }
     }
 
-    /// Generates random network conditions, followed by a series of incidents.
+    /// Generates random scenario steps. The first step sets the network's delay, loss and
+    /// reordering. The rest are faults and repairs, each followed by a pause.
     pub(super) fn draw_steps(&self) -> Vec<Step> {
         let mut draw = Draw::new(self.seed ^ 0x1C1D_E275);
         let mut steps = vec![Step::Act(Action::Network(Faults {
@@ -112,8 +113,8 @@ impl Draw {
         }
     }
 
-    /// Returns a random fault or repair for [`Scenario::failovers`]. Unlike [`Self::incident`], it
-    /// can also be a disk fault or a command. Assumes three shards.
+    /// Returns a random action for [`Scenario::failovers`], whose cluster has three shards. Unlike
+    /// [`Self::incident`], this can also return a disk fault or an operator command.
     fn failover_incident(&mut self, nodes: u32) -> Action {
         match self.below(14) {
             0..3 => {

@@ -15,13 +15,15 @@ pub struct Report {
     /// `None` if there was no outage. During a partition, clients are on the side with the most
     /// nodes.
     pub outage: Option<Duration>,
-    /// The bus traffic of all nodes per second, before the first step.
+    /// The cluster bus traffic per second while the cluster was idle, before the scenario's first
+    /// step. It is summed over all nodes.
     pub idle: Traffic,
     /// The bus traffic of all nodes per second, from the first step until recovery.
     pub busy: Traffic,
 }
 
-/// Returns the traffic per second since `begin`, when the counters were `before`.
+/// Returns the average cluster bus traffic per second since the time `begin`. `before` holds the
+/// traffic counters at that time.
 pub(super) fn rate(world: &World, begin: Duration, before: Traffic) -> Traffic {
     let (sent, time) = (world.traffic().since(before), world.elapsed() - begin);
     let rate = |count: u64| (count as f64 / time.as_secs_f64().max(1e-3)).round() as u64;

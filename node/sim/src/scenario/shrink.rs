@@ -47,7 +47,10 @@ impl Shrunk {
         }
     }
 
-    /// Tries to remove chunks of steps, halving the chunk size down to one.
+    /// Removes steps that the scenario does not need in order to fail. Returns whether any were
+    /// removed.
+    ///
+    /// Tries to remove half of the steps at once, then a quarter, and so on down to single steps.
     fn drop_steps(&mut self, runs: u32) -> bool {
         let before = self.scenario.steps.len();
         let mut chunk = before.div_ceil(2);

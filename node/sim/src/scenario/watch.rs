@@ -23,7 +23,8 @@ pub(super) struct Watch<'a> {
     /// Produces `shoal-observer` messages for the dashboard. `None` unless the caller requested
     /// them.
     feed: Option<Feed<'a>>,
-    /// Called with the elapsed time at each poll.
+    /// A progress callback. It receives the elapsed virtual time whenever the cluster state is
+    /// polled.
     progress: &'a mut dyn FnMut(Duration),
     /// The host of each node ID, cached because a crashed node cannot be queried.
     names: HashMap<NodeId, HostId, FixedState>,
@@ -100,13 +101,14 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    /// Starts to check periodically that nodes keep the writes that `WAIT` confirmed on them.
+    /// Enables the periodic check that no node loses a write that it has acknowledged for `WAIT`.
     pub(super) fn track_confirmed_writes(&mut self, world: &mut World) -> Result<(), SimError> {
         self.confirmed_writes.get_or_insert_default().check(world)
     }
 
-    /// Checks that nodes still have the writes that `WAIT` confirmed on them. Returns the number of
-    /// replicas that were promoted while holding such a write.
+    /// Checks that no node has lost a write that it acknowledged for `WAIT`.
+    ///
+    /// Returns the number of replicas that were promoted while holding such a write.
     pub(super) fn check_confirmed_writes(&mut self, world: &mut World) -> Result<u64, SimError> {
         let confirmed_writes = self.confirmed_writes.get_or_insert_default();
         confirmed_writes.check(world)?;
@@ -167,8 +169,8 @@ impl<'a> Watch<'a> {
                 return Ok(());
             }
             let left = deadline.saturating_sub(world.elapsed());
-            // Treat a remainder below one microsecond as a timeout, because virtual time cannot
-            // advance by less.
+            // Virtual time advances in whole microseconds, so the deadline counts as reached once
+            // less than a microsecond is left.
             if left.as_micros() == 0 {
                 return Err(SimError::TimedOut);
             }
@@ -208,7 +210,8 @@ impl<'a> Watch<'a> {
         self.show(world);
     }
 
-    /// Sends the health of each node, as the clients see it, to the observer message feed.
+    /// Sends the health of each node to the dashboard's message feed. During a partition, health is
+    /// judged from the clients' side of the network.
     fn show(&mut self, world: &World) {
         let Some(feed) = &mut self.feed else {
             return;
@@ -246,8 +249,10 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Combines the views of all running nodes. A slot belongs to the claimant with the greatest
-    /// epoch, and counts as served only if that node is in state `ok` and clients reach it.
+    /// Builds one snapshot of the cluster from the states of all running nodes.
+    ///
+    /// If several nodes claim a slot, the one with the greatest config epoch owns it. The slot
+    /// counts as served only if its owner has `cluster_state:ok` and is reachable by clients.
     fn snapshot(&mut self, world: &World) -> Snapshot<HostId> {
         let mut snapshot = Snapshot::default();
         self.reporters.clear();
@@ -270,9 +275,9 @@ impl<'a> Watch<'a> {
                 }
                 taken.union_with(&slots);
             }
-            // Skip this node if an earlier node has the same PFAIL and FAIL flags, which is the
-            // common case. Do not skip it if there is an observer feed, which lists every node that
-            // set a flag.
+            // Most nodes flag the same peers as PFAIL or FAIL, so process each distinct set of
+            // flags only once. The dashboard feed lists every node that set a flag, so skip no node
+            // if the feed is enabled.
             if !digests.insert(gossip.failure_digest()) && self.feed.is_none() {
                 continue;
             }

@@ -68,7 +68,8 @@ impl World {
 
     /// Blocks a node's data plane, as an endless command would, until [`Self::resume_data_plane`].
     ///
-    /// Its timers and its input wait. The control plane keeps running.
+    /// Meanwhile the data plane's timers do not fire, and its input is queued. The control plane
+    /// keeps running.
     pub fn suspend_data_plane(&mut self, host: HostId) {
         self.with(host, |node, _| node.set_data_suspended(true));
     }

@@ -66,9 +66,10 @@ const REPLY_TIMEOUT_MS: u32 = 2000;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The maximum number of steps at one instant. More indicate a busy loop in a node.
 const MAX_STEPS_PER_INSTANT: u32 = 10_000;
-/// Above this number of nodes, the simulation no longer fits in the CPU cache. Packet arrival times
-/// are then rounded to [`GRAIN`], so that packets arrive in batches whose memory can be prefetched
-/// together.
+/// The number of nodes above which the simulator optimizes for CPU cache misses.
+///
+/// A larger simulation does not fit in the cache. Its packet arrival times are rounded to
+/// [`GRAIN`], so that packets arrive in batches and the memory for a whole batch can be prefetched.
 const MANY_NODES: u32 = 100;
 const GRAIN: Duration = Duration::from_micros(200);
 
@@ -307,7 +308,8 @@ impl World {
         self.note(host, format_args!("wall clock changed: {jump:?}"));
     }
 
-    /// Swaps the addresses of two stopped nodes by exchanging their disks.
+    /// Swaps the addresses of two stopped nodes. A simulated machine has a fixed address, so this
+    /// swaps the disks, which hold the nodes' identities and data.
     pub(crate) fn swap_addresses(&mut self, one: HostId, other: HostId) {
         let (one, other) = (one.0 as usize, other.0 as usize);
         if let Ok([one, other]) = self.nodes.get_disjoint_mut([one, other]) {
@@ -415,8 +417,8 @@ impl World {
                 prefetch::wakes(&self.nodes, hosts, self.now);
             }
             for host in hosts {
-                // Check again, because handling a node earlier in this batch may have postponed
-                // this node's timeout.
+                // Check that this node's timeout is still due. Running an earlier node in this loop
+                // may have postponed it.
                 if self.schedule.is_due(*host, self.now) {
                     self.run_and_check(*host, |node, world| node.handle_timeout(world))?;
                 }

@@ -28,7 +28,8 @@ pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
         }
     }
     let mut fetches = prefetch_nodes(nodes, arrivals.iter().map(Arrival::host));
-    // Look up all links in a loop of their own, so that the CPU can overlap the cache misses.
+    // Look up the bus link of every event before using any of them. The lookups are independent, so
+    // the CPU can overlap their cache misses.
     let links: Vec<_> = arrivals.iter().map(|it| link_of(nodes, it)).collect();
     for (arrival, link) in arrivals.iter_mut().zip(links) {
         let Some((gossip, link)) = link else { continue };

@@ -26,13 +26,13 @@ pub(super) struct FaultInjector {
     draw: Draw,
     /// The time of the next fault or repair. `None` while injection is off.
     next: Option<Instant>,
-    /// Whether fault injection has started. Before that, every promotion results from a manual
-    /// `CLUSTER FAILOVER`, which must lose no writes.
+    /// Whether fault injection has started. Until it starts, no write may be lost, because replicas
+    /// are promoted only by a manual `CLUSTER FAILOVER`.
     began: bool,
     next_poll: Instant,
     seen: BTreeMap<HostId, Seen>,
-    /// The slots affected by a failover during fault injection. The final check allows any of their
-    /// keys to be missing.
+    /// The slots that may have lost writes, because a failover affected them during fault
+    /// injection. The check at the end of the run accepts missing keys in these slots.
     pub(super) emptied: SlotSet,
     pub(super) promoted: u64,
 }

@@ -36,8 +36,8 @@ impl Operator {
         self.add_outsiders(world)
     }
 
-    /// Adds nodes to the cluster as replicas, like `redis-cli --cluster add-node --cluster-slave`.
-    /// This applies to nodes that the cluster does not know, and to primaries without slots.
+    /// Finds the nodes that are unknown to the cluster or are primaries without slots, and adds
+    /// them as replicas. This imitates `redis-cli --cluster add-node --cluster-slave`.
     pub(super) fn add_outsiders(&mut self, world: &mut World) -> Result<(), SimError> {
         let belongs = |host: &HostId| {
             let gossip = world.gossip(*host);
@@ -68,8 +68,8 @@ impl Operator {
         let Some(id) = world.id_of(primary) else {
             return Ok(());
         };
-        // If the node crashed during an earlier `CLUSTER RESET`, it has reloaded its old keys and
-        // claimed their slots. Empty and reset it again before adding it.
+        // Flush and reset the node before adding it. If it crashed during an earlier
+        // `CLUSTER RESET`, it has since reloaded its old keys and claimed their slots.
         self.call(world, host, &["FLUSHALL"])?;
         self.call(world, host, &["CLUSTER", "RESET"])?;
         let ip = primary.to_string();

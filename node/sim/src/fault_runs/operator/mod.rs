@@ -1,7 +1,9 @@
-//! A run in which an operator reshards and changes membership while clients write and faults occur.
+//! A simulation in which an operator reshards the cluster and changes its membership, while clients
+//! write and faults occur.
 //!
-//! Every write that the slot's owner acknowledged must survive, unless an uncoordinated failover
-//! affects the slot. Such a failover may replace either the slot's owner or its migration target.
+//! Every write that a slot's owner acknowledged must survive. The exception is a slot whose owner
+//! or migration target is replaced in an uncoordinated failover, because the promoted replica may
+//! lack recent writes.
 
 mod check;
 mod injector;

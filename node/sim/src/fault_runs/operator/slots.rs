@@ -23,8 +23,8 @@ const MAX_KEYS_PER_MIGRATE: u32 = 4;
 enum Direction {
     /// Keys move from the slot's owner to the importing node.
     Forward,
-    /// From a node that holds stray keys back to the slot's owner. Existing keys are not replaced,
-    /// because the owner's copies are newer.
+    /// Keys move back to the slot's owner from a node that should not hold them. Keys that the
+    /// owner already has are not replaced, because the owner's copies are newer.
     Back,
 }
 
@@ -163,7 +163,8 @@ impl Operator {
         Ok(true)
     }
 
-    /// Starts an atomic slot migration, which may be canceled or overlap with the next task.
+    /// Starts an atomic slot migration with `CLUSTER MIGRATESLOTS`. The operator may cancel the
+    /// migration, or start the next task while it is still running.
     pub(super) fn migrate_slots(&mut self, world: &mut World) -> Result<(), SimError> {
         let slot = self.pick_slot();
         let (owners, others): (Vec<_>, Vec<_>) = primaries(world)
@@ -189,7 +190,8 @@ impl Operator {
         Ok(())
     }
 
-    /// Waits for recovery after the last fault, and closes all open slots.
+    /// Waits for the cluster to recover from the last fault. Then fixes all unfinished slot
+    /// migrations, like `redis-cli --cluster fix`.
     pub(super) fn repair(&mut self, world: &mut World) -> Result<(), SimError> {
         self.may_abandon = false;
         let until = world.now() + RECOVERY;
@@ -234,9 +236,9 @@ impl Operator {
             if Some(host) == target {
                 continue;
             }
-            // This node holds stray keys of a slot that it does not own. Move them to the slot's
-            // owner, or to the migration target if the slot is migrating. A migrating owner accepts
-            // no new keys in the slot.
+            // This node holds keys of a slot that it does not own. Move them to the slot's owner.
+            // If the slot is migrating, its owner accepts no new keys, so move them to the
+            // migration target instead.
             let home = target.unwrap_or(owner);
             if !self.move_keys(world, slot, host, home, Direction::Back)? {
                 return Ok(false);
