@@ -112,8 +112,10 @@ fn add_error_helpers(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<(
     )
 }
 
-/// Returns the location to report for a script error: the chunk name, line and short chunk name of
-/// the innermost stack frame that is neither a C function nor part of `prelude.lua`.
+/// Returns the source location to report for a script error, as Lua's debug fields
+/// `(source, currentline, short_src)`.
+///
+/// The location is that of the innermost stack frame, skipping C functions and `prelude.lua`.
 fn script_location(lua: &Lua) -> (Option<String>, Option<usize>, Option<String>) {
     // Skip this function (level 0) and the error handler that called it (level 1).
     for level in 2.. {

@@ -18,7 +18,8 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Replaces the command. Returns `false` if an argument is neither a string nor a number.
+    /// Encodes the arguments of `redis.call` as a RESP command, replacing the previous content of
+    /// the buffer. Returns `false` if an argument is neither a string nor a number.
     pub(crate) fn fill<'a>(&mut self, values: impl ExactSizeIterator<Item = Item<'a>>) -> bool {
         self.encoded.clear();
         self.encoded.shrink_to(RETAINED_CAPACITY);

@@ -12,9 +12,10 @@ use crate::stack::{Item, Stack};
 /// A calling convention for entering Lua.
 #[derive(Debug)]
 pub(crate) enum Entry {
-    /// A call through a wrapper function in `prelude.lua`. The wrapper takes the host function
-    /// (which implements `redis.call`), the callee, the keys and the arguments, and returns a
-    /// success flag and the result.
+    /// An indirect call through a wrapper function in `prelude.lua`.
+    ///
+    /// The wrapper's arguments are the implementation of `redis.call`, the function to run, the
+    /// keys and the other arguments. The wrapper returns a success flag and the result.
     Prelude(RegistryKey),
     /// A direct call of a script, with its keys and arguments in the globals `KEYS` and `ARGV`.
     Script(ScriptEntry),
@@ -49,8 +50,11 @@ impl Entry {
         }
     }
 
-    /// Makes the call and leaves the result or the error on top of the stack. Returns whether the
-    /// call succeeded, or `None` if the wrapper in `prelude.lua` itself failed.
+    /// Calls the script or function that `prepare` pushed, and leaves its result or error on top of
+    /// the Lua stack.
+    ///
+    /// Returns `Some(true)` on success, and `Some(false)` if the called code raised an error.
+    /// Returns `None` if the wrapper function in `prelude.lua` itself failed.
     pub(crate) fn call(&self, stack: &mut Stack) -> Option<bool> {
         match self {
             Self::Script(_) => Some(stack.call_with_handler()),
@@ -61,14 +65,15 @@ impl Entry {
     }
 }
 
-/// The values from `prelude.lua` that are needed to call a script directly.
+/// The Lua tables and helper functions that Rust needs to call an `EVAL` script without a Lua
+/// wrapper. They are defined in `prelude.lua`.
 #[derive(Debug)]
 pub(crate) struct ScriptEntry {
     globals: RegistryKey,
     environment: RegistryKey,
     /// The error handler.
     report: RegistryKey,
-    /// A Lua function that installs its argument as `redis.call` in the sandbox.
+    /// A Lua helper that takes a function and makes it the sandbox's `redis.call`.
     attach: RegistryKey,
     attached: RefCell<Weak<RegistryKey>>,
 }

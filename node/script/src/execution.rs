@@ -1,12 +1,12 @@
 //! Pausable script execution.
 //!
-//! A script runs in a stackful coroutine. To call the *host* (the server, see [`ScriptHost`]), the
-//! coroutine yields a request, which the caller serves on its own stack before resuming the script
-//! with the response. The server can thus pause a slow script and do other work, invisibly to Lua
-//! and to the script.
+//! A script runs in a stackful coroutine. The *host* is the server that runs the script; see
+//! [`ScriptHost`]. To call the host, the coroutine yields a request. The caller handles the request
+//! on its own stack, and then resumes the coroutine with the response. The server can thus pause a
+//! slow script and do other work. Neither Lua nor the script can detect the pause.
 //!
-//! Creating a coroutine stack and the Lua function that forwards requests to the host takes longer
-//! than running a short script, so both are reused for later scripts.
+//! Each coroutine needs a stack, and a Lua function that forwards requests to the host. Creating
+//! them takes longer than running a short script, so both are reused for later scripts.
 
 use core::cell::RefCell;
 use core::fmt;
@@ -28,12 +28,13 @@ use crate::run::Outcome;
 use crate::thread_bound::ThreadBound;
 use crate::vm::Shared;
 
-/// Stack size of a script, in bytes. Only touched pages use memory. In an unoptimized build, the
-/// deepest MessagePack nesting that is accepted needs about 10 MiB.
+/// Size of a script's coroutine stack, in bytes. The stack must be large: an unoptimized build
+/// needs about 10 MiB for the most deeply nested MessagePack value that is accepted. Only the pages
+/// that are touched use memory.
 const STACK: usize = 16 * 1024 * 1024;
 
-/// A closure that runs one script to completion. Its argument is the Lua function through which the
-/// script calls the server.
+/// A closure that runs one script to completion. The closure receives the registry key of the Lua
+/// function that implements `redis.call`.
 pub(crate) type Job = Box<dyn FnOnce(&Rc<RegistryKey>) -> Finished>;
 
 /// A request that the script's coroutine yields to the host.
@@ -73,7 +74,7 @@ enum HostResponse {
 pub struct Finished {
     /// The RESP-encoded reply for the client.
     pub reply: Vec<u8>,
-    /// Whether the reply is an error that is already counted in the error statistics.
+    /// Whether the reply is an error that `INFO errorstats` has already counted.
     pub outcome: Outcome,
 }
 
@@ -111,9 +112,10 @@ impl Worker {
     }
 
     fn resume(&mut self, answer: HostResponse) -> CoroutineResult<HostRequest, Failure> {
-        // Tell the allocator which kind of code is about to run. Scripts in other Lua states may
-        // have changed that setting on this thread. A paused script always resumes in Rust code
-        // that uses the Lua stack directly, where allocations must not fail.
+        // Set the allocator's mode, which determines whether an allocation may fail. The mode is
+        // thread-local, so a script in another Lua state may have changed it. A paused script needs
+        // the `unguarded` mode, in which allocations never fail, because it always resumes in Rust
+        // code that cannot handle a Lua error.
         let _running = match answer {
             HostResponse::Run(_) => Running::callback(),
             _ => Running::unguarded(),
@@ -197,10 +199,11 @@ impl Execution {
         })
     }
 
-    /// Stops encoding the script's return value once the reply exceeds `limit` bytes.
+    /// Limits the size of the script's reply. Encoding stops once the reply exceeds `limit` bytes.
+    /// A [`Finished::reply`] longer than `limit` may therefore be incomplete, and must not be sent.
     ///
-    /// A small table can encode to a reply of any size by repeating a string or another table. A
-    /// [`Finished::reply`] longer than `limit` may be incomplete and must not be sent.
+    /// The limit is needed because a small Lua table can produce a reply of any size, by referring
+    /// to the same string or table many times.
     pub fn limit_reply(&mut self, limit: usize) {
         self.shared.reply_limit.set(Some(limit));
     }
@@ -254,9 +257,10 @@ impl Execution {
         }
     }
 
-    /// Returns whether this script may be resumed. A new script may start only if the Lua state is
-    /// idle. A paused script may continue only if it is the innermost unfinished call, because all
-    /// calls into a Lua state share one stack.
+    /// Returns whether this script may run now. All calls into a Lua state share one Lua stack, so:
+    ///
+    /// - A new script may start only if no other call is unfinished.
+    /// - A paused script may continue only if it is the innermost unfinished call.
     fn can_run(&self) -> bool {
         self.shared.depth.get() == usize::from(self.is_running)
     }
@@ -270,7 +274,8 @@ impl Execution {
         }
     }
 
-    /// Converts the execution into a handle that can be stored in a type that is `Send`.
+    /// Converts the execution into a `Send` handle, so that it can be stored in a `Send` type. The
+    /// script itself stays on this thread.
     #[must_use]
     pub fn park(self) -> ParkedExecution {
         ParkedExecution(ThreadBound::new(Rc::new(RefCell::new(Some(self)))))
@@ -304,9 +309,9 @@ impl Drop for Execution {
     /// stack are released.
     fn drop(&mut self) {
         if self.is_running && !self.can_run() {
-            // A function library is being loaded on the same Lua stack, on top of this paused
-            // script. Unwinding the script would corrupt the library's stack frames, so leak the
-            // coroutine instead.
+            // A function library is being loaded, and its Lua stack frames are on top of this
+            // paused script's frames. Killing the script now would corrupt the library's frames, so
+            // leak the coroutine instead.
             return core::mem::forget(self.worker.take());
         }
         let Some(worker) = self.worker.as_mut().filter(|_| self.is_running) else {

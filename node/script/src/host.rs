@@ -12,10 +12,12 @@ pub trait ScriptHost {
     /// Returns [`Refused`] and appends nothing if the command is not allowed to run.
     fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused>;
 
-    /// Returns whether the reply to the last command is deferred. Called after each command.
+    /// Returns `true` if the reply to the script's last command is not available yet. Called after
+    /// each command.
     ///
-    /// If so, the script pauses and [`Execution::resume`](crate::Execution::resume) returns. Supply
-    /// the reply with [`Execution::answer`](crate::Execution::answer), then resume.
+    /// On `true`, the script pauses and [`Execution::resume`](crate::Execution::resume) returns.
+    /// Supply the reply later with [`Execution::answer`](crate::Execution::answer), then resume the
+    /// script.
     fn waits(&mut self) -> bool {
         false
     }

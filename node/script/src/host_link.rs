@@ -1,8 +1,8 @@
-//! An abstraction over the two ways in which Lua code calls the server's [`ScriptHost`]: directly,
-//! or by yielding from a coroutine.
+//! The connection from Lua code to the server's [`ScriptHost`]. Lua code either calls the host
+//! directly, or yields a request from its coroutine. `HostLink` hides the difference.
 //!
-//! The command and reply buffers are moved to the host and back, which avoids copies between stacks
-//! and an allocation for each command.
+//! The command and reply buffers are moved to the host and back. This avoids a copy and an
+//! allocation for each command.
 
 use core::time::Duration;
 

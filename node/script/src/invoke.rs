@@ -16,7 +16,8 @@ use crate::vm::Shared;
 /// Maximum capacity of the reply buffer that is retained between commands, in bytes.
 const RETAINED_CAPACITY: usize = 64 * 1024;
 
-/// Calls `run` with a Lua function that forwards to `host` and is valid until `run` returns.
+/// Creates the Lua function through which a script sends commands to `host`, and passes its
+/// registry key to `run`. The Lua function is valid only until `run` returns.
 pub(crate) fn with_host<R>(
     lua: &Lua,
     shared: &Shared,
@@ -69,8 +70,11 @@ impl Invocation<'_> {
         Ok(())
     }
 
-    /// Executes the command after the first `skip` arguments. If `raises` is set, an error is
-    /// raised (`redis.call`) instead of returned (`redis.pcall`).
+    /// Executes a Redis command for the script. The command consists of the values on the Lua
+    /// stack, except for the first `skip`.
+    ///
+    /// If `raises` is set, an error is raised, as in `redis.call`. If not, the error is returned to
+    /// the script, as in `redis.pcall`.
     fn call(&mut self, stack: &mut Stack, skip: usize, raises: bool) -> Result<(), Raise> {
         let failed = if raises { Err(Raise) } else { Ok(()) };
         if self.take_arguments(stack, skip).is_err() {

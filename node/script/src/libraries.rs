@@ -169,8 +169,9 @@ impl Libraries {
         Ok(registered.functions)
     }
 
-    /// Returns this thread's Lua state and the registry key of `function` in it. If the function
-    /// was compiled in another state, runs the code of `library` again to register it in this one.
+    /// Returns this thread's Lua state and the registry key of the compiled `function`. If the
+    /// function was compiled in a different Lua state, first loads `library` again in this thread's
+    /// state.
     fn resolve(
         &self,
         library: &Library,
@@ -252,11 +253,13 @@ impl Libraries {
         Ok(())
     }
 
-    /// Returns an empty set that shares this set's Lua state, for a later [`join`](Self::join).
+    /// Returns an empty `Libraries` that uses the same Lua state as `self`. Libraries that are
+    /// loaded into the result can later be added to `self` with [`join`](Self::join).
     #[must_use]
     pub fn empty_with_same_state(&mut self) -> Self {
-        // Create the Lua state now, so that both sets share it. Otherwise each set would create its
-        // own state on first use, and a function can run only in the state that compiled it.
+        // Create the Lua state before cloning `vm`. The state is created lazily, so `self` and the
+        // new value would otherwise each create their own. They must share one, because a function
+        // can run only in the state that compiled it.
         let _ = self.vm.get_or_create(Purpose::Functions);
         Self {
             vm: self.vm.clone(),

@@ -1,12 +1,13 @@
 //! A fallible allocator for Lua states.
 //!
-//! Lua survives allocation failure by raising an error in the script, but mlua's allocator aborts
-//! the process when the system is out of memory. This allocator replaces it. Both use the global
+//! This allocator replaces mlua's, which aborts the process when the system is out of memory. This
+//! one lets the allocation fail, and Lua then raises an error in the script. Both use the global
 //! allocator with the same layouts, so each can free the other's blocks.
 //!
-//! Lua raises the error with `longjmp`, which must not cross Rust frames, because their destructors
-//! would not run. Scripts are therefore stopped while a reserve is still available. Rust callbacks
-//! may allocate from that reserve; the next allocation by Lua code then fails.
+//! Lua raises errors with `longjmp`, which skips Rust destructors. An allocation inside a Rust
+//! callback therefore cannot always be allowed to fail. For that case, the allocator keeps a
+//! reserve of system memory. Lua code may not use the reserve, but Rust callbacks may. Once a
+//! callback has used it, the next allocation by Lua code fails and stops the script.
 #![allow(unsafe_code)]
 
 use core::alloc::Layout;
@@ -34,12 +35,11 @@ enum Runner {
     Lua,
     /// A Rust callback invoked through mlua.
     Callback,
-    /// Rust code that uses the [Lua stack](crate::stack) directly, outside a protected call.
-    /// Nothing would catch a Lua error there, so its allocations never fail, regardless of the
-    /// limit.
+    /// Rust code that uses the [Lua stack](crate::stack) directly. Allocations by such code never
+    /// fail, even above the memory limit, because no `pcall` would catch the resulting Lua error.
     Unguarded,
-    /// Like `Unguarded`, after an allocation has exceeded the memory limit. The allocation
-    /// succeeded, and the code must detect the condition with [`is_over_limit`].
+    /// `Unguarded` code that has exceeded the memory limit. Its allocations still succeed, so the
+    /// code must check [`is_over_limit`] and stop by itself.
     OverLimit,
 }
 
@@ -66,9 +66,10 @@ impl Running {
     }
 }
 
-/// Returns whether Rust code that uses the Lua stack directly has exceeded the memory limit. The
-/// allocator cannot raise a Lua error in such code, so the code must check this and fail
-/// explicitly.
+/// Returns whether the running Rust code has exceeded the Lua memory limit.
+///
+/// Code that uses the Lua stack directly must call this and fail explicitly, because the allocator
+/// never rejects its allocations.
 pub(crate) fn is_over_limit() -> bool {
     RUNNER.get() == Runner::OverLimit
 }
@@ -79,8 +80,8 @@ impl Drop for Running {
     }
 }
 
-/// Creates a Lua function from a Rust callback. While the callback runs, the allocator applies the
-/// rules for [`Runner::Callback`].
+/// Creates a Lua function from a Rust callback. While the callback runs, the allocator is in the
+/// [`Runner::Callback`] mode, in which an allocation may fail only if a memory limit is set.
 pub(crate) fn function<A, R>(
     lua: &Lua,
     callback: impl Fn(&Lua, A) -> Result<R> + 'static,
@@ -95,8 +96,10 @@ where
     })
 }
 
-/// A guard that keeps this module's allocator installed in a Lua state. Dropping the guard restores
-/// mlua's allocator, because a script coroutine may keep the Lua state alive for longer.
+/// A guard that keeps this module's allocator installed in a Lua state.
+///
+/// Dropping the guard restores mlua's allocator. That is necessary because a script coroutine may
+/// keep the Lua state alive after the guard's `accounting` data is freed.
 #[derive(Debug)]
 pub(crate) struct Memory {
     lua: Lua,
@@ -111,14 +114,15 @@ pub(crate) struct Memory {
 #[derive(Debug)]
 struct Accounting {
     used: Cell<usize>,
-    /// The memory limit in bytes, or zero for none. An allocation in a Rust callback may fail only
-    /// if a limit is set. Without a limit, mlua allocates outside a protected call, where nothing
-    /// would catch the Lua error.
+    /// The memory limit in bytes, or zero for none.
+    ///
+    /// With no limit, an allocation in a Rust callback must not fail. The reason is that mlua then
+    /// allocates outside a protected call, so nothing would catch the Lua error.
     limit: Cell<usize>,
     /// Whether memory ran out since the last call to [`Memory::take_exhausted`].
     exhausted: Cell<bool>,
-    /// Whether a Rust callback was allowed to allocate although less than `RESERVE` bytes of system
-    /// memory were left. Further allocations by Lua code then fail, which stops the script.
+    /// Whether Rust code has allocated from the last `RESERVE` bytes of system memory. While this
+    /// is set, allocations by Lua code fail, which stops the script.
     reserve_used: Cell<bool>,
 }
 
@@ -158,8 +162,8 @@ impl Memory {
     /// Limits the memory of the Lua state, in bytes. Zero means no limit.
     pub(crate) fn limit(&self, bytes: usize) {
         self.uninstall();
-        // `set_memory_limit` requires mlua's own allocator, which `uninstall` has just restored.
-        // The call therefore cannot fail.
+        // Ignore the result. `set_memory_limit` fails only if mlua's own allocator is not
+        // installed, and `uninstall` has just restored that allocator.
         let _ = self.lua.set_memory_limit(bytes);
         self.accounting.limit.set(bytes);
         self.install();
@@ -194,8 +198,8 @@ impl Accounting {
         }
     }
 
-    /// Returns whether an allocation must fail in order to stop the script. This applies to
-    /// allocations by Lua code, once Rust code has used the `RESERVE` of system memory.
+    /// Returns `true` if Lua code is allocating after Rust code has used the last `RESERVE` bytes
+    /// of system memory. Such an allocation must fail, so that the script stops.
     fn must_fail(&self) -> bool {
         self.reserve_used.get() && RUNNER.get() == Runner::Lua
     }
@@ -229,7 +233,8 @@ impl Accounting {
 pub(crate) fn has_room(bytes: usize) -> bool {
     let mut room = Vec::<u8>::new();
     let available = room.try_reserve_exact(bytes).is_ok();
-    // A compiler may leave out an allocation whose result is not used, and assume that it succeeds.
+    // Keep the compiler from removing the unused allocation, which would make `available` always
+    // true.
     black_box(&room);
     available
 }

@@ -10,7 +10,7 @@ use mlua::{Error, Lua, Table, Value};
 
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Raised {
-    /// A string, like Lua's own errors.
+    /// An error that the script sees as a plain string, like the errors that Lua itself raises.
     Text(Vec<u8>),
     /// A table whose `err` field holds this error code and message.
     Reply(Vec<u8>),

@@ -88,8 +88,11 @@ impl<'a> ReplyDecoder<'a> {
         Ok(())
     }
 
-    /// Converts a RESP3 map or set of `len` entries to the Lua table `{<name> = {...}}`. Each key
-    /// is decoded from the reply, and the callback `value` pushes the value for it.
+    /// Converts a RESP3 map or set of `len` entries to the Lua table `{map = {...}}` or
+    /// `{set = {...}}`. `name` is the name of that single field.
+    ///
+    /// The keys of the inner table are decoded from the reply. After each key, the callback `value`
+    /// pushes the corresponding value.
     fn pairs(
         &mut self,
         name: &str,
@@ -157,7 +160,8 @@ impl<'a> ReplyDecoder<'a> {
     }
 }
 
-/// Pushes `{err = text}`. `counted` marks an error that is already in the error statistics.
+/// Pushes the Lua error table `{err = text}`. Set `counted` if `INFO errorstats` has already
+/// counted the error, so that it is not counted again when the script returns it.
 pub(crate) fn push_error(stack: &mut Stack, text: &[u8], counted: bool) {
     stack.push_table(0, 0);
     stack.push_text(text);

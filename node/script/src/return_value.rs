@@ -61,9 +61,10 @@ impl<'a> ReplyEncoder<'a> {
         }
     }
 
-    /// Appends the RESP encoding of `value` to `out`, stopping once it is longer than `limit`
-    /// bytes. Returns whether the reply is an error that is already counted in the error
-    /// statistics.
+    /// Appends the RESP encoding of `value` to `out`. Stops early if the encoding exceeds `limit`
+    /// bytes.
+    ///
+    /// Returns `true` if `value` is an error reply that `INFO errorstats` has already counted.
     pub(crate) fn write(mut self, value: Value, limit: usize, out: &mut Vec<u8>) -> Result<bool> {
         let counted = self.put(value)?;
         while self.body.len() + self.headers.len() * HEADER_LEN_MIN <= limit
@@ -107,8 +108,10 @@ impl<'a> ReplyEncoder<'a> {
         Ok(None)
     }
 
-    /// Encodes a scalar, or pushes a table onto `open` so that its elements are encoded next.
-    /// Returns whether the value is an error that is already counted in the error statistics.
+    /// Encodes one Lua value. For an array, map or set, only pushes the table onto `self.open`, so
+    /// that its elements are encoded next.
+    ///
+    /// Returns `true` if `value` is an error reply that `INFO errorstats` has already counted.
     fn put(&mut self, value: Value) -> Result<bool> {
         let reply_version = self.client;
         let mut reply = ReplyWriter::new(&mut self.body, reply_version);

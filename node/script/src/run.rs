@@ -22,7 +22,8 @@ pub struct Run<'a> {
 /// Information about a finished run, in addition to its reply.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Outcome {
-    /// Whether the reply is a command's error that is already counted in the error statistics.
+    /// Whether the reply is an error from one of the script's commands. `INFO errorstats` counted
+    /// such an error when the command failed, so the server must not count it again.
     pub error_counted: bool,
 }
 
@@ -60,8 +61,9 @@ pub(crate) fn finish(
     }
 }
 
-/// Writes the error that a script raised, with its location. Returns whether the error is already
-/// counted in the error statistics.
+/// Writes the error reply for an error that a script raised, including the source location.
+///
+/// Returns `true` if `INFO errorstats` has already counted this error.
 fn write_script_error(
     name: &[u8],
     table: &Table,
@@ -84,7 +86,8 @@ fn write_script_error(
     Ok(counted == Value::Boolean(true))
 }
 
-/// Writes the reply for a failure without an error table, such as running out of memory.
+/// Writes the error reply for a failure that produced no Lua `{err = ...}` table, such as running
+/// out of memory. Returns `false`, because `INFO errorstats` has not counted this error yet.
 fn write_internal_error(name: &[u8], text: &[u8], version: Version, out: &mut Vec<u8>) -> bool {
     let text = text.get(..100).unwrap_or(text);
     let text = [b"Error running script ", name, b", ", text].concat();

@@ -24,8 +24,9 @@ impl ScriptArgs {
         }
     }
 
-    /// Pushes `KEYS` and then `ARGV` onto the Lua stack as tables, and empties this buffer. Calls
-    /// `store` with the table's name after pushing each one.
+    /// Builds the Lua tables `KEYS` and `ARGV`, in that order, and empties this buffer.
+    ///
+    /// Each table is pushed onto the Lua stack. `store` is then called with the name of that table.
     pub(crate) fn move_to(&mut self, stack: &mut Stack, mut store: impl FnMut(&mut Stack, &str)) {
         let mut rest = self.bytes.as_slice();
         let (keys, argv) = self.lens.split_at(self.keys);

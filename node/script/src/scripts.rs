@@ -25,9 +25,10 @@ const EVICTABLE_MAX: usize = 500;
 pub struct Scripts {
     vm: LazyVm,
     cache: BTreeMap<[u8; 40], Script>,
-    /// The SHA1s of the evictable scripts, keyed by [`Script::queued_at`], oldest first. Starting a
-    /// script does not update this queue. Instead, `evict` requeues a script that has been used
-    /// since it was queued.
+    /// The SHA1s of the evictable scripts in approximate LRU order, keyed by [`Script::queued_at`].
+    ///
+    /// Running a script does not reorder this queue. Instead, `evict` checks whether the oldest
+    /// script has been used since it was queued, and if so requeues the script.
     eviction_queue: BTreeMap<u64, [u8; 40]>,
     /// A logical clock that advances whenever a script is added or started.
     uses: Cell<u64>,
@@ -39,7 +40,7 @@ struct Script {
     function: Compiled,
     flags: ScriptFlags,
     text: Box<[u8]>,
-    /// The value of [`Scripts::uses`] when the script was last used.
+    /// When the script was last used, according to the logical clock [`Scripts::uses`].
     used_at: Cell<u64>,
     /// The key of the script in the eviction queue, or `None` if it is never evicted.
     queued_at: Option<u64>,
@@ -175,7 +176,8 @@ impl Scripts {
         Ok(())
     }
 
-    /// Returns this thread's Lua state and the function of `script` in it.
+    /// Returns this thread's Lua state and the compiled function of `script`. Compiles the script
+    /// again if it was compiled in another Lua state.
     fn function(&self, script: &Script) -> Result<(Rc<Vm>, Arc<RegistryKey>), Vec<u8>> {
         let vm = self.vm.get_or_create(Purpose::Scripts)?;
         let function = match script.function.get(&vm) {

@@ -3,9 +3,12 @@
 //! mlua creates a handle for every value, which takes longer than running a short script. This
 //! module reads and creates values in place instead.
 //!
-//! A Lua error is a `longjmp`, which must not cross Rust frames. Therefore allocations cannot fail
-//! while a [`Stack`] exists ([`Running::unguarded`]), no metamethod is called, tables must stay
-//! below [`TABLE_LEN_MAX`] entries, and errors are raised only after the Rust code has returned.
+//! Lua raises errors with `longjmp`, which must not cross Rust frames. These rules prevent that:
+//!
+//! - The allocator never fails while a [`Stack`] exists; see [`Running::unguarded`].
+//! - No metamethod is called.
+//! - Tables must stay below [`TABLE_LEN_MAX`] entries.
+//! - A callback's error is raised only after its Rust code has returned.
 #![allow(unsafe_code)]
 
 use core::cell::RefCell;
@@ -26,7 +29,8 @@ pub(crate) enum Item<'a> {
     Boolean(bool),
     Number(f64),
     Text(&'a [u8]),
-    /// The address of a light userdata, which scripts cannot create.
+    /// A Lua light userdata (a raw pointer), given as its address. Scripts cannot create such
+    /// values.
     LightUserData(usize),
     Other,
 }
@@ -39,7 +43,7 @@ pub(crate) struct Stack {
     /// The Lua state. The pointer is valid for as long as the `Stack` exists, because this module
     /// only lends a `Stack` to closures and never returns one.
     state: *mut lua_State,
-    /// The number of values below this part of the stack.
+    /// The number of values at the bottom of the Lua stack that this `Stack` does not cover.
     base: c_int,
     _running: Running,
 }
@@ -54,7 +58,7 @@ impl Stack {
         usize::try_from(self.top() - self.base).unwrap_or(0)
     }
 
-    /// Returns the values, starting with the lowest.
+    /// Iterates over the values in this `Stack`, from bottom to top.
     pub(crate) fn items(&self) -> impl ExactSizeIterator<Item = Item<'_>> + DoubleEndedIterator {
         let state = self.state;
         // SAFETY: every index is on the stack, and each accessor matches the type of its value. A
@@ -132,7 +136,8 @@ impl Stack {
     /// Pushes an empty table with capacity for `elements` array elements and `fields` other keys.
     pub(crate) fn push_table(&mut self, elements: usize, fields: u8) {
         let elements = c_int::try_from(elements).unwrap_or(0);
-        // SAFETY: there is room for the value, and Lua cannot fail to allocate.
+        // SAFETY: `with_room` reserves a stack slot for the table. Lua raises no out-of-memory
+        // error, because allocations never fail while a `Stack` exists.
         unsafe { ffi::lua_createtable(self.with_room(), elements, fields.into()) }
     }
 
@@ -161,8 +166,11 @@ impl Stack {
         }
     }
 
-    /// Pops a value and the key below it, and stores the pair in the table below them. Discards the
-    /// pair if the key is nil or NaN. The table must have fewer than [`TABLE_LEN_MAX`] entries.
+    /// Performs `table[key] = value`, where the stack ends with the table, the key and the value.
+    /// Pops the key and the value.
+    ///
+    /// Stores nothing if the key is nil or NaN. The table must have fewer than [`TABLE_LEN_MAX`]
+    /// entries.
     pub(crate) fn set_pair(&mut self) {
         let state = self.with_table_below(2);
         let key = self.items().nth_back(1);
@@ -198,9 +206,10 @@ impl Stack {
         unsafe { ffi::lua_pcall(self.state, 0, 1, -2) == ffi::LUA_OK }
     }
 
-    /// Calls the lowest value as a function, with the values above it as arguments. On success,
-    /// returns `true` and leaves `results` values on the stack. On error, returns `false` and
-    /// leaves the error.
+    /// Calls the function at the bottom of this `Stack`, with all values above it as arguments.
+    ///
+    /// On success, returns `true` and leaves `results` return values on the stack. On error,
+    /// returns `false` and leaves the error value.
     pub(crate) fn call(&mut self, results: u8) -> bool {
         let arguments = self.top() - self.base - 1;
         assert!(arguments >= results.into());
@@ -249,8 +258,8 @@ impl MainStack {
     }
 }
 
-/// The error of a Rust callback. It means that the value on top of the stack must be raised as a
-/// Lua error.
+/// The error that a Rust callback returns in order to raise a Lua error. The callback leaves the
+/// error value on top of the Lua stack.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raise;
 
@@ -265,8 +274,9 @@ pub(crate) fn scoped_function<R>(
 ) -> Result<R> {
     let callback: Callback<'_> = RefCell::new(callback);
     let address = ptr::from_ref(&callback).cast_mut().cast();
-    // The Lua closure finds the callback through a pointer that is stored in a userdata block.
-    // Clearing that pointer later needs no allocation, so it cannot fail.
+    // The Lua function reaches `callback` through a pointer in a Lua userdata block. To disable the
+    // function later, `RevokeGuard` only has to set that pointer to null, which allocates nothing
+    // and cannot fail.
     let mut block = ptr::null_mut();
     // SAFETY: mlua runs the closure in protected mode, and the block has the size of a pointer.
     // `RevokeGuard` clears the block before `callback` goes out of scope.
@@ -281,8 +291,9 @@ pub(crate) fn scoped_function<R>(
     Ok(run(&function))
 }
 
-/// A guard that disconnects the Lua function created by [`scoped_function`] from its Rust callback,
-/// even on panic. Must be dropped before that Lua function.
+/// A guard that disables the Lua function created by [`scoped_function`]. Dropping the guard, even
+/// during a panic, clears the function's pointer to its Rust callback. The guard must be dropped
+/// before the function.
 struct RevokeGuard(*mut *mut ());
 
 impl Drop for RevokeGuard {
@@ -322,7 +333,8 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
         assert!(stack.len() > 0);
         result.is_ok()
     }
-    // SAFETY: `run` has the same precondition, and leaves a value to return or raise. This frame
-    // has nothing to drop when `lua_error` jumps over it.
+    // SAFETY: `run` has the same safety requirement as this function. `run` leaves the result or
+    // the error value on top of the stack. `lua_error` leaves this frame with `longjmp`, which is
+    // sound because the frame owns nothing to drop.
     unsafe { if run(state) { 1 } else { ffi::lua_error(state) } }
 }

@@ -1,8 +1,9 @@
 //! `Send` handles to values that are not `Send`.
 //!
-//! A Lua state cannot change threads: it is shared through `Rc`, and the frames on the stack of a
-//! paused script may refer to thread-local variables. The thread therefore owns the value, and the
-//! handle holds only a key.
+//! Each value stays in a thread-local store, and its handle holds only the key into that store.
+//!
+//! Lua states need such handles, because they cannot move to another thread. They are shared
+//! through `Rc`, and the stack frames of a paused script may refer to thread-local variables.
 
 use core::any::Any;
 use core::cell::RefCell;
@@ -49,8 +50,9 @@ impl<T: 'static> ThreadBound<T> {
 
 impl<T> Drop for ThreadBound<T> {
     fn drop(&mut self) {
-        // Sending fails only if the owning thread has exited, and then the value is already
-        // dropped.
+        // Ask the owning thread to drop the value. Sending fails only if that thread has exited,
+        // and then the value is already dropped. If this is the owning thread, `with_store` drops
+        // the value right away.
         let _ = self.release.send(self.key);
         with_store(|_| ());
     }
@@ -63,8 +65,8 @@ struct Store {
     released: Receiver<u64>,
 }
 
-/// Calls `access` with this thread's store, after dropping the values whose handles were dropped.
-/// Returns `None` if the thread is exiting.
+/// Calls `access` with this thread's store of values. First removes the values whose `ThreadBound`
+/// handles were dropped. Returns `None` if the thread is exiting.
 fn with_store<R>(access: impl FnOnce(&Store) -> R) -> Option<R> {
     thread_local! {
         static STORE: Store = {
@@ -74,8 +76,9 @@ fn with_store<R>(access: impl FnOnce(&Store) -> R) -> Option<R> {
     }
     let result = STORE.try_with(|store| {
         for key in store.released.try_iter() {
-            // Bind the removed value to a variable, so that it is dropped after the borrow of
-            // `values` ends. Its destructor may use another handle, which borrows `values` again.
+            // Bind the removed value to a variable, so that it is dropped only after `values` is no
+            // longer borrowed. The value's destructor may use another `ThreadBound`, which would
+            // borrow `values` again and panic.
             let _value = store.values.borrow_mut().remove(&key);
         }
         access(store)

@@ -26,8 +26,9 @@ use crate::thread_bound::ThreadBound;
 
 /// Number of Lua instructions between calls to the host's `tick`.
 const INSTRUCTIONS_PER_TICK: u32 = 100_000;
-/// Heap size that starts a GC cycle, as a percentage of the size after the previous cycle. Scripts
-/// produce little garbage, so a cycle mostly traverses the long-lived libraries.
+/// The Lua garbage collector's `pause` setting. A new cycle starts when the heap reaches this
+/// percentage of its size after the previous cycle. Frequent cycles would gain little: scripts
+/// produce little garbage, so a cycle mostly traverses long-lived library objects.
 const GC_PAUSE_PERCENT: i32 = 200;
 
 /// Upper bound on the RESP framing of a bulk string, in bytes.
@@ -60,7 +61,8 @@ impl Default for RunState {
     }
 }
 
-/// The data shared between the Rust callbacks and the current run.
+/// The state of the running script that its Rust callbacks, such as `redis.setresp`, need to
+/// access.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) run: Cell<RunState>,
@@ -73,13 +75,13 @@ pub(crate) struct Shared {
     /// The size in bytes beyond which the script's return value is no longer encoded; see
     /// [`Execution::limit_reply`].
     pub(crate) reply_limit: Cell<Option<usize>>,
-    /// The number of calls into Lua that have not returned. They share one Lua stack, so only the
-    /// innermost one may continue.
+    /// The number of unfinished calls into this Lua state, including paused scripts. All calls
+    /// share one Lua stack, so only the innermost call may continue.
     pub(crate) depth: Cell<usize>,
 }
 
 impl Shared {
-    /// Runs `call`, counting it in [`Self::depth`].
+    /// Runs `call` with [`Self::depth`], the number of unfinished calls into Lua, increased by one.
     fn nested<R>(&self, call: impl FnOnce() -> R) -> R {
         self.depth.update(|depth| depth + 1);
         let result = call();
@@ -92,7 +94,8 @@ impl Shared {
         self.killed.set(Some(text));
     }
 
-    /// Fails if the script was killed. Called wherever a script may have caught an error.
+    /// Raises the kill error again if the script was killed. Called wherever a script may have
+    /// caught an error, so that `pcall` cannot keep a killed script running.
     pub(crate) fn check_not_killed(&self) -> Result<()> {
         match self.killed.get() {
             None => Ok(()),
@@ -154,7 +157,8 @@ impl LazyVm {
     }
 }
 
-/// A Lua function, stored in the registry of the Lua state that compiled it most recently.
+/// A compiled Lua function, stored as a Lua registry key. The key is valid in one Lua state only,
+/// and is replaced when another state compiles the function again.
 #[derive(Debug)]
 pub(crate) struct Compiled(Mutex<Arc<RegistryKey>>);
 
@@ -179,7 +183,8 @@ impl Compiled {
         key
     }
 
-    /// Returns whether an [`Execution`] holds the function, which it does until the script ends.
+    /// Returns whether an unfinished [`Execution`] is using this function. An execution holds a
+    /// clone of the function's `Arc` until the script ends.
     pub(crate) fn is_running(&self) -> bool {
         Arc::strong_count(&self.lock()) > 1
     }
@@ -195,7 +200,7 @@ pub(crate) struct Vm {
     /// Lua's original `collectgarbage`, not the sandbox's wrapper. It is needed to run a GC step of
     /// a given size, which mlua cannot do.
     collect_garbage: Function,
-    /// The entry point for running scripts or functions.
+    /// The calling convention with which this Lua state runs scripts or functions.
     call: Entry,
     load: Entry,
     /// A registry slot that temporarily holds the script's return value, so that mlua can read a
@@ -289,9 +294,10 @@ impl Vm {
             .set_environment(self.environment.clone())
             .into_function();
         self.lua.gc_restart();
-        // Run a GC step for the memory that compiling allocated, because the GC does not account
-        // for allocations made while it was stopped. Without this step, large scripts would produce
-        // garbage faster than the GC collects it. If the step fails, the next one catches up.
+        // Make the GC catch up on the memory that compiling allocated. The GC was stopped, so it
+        // did not count those allocations. Without this step, large scripts would produce garbage
+        // faster than the GC collects it. Ignore an error, because the next GC step does the
+        // remaining work.
         let allocated_kib = self.memory.used().saturating_sub(before) / 1024;
         let _ = self.collect_garbage.call::<()>(("step", allocated_kib));
         compiled.map_err(|error| match error {
@@ -300,8 +306,10 @@ impl Vm {
         })
     }
 
-    /// Stores a function in the Lua registry for as long as the returned key lives. A Lua state
-    /// supports only a few thousand mlua handles at a time, but any number of registry entries.
+    /// Stores a function in the Lua registry until the returned key is dropped.
+    ///
+    /// Use this instead of keeping mlua's `Function` handle. A Lua state supports only a few
+    /// thousand such handles at a time, but any number of registry entries.
     ///
     /// # Errors
     /// Fails if memory runs out.
@@ -309,8 +317,8 @@ impl Vm {
         self.lua.create_registry_value(function)
     }
 
-    /// Removes the registry entries of dropped keys (see [`Self::keep`]), so that the garbage
-    /// collector can free their functions.
+    /// Lets the garbage collector free the functions whose `RegistryKey` from [`Self::keep`] was
+    /// dropped. Dropping a key does not by itself remove the function from the Lua registry.
     pub(crate) fn release_dropped(&self) {
         self.lua.expire_registry_values();
     }
@@ -368,8 +376,8 @@ impl Vm {
         });
         self.shared.host.replace(None);
         if self.memory.take_exhausted() {
-            // The script ran out of memory, so free its garbage now. The collector itself
-            // allocates, so allow its allocations to exceed the limit.
+            // The script ran out of memory, so collect its garbage now. The collector itself
+            // allocates, so use `Running::unguarded` to let it exceed the memory limit.
             self.stack.with(|stack| entry.clear_args(stack));
             let _running = Running::unguarded();
             self.lua.gc_collect()?;

@@ -134,8 +134,8 @@ impl<'a> Format<'a> {
 
 fn pack(lua: &Lua, args: &MultiValue) -> Result<Vec<u8>> {
     let text = string(lua, args, 0)?;
-    // Append a nil, so that the error for the first missing argument says "got nil" instead of "got
-    // no value".
+    // Append a nil argument. If the script passed too few values, the error message then ends in
+    // "got nil" instead of "got no value".
     let mut args = args.clone();
     args.push_back(Value::Nil);
     let args = &args;

@@ -79,8 +79,8 @@ impl Writer<'_> {
             }
             return Ok(None);
         }
-        // Cap the array length at `i32::MAX`. The length is the table's largest index, which can
-        // exceed that cap only if the table is sparse.
+        // The array length is the table's largest index, capped at `i32::MAX`. Only a sparse table
+        // can have a larger index.
         Ok(Some(max.min(i64::from(i32::MAX))))
     }
 

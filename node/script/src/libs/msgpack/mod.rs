@@ -51,9 +51,12 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// Decodes at most `limit` MessagePack values starting at byte `offset`. Returns the next offset
-/// (-1 at the end) followed by the values. If `limit` and `offset` are both 0, decodes all values
-/// and returns them without an offset.
+/// Decodes at most `limit` MessagePack values, starting at byte `offset`.
+///
+/// The first Lua result is the offset of the next value, or -1 at the end of the input. The decoded
+/// values follow.
+///
+/// As a special case, a `limit` and `offset` of 0 decode all values, and no offset is returned.
 fn unpack(lua: &Lua, args: &MultiValue, limit: i64, offset: i64) -> Result<MultiValue> {
     let text = string(lua, args, 0)?;
     let all = limit == 0 && offset == 0;
