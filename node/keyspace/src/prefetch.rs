@@ -91,8 +91,11 @@ impl Keyspace {
         }
     }
 
-    /// Creates the [`Self::prefetch`] input for a single-key command. For a command on a
-    /// collection, the hint also identifies the element that `args` names.
+    /// Creates a hint that describes the data that a single-key command will access. Pass the hint
+    /// to [`Self::prefetch`].
+    ///
+    /// For a command on a collection, the hint also identifies the element, such as the field of
+    /// `HGET`.
     #[inline(always)]
     #[must_use]
     pub fn prefetch_hint(
@@ -136,8 +139,8 @@ impl Keyspace {
         }
     }
 
-    /// Prefetches the entry that probably holds `key`. This is the last round of prefetching a key,
-    /// after its hash table and the table's cells.
+    /// Prefetches the entry that probably holds `key`. Call this after `prefetch_table` and
+    /// `prefetch_cells`, because finding the entry reads the memory that they prefetch.
     #[inline]
     fn prefetch_entry(&self, db: usize, key: HashedKey) -> Option<&Entry> {
         self.table_of(db, key)?.prefetch_entry(key.hash)
@@ -150,7 +153,8 @@ impl Keyspace {
     }
 }
 
-/// Prefetches one element of each collection, given as its entry and the hash of the element.
+/// Prefetches the collection elements that upcoming commands will access. Each item of
+/// `collections` is the entry of a collection and the hash of the wanted element.
 fn prefetch_collections(collections: &[Option<(&Entry, u64)>]) {
     let mut values = [None; PIPELINE_BATCH];
     let values = values.get_mut(..collections.len()).unwrap_or_default();
@@ -167,9 +171,10 @@ fn prefetch_collections(collections: &[Option<(&Entry, u64)>]) {
 }
 
 impl Ctx<'_> {
-    /// Calls `each` for the keys of a multi-key command, which are every `step`-th argument
-    /// starting at `first`. Passes the lookup context and the argument index. Keys are prefetched
-    /// in groups.
+    /// Calls `each` for every key of a multi-key command, and prefetches the keys in batches.
+    ///
+    /// The keys are the arguments `first`, `first + step`, and so on. `each` receives the `Access`
+    /// with which to look up the key, and the key's argument index.
     #[inline]
     pub(crate) fn for_keys(
         &mut self,
@@ -204,7 +209,8 @@ impl Ctx<'_> {
         let mut count = 0;
         for ((hashed, access), index) in hashed.iter_mut().zip(&mut *group).zip(indexes) {
             let key = self.arg(index);
-            // In cluster mode, all keys of a command share one slot, which routing has computed.
+            // In cluster mode, all keys of a command are in the same slot. Reuse the slot that was
+            // computed when the command was routed.
             hashed.slot = self.slot.or_else(|| self.keyspace.slot_of(key));
             hashed.hash = self.keyspace.hasher.hash(key);
             (access.slot, access.hash) = (hashed.slot, Some(hashed.hash));

@@ -45,14 +45,14 @@ pub(crate) struct Signals {
     /// Whether a database was flushed.
     flushed: bool,
     ready: VecDeque<KeyName>,
-    /// Keys that changed regardless of the current command's result, for example by expiry or
-    /// eviction. They are always reported.
+    /// Keys that are known to have changed, for example by expiry or eviction. `take_touched`
+    /// returns them even if the current command changed no data.
     touched: Vec<KeyName>,
     /// Keys that the current command accessed for writing. They are reported only if the command
     /// turns out to have changed data.
     maybe_touched: Vec<KeyName>,
-    /// Streams whose consumer groups the current command accessed for writing. They are recorded
-    /// only during a migration, and reported only if the command turns out to have changed data.
+    /// Streams whose consumer groups the current command may have modified. They are recorded only
+    /// during a key migration. The list is discarded if the command changed no data.
     metadata_touched: Vec<KeyName>,
 }
 
@@ -84,7 +84,8 @@ impl Signals {
     }
 
     /// Records that a command may have changed a key's metadata, such as the consumer groups of a
-    /// stream. Only a migration needs to know this.
+    /// stream. Does nothing unless keys are being migrated, because only the migration target needs
+    /// such changes.
     #[cold]
     pub(crate) fn metadata_touched(&mut self, _hash: u64, db: usize, key: &[u8]) {
         if self.migrating {
@@ -136,7 +137,8 @@ impl Signals {
         }
     }
 
-    /// Applies `change` to an entry and records the modification, including a change of type.
+    /// Applies `change` to an entry and records that the key may have been modified. If the type of
+    /// the value changed, this may also wake the clients that are blocked on the key.
     #[cold]
     pub(crate) fn during_edit<R>(
         &mut self,
@@ -181,8 +183,9 @@ impl Keyspace {
         self.signals.tracks_all = on;
     }
 
-    /// Sets whether a migration is in progress. If so, changes of all keys and of their metadata
-    /// are reported, so that they can be sent to the target.
+    /// Sets whether keys are being migrated to another server. During a migration, the keyspace
+    /// reports every change of a key or its metadata, so that the caller can forward the change to
+    /// that server.
     pub fn set_migrating(&mut self, on: bool) {
         self.signals.migrating = on;
     }
@@ -218,7 +221,10 @@ impl Keyspace {
     }
 
     /// Returns the watched and tracked keys that were modified since the last call, possibly with
-    /// duplicates. Call this after every command, with `changed` set if the command changed data.
+    /// duplicates.
+    ///
+    /// Call this after every command. Set `changed` if the command changed data. If `changed` is
+    /// false, keys that the command merely accessed for writing are left out.
     pub fn take_touched(&mut self, changed: bool) -> Vec<KeyName> {
         let signals = &mut self.signals;
         let maybe_touched = core::mem::take(&mut signals.maybe_touched);
@@ -229,10 +235,11 @@ impl Keyspace {
         touched
     }
 
-    /// Returns the keys with metadata-only changes since the last call. Such changes affect the
-    /// consumer groups of a stream, and are recorded only during a migration.
+    /// Returns the streams whose consumer groups have changed since the last call. Such changes are
+    /// recorded only while keys are being migrated.
     ///
-    /// Call this after every command, with `changed` set if the command changed data.
+    /// Call this after every command. Set `changed` if the command changed data. If `changed` is
+    /// false, the result is empty.
     pub fn take_metadata_touched(&mut self, changed: bool) -> Vec<KeyName> {
         let metadata_touched = core::mem::take(&mut self.signals.metadata_touched);
         if changed {
@@ -242,11 +249,11 @@ impl Keyspace {
         }
     }
 
-    /// Returns `true` if `key` holds a value of the type `awaited`, which a blocked command is
-    /// waiting for.
+    /// Returns `true` if `key` holds a value of the type `awaited`. The caller uses this to decide
+    /// whether to retry a blocked command.
     ///
-    /// Expiry is ignored. For an expired key, the caller therefore retries the command, which
-    /// deletes the key and propagates the deletion.
+    /// An expired key counts as present. The retried command then deletes the key and propagates
+    /// the deletion.
     #[must_use]
     pub fn holds(&self, db: usize, key: &[u8], awaited: Awaited) -> bool {
         let location = self.locate(Access::plain(db, UnixMillis(0)), key);
@@ -277,8 +284,9 @@ impl Keyspace {
         self.signal_waiting(filter);
     }
 
-    /// Like [`Self::signal_all`], but reports only to blocked and watching clients. A flush uses
-    /// this method, because tracking clients get a single invalidation for the whole flush.
+    /// Like [`Self::signal_all`], but notifies only blocked clients and `WATCH` clients. Used when
+    /// a database is flushed. Clients with `CLIENT TRACKING` need no per-key message then, because
+    /// they get one invalidation for the whole flush.
     pub(crate) fn signal_waiting(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
         if self.signals.is_idle() {
             return;

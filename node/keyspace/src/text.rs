@@ -10,8 +10,9 @@ use bytes::Bytes;
 pub(crate) enum Text {
     /// An exclusively owned buffer.
     Own(Vec<u8>),
-    /// A buffer that is shared with the client's input or with a `DUMP` in progress, because
-    /// copying hundreds of megabytes would stall all clients.
+    /// A reference-counted buffer that is shared with a client's input buffer or with a `DUMP` in
+    /// progress. Sharing avoids a copy, which would stall all clients if the string has hundreds of
+    /// megabytes.
     Shared(Box<Bytes>),
 }
 

@@ -78,8 +78,11 @@ impl TimeForm {
     }
 }
 
-/// Returns `true` if setting this expiry time must delete the key immediately. This never applies
-/// on a replica or during AOF replay, where the deletion follows as a separate command.
+/// Returns `true` if the expiry time `when` has already passed, so that the command must delete the
+/// key immediately.
+///
+/// Always returns `false` on a replica and during AOF replay. In those cases, the deletion arrives
+/// as a separate command.
 pub(crate) const fn is_past(when: i64, ctx: &Ctx<'_>) -> bool {
     when <= ctx.now.0 && !ctx.from_primary && !ctx.keyspace.is_replica()
 }
@@ -89,7 +92,7 @@ pub(crate) const fn is_past(when: i64, ctx: &Ctx<'_>) -> bool {
 pub(crate) enum Target {
     /// `SET`: all options except `PERSIST`, `FNX` and `FXX`.
     Set,
-    /// `GETEX` and `HGETEX`: an expiry time or `PERSIST`.
+    /// `GETEX` and `HGETEX`, whose only options are an expiry time and `PERSIST`.
     Get,
     /// `HSETEX`: an expiry time, `KEEPTTL`, `NX`, `XX`, `FNX` and `FXX`.
     Fields,
@@ -171,8 +174,9 @@ impl<'a> SetOptions<'a> {
                 self.persist = true;
                 self.time.is_none()
             }
-            // Redis accepts a condition such as `IFEQ` only if no `NX` or `XX` precedes it. It
-            // accepts several conditions only if they all use the same keyword.
+            // Parse a value condition such as `IFEQ`. As in Redis, a condition is rejected after
+            // `NX` or `XX`. A second condition is accepted only if it has the same keyword as the
+            // first.
             Target::Set if !self.only_new && !self.only_existing => {
                 let earlier = self.condition.take();
                 self.condition = Condition::parse(token, args)?;

@@ -17,7 +17,7 @@ use crate::signals::KeyName;
 /// client needs no allocation.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct TrackingClients {
-    /// The smallest ID.
+    /// The smallest client ID. It is stored inline, so that a single client needs no allocation.
     first: Option<u64>,
     others: Others,
 }
@@ -126,7 +126,7 @@ impl TrackedKey {
 pub(crate) struct TrackingTable {
     table: HashTable<TrackedKey>,
     counts: TrackingStats,
-    /// The bucket at which the search for the next key resumes.
+    /// The hash table bucket at which `TrackingTable::next` resumes its search for a tracked key.
     cursor: usize,
     sweep: Sweep,
 }
@@ -135,7 +135,8 @@ pub(crate) struct TrackingTable {
 #[derive(Clone, Copy, Debug, Default)]
 struct Sweep {
     next: usize,
-    /// Number of buckets at the start of the scan.
+    /// The number of buckets that the tracking table had when the scan began. If the number
+    /// changes, the table was resized and the scan must restart.
     buckets: usize,
 }
 

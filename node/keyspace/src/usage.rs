@@ -10,14 +10,16 @@ use crate::entry::Entry;
 use crate::keyspace::Keyspace;
 
 const CLOCK_MASK: u32 = 0x00ff_ffff;
-/// The largest backward jump of the wall clock that is tolerated, in seconds.
+/// The largest backward jump of the wall clock that LRU and LFU tracking tolerates, in seconds.
 ///
-/// After such a jump, some access times lie in the future. An access time up to this far ahead is
-/// treated as the current time. It would otherwise look very old, because stored times wrap around.
+/// After such a jump, some access times lie in the future. Stored times wrap around, so a future
+/// time would normally look very old. To avoid that, a time up to this far ahead is treated as the
+/// current time.
 const STEP_BACK_MAX_SECS: u32 = 24 * 60 * 60;
-/// The longest idle time that can be represented, in seconds: 193 days.
+/// The longest idle time that a key's 24-bit LRU clock can represent, in seconds (193 days).
 const IDLE_MAX_SECS: u32 = CLOCK_MASK - STEP_BACK_MAX_SECS;
-/// The longest time since an LFU counter's last decay that can be represented, in minutes: 44 days.
+/// The maximum age of a key's 16-bit LFU decay timestamp, in minutes (44 days). An older timestamp
+/// cannot be represented.
 const DECAY_MAX_MINUTES: u32 = 0xffff - STEP_BACK_MAX_SECS / 60;
 /// Initial LFU counter, which keeps a new key from being evicted first.
 const LFU_INIT: u32 = 5;
@@ -82,7 +84,8 @@ impl Keyspace {
         frequency(entry, now, self.options.lfu_decay_minutes)
     }
 
-    /// Sets the entry's clock from the idle time or the frequency in an RDB file or `RESTORE`.
+    /// Sets an entry's LRU or LFU data from the values in an RDB file or a `RESTORE` command. An
+    /// LFU policy uses `freq`, and any other policy uses `idle_secs`.
     pub(crate) fn restore_clock(
         &self,
         entry: &Entry,

@@ -1,4 +1,5 @@
-//! Values that are too large for their entry, and collections that are being modified.
+//! Values that are stored separately from their key's hash table entry. This applies to values that
+//! are too large to store inline, and to collections while they are being modified.
 
 use crate::encodings::hash::{Hash, TimedPack};
 use crate::encodings::list::List;
@@ -162,7 +163,8 @@ impl PackKind {
         }
     }
 
-    /// Returns the `OBJECT ENCODING` name. Before Redis 7.2, every list is a quicklist.
+    /// Returns the name that `OBJECT ENCODING` reports. With `encodings_of_7_0`, even a small list
+    /// is reported as `quicklist`, as it was before Redis 7.2.
     pub(crate) const fn encoding(self, options: &Options) -> &'static str {
         match self {
             Self::Ints => "intset",

@@ -11,8 +11,8 @@ use crate::value::Value;
 
 /// The partly built `DUMP` payload of a long string.
 ///
-/// This struct shares the string's buffer with the keyspace. If a client modifies the string in the
-/// meantime, the keyspace copies the buffer first, and this payload is discarded.
+/// The string's buffer is shared with the keyspace, copy-on-write. If a client modifies the string
+/// before `DUMP` runs, this payload is stale and is discarded.
 #[derive(Debug)]
 pub struct IncrementalDump(LongString);
 
@@ -48,8 +48,8 @@ impl Keyspace {
         now: UnixMillis,
     ) -> Option<IncrementalDump> {
         let location = self.locate(Access::plain(db, now), key);
-        // Edit the entry through `databases` directly, so that `WATCH` and client tracking see no
-        // modification. Sharing the buffer needs mutable access, but does not change the value.
+        // `Text::share` needs mutable access to the entry, but does not change the value. Call
+        // `databases.edit` directly, so that `WATCH` and client tracking do not see a modification.
         let text = self
             .databases
             .edit(location, |entry| match entry.boxed_mut() {

@@ -1,7 +1,8 @@
 //! Incremental deserialization of `DUMP` payloads for `RESTORE`.
 //!
-//! A value is built in parts of about 1000 elements. Duplicate elements are detected as they are
-//! inserted into the collection, because a separate check would have to sort millions of elements.
+//! A value is built in parts of about 1000 elements. A payload with duplicate elements is invalid.
+//! Duplicates are detected during insertion into the collection, because checking the payload
+//! beforehand could require sorting millions of elements.
 
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};

@@ -29,7 +29,8 @@ use crate::prefetch::HashedKey;
 use crate::value::Kind;
 
 /// The RDB version that Shoal uses for `DUMP` payloads, so that Redis 7.0 can read them. This
-/// version lacks listpack sets and the active time of stream consumers.
+/// version has no listpack encoding for sets, and does not store the `active-time` of stream
+/// consumers.
 pub(crate) const PORTABLE_VERSION: u16 = 10;
 
 /// Number of elements whose hash table cells are prefetched together while a large hash or set is
@@ -119,7 +120,8 @@ impl Keyspace {
         let access = loading(db, now);
         let location = self.locate(access, key);
         let Some(entry) = self.entry(location) else {
-            // The key is missing because `insert_loaded` skipped it as expired.
+            // The key is missing only if it had expired, so that `insert_loaded` skipped the first
+            // part of its value. Skip this part too.
             return Loaded::Expired;
         };
         let fine = match entry.kind() {
@@ -169,11 +171,11 @@ pub(crate) fn write_entry(entry: &Entry, attributes: &Attributes, writer: &mut W
 
 /// A collection that can be loaded from and saved to RDB.
 trait RdbCollection: Collection {
-    /// Adds the elements of a value that the RDB reader has validated. A large value arrives in
-    /// several parts, with one call for each.
+    /// Adds the elements in `part` to the collection. The RDB reader delivers a large value in
+    /// several parts, and this method is called for each.
     ///
-    /// Returns `false` if the part has the wrong type or repeats an element. The reader cannot
-    /// detect duplicates across parts.
+    /// Returns `false` if the part has the wrong type or contains a duplicate element. The reader
+    /// has validated each part, but cannot detect duplicates across parts.
     fn add(&mut self, part: RdbValue, context: EditContext<'_>) -> bool;
 
     /// Writes the collection in RDB encoding.

@@ -1,9 +1,11 @@
 //! Point-in-time snapshots without a fork.
 //!
 //! A snapshot contains exactly the keys and values that existed when it began. A [traversal](walk)
-//! of the keyspace writes them in bounded steps. Every change goes through
-//! [`Databases`](crate::databases::Databases), which first writes the old value if the traversal
-//! has not reached it.
+//! of the keyspace writes them in bounded steps.
+//!
+//! Commands may change keys in the meantime. Every change goes through
+//! [`Databases`](crate::databases::Databases). If the traversal has not reached the key yet,
+//! `Databases` writes the old value to the snapshot before making the change.
 
 mod commands;
 mod marks;
@@ -111,8 +113,9 @@ impl Keyspace {
         self.databases.snapshot().map_or(0, Snapshot::memory)
     }
 
-    /// Returns the memory in bytes that the snapshot holds for flushed databases and dropped slots,
-    /// because it has yet to write their keys. This is a part of [`Self::snapshot_memory`].
+    /// Returns the bytes used by flushed databases and dropped slots that cannot be freed yet,
+    /// because the snapshot still has to write their keys. [`Self::snapshot_memory`] includes this
+    /// amount.
     #[must_use]
     pub fn snapshot_flushed_memory(&self) -> usize {
         self.databases

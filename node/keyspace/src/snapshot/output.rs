@@ -26,7 +26,7 @@ enum Usage {
 struct Size {
     keys: u64,
     expiring: u64,
-    /// Whether the counts have been written.
+    /// Whether these key counts have already been written to the snapshot (`RESIZEDB` in RDB).
     announced: bool,
 }
 

@@ -10,13 +10,15 @@ use crate::rdb::{self, LargeValue, PartCursor, PartWriter};
 /// The writer of a snapshot, which determines its format.
 #[derive(Debug)]
 pub enum SnapshotWriter {
-    /// The RDB format. The caller writes AUX fields and functions before the snapshot begins.
+    /// The RDB format. The caller writes the AUX fields and function libraries before the snapshot
+    /// begins.
     ///
-    /// Do not take output from the writer before the snapshot begins, because the version in the
-    /// header may still change: if any hash has field TTLs, versions 10 and 11 are raised to 12.
+    /// Do not take output from the writer until the snapshot has begun, because the RDB version in
+    /// the file header may still change. If any hash has field TTLs, beginning the snapshot raises
+    /// version 10 or 11 to 12.
     Rdb(Writer),
-    /// RESP commands, as in an AOF. The caller writes the timestamp and functions before the
-    /// snapshot begins.
+    /// RESP commands, as in an AOF. The caller writes the `#TS` timestamp annotation and the
+    /// function libraries before the snapshot begins.
     Commands(CommandWriter),
 }
 
@@ -24,9 +26,9 @@ impl SnapshotWriter {
     /// Selects an RDB version that can encode hash field TTLs.
     pub(super) fn allow_field_ttls(&mut self) {
         if let Self::Rdb(writer) = self {
-            // Raising the version fails if the caller has already taken the file header from the
-            // writer. Ignore the error, because Shoal and Redis 8 can read field TTLs even in a
-            // file with the old version; see `Writer::check_version`.
+            // Ignore the error, which means that the caller has already taken the file header with
+            // the old RDB version. The file is still usable: Shoal and Redis 8 read field TTLs
+            // regardless of the version in the header. See `Writer::check_version`.
             let _ = writer.allow_field_ttls();
         }
     }
@@ -74,8 +76,10 @@ impl SnapshotWriter {
         }
     }
 
-    /// Returns an empty writer of the same format. It buffers the keys that are saved while a large
-    /// value is partly written, until they can be [appended](Self::append).
+    /// Creates an empty side buffer: a temporary writer of the same format.
+    ///
+    /// While a large value is partly written, other keys must not be written into the middle of it.
+    /// They go to the side buffer, which is [appended](Self::append) when the value is complete.
     pub(super) fn aside(&self) -> Self {
         match self {
             Self::Rdb(writer) => Self::Rdb(writer.side_buffer()),
@@ -83,7 +87,8 @@ impl SnapshotWriter {
         }
     }
 
-    /// Appends the output of a temporary writer that [`Self::aside`] created.
+    /// Appends the keys that were held back in the side buffer `aside` while a large value was
+    /// being written. See [`Self::aside`].
     pub(super) fn append(&mut self, aside: Self) {
         match (self, aside) {
             (Self::Rdb(writer), Self::Rdb(aside)) => writer.append(aside),

@@ -36,8 +36,9 @@ pub(super) struct Leaves {
     cell_bytes: usize,
     /// The largest number of cells (buckets) that any segment has had.
     cells_max: usize,
-    /// A lower estimate of each segment's final number of entries, or zero if the table was not
-    /// presized. Segments grow in larger steps until they reach this size.
+    /// The number of entries that each segment of a presized table is expected to reach at least.
+    /// Up to this size, segments grow in larger steps to save resizes. Zero if the table was not
+    /// presized.
     expected: usize,
 }
 
@@ -293,8 +294,9 @@ impl Leaves {
     /// Merges a segment with its sibling if both have few entries. Siblings are segments whose hash
     /// prefixes differ only in the last bit.
     ///
-    /// No key is rehashed. Each entry stores the 16 hash bits that follow the prefix (its tag).
-    /// Merging shortens the prefix by one bit, so that bit is shifted into the front of each tag.
+    /// No key is rehashed. An entry's tag is the 16 hash bits that follow its segment's prefix.
+    /// Merging removes the last bit from the prefix, so that bit becomes the first bit of the new
+    /// tag, and the old tag shifts right by one.
     fn merge_with_sibling(&mut self, index: u32) {
         let Some(leaf) = self.leaves.get(index as usize) else {
             return;

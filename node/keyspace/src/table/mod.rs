@@ -45,7 +45,8 @@ pub(crate) struct Position {
 /// A set of entries with distinct keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
-    /// The only segment of a small table. It is empty once the table has grown and uses `leaves`.
+    /// The storage of a small table, whose entries fit in one segment. A larger table stores its
+    /// segments in `leaves`, and this field is then empty.
     single: Segment,
     leaves: Option<Box<Leaves>>,
     /// Number of entries with a TTL.
@@ -135,8 +136,8 @@ impl Table {
         }
     }
 
-    /// Prefetches and returns the first entry whose stored hash bits match `hash`. Keys are not
-    /// compared, so it may be the entry of another key.
+    /// Prefetches and returns the entry that probably has the given `hash`. Only the 16 stored hash
+    /// bits are compared, so the entry may belong to another key.
     #[inline]
     pub(crate) fn prefetch_entry(&self, hash: u64) -> Option<&Entry> {
         let (segment, tag) = self.segment_of(hash)?;
@@ -277,8 +278,10 @@ impl Table {
         self.remove_at(position)
     }
 
-    /// Removes about `budget` entries and passes them to `free`, in order to free a discarded table
-    /// incrementally. Returns the unused budget, which is nonzero only if the table is now empty.
+    /// Frees a part of a discarded table. Removes entries and passes each to `free`, which returns
+    /// the cost of freeing it. Stops when the total cost reaches about `budget`.
+    ///
+    /// Returns the unused budget, which is nonzero only if the table is now empty.
     pub(crate) fn free_some(
         &mut self,
         budget: usize,

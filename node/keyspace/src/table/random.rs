@@ -37,7 +37,8 @@ impl Table {
         self.nth_position(below(rng, self.len()))
     }
 
-    /// Prefetches and returns a random cell, which may be empty, without reading it.
+    /// Returns a reference to a random cell (bucket), which may be empty. Prefetches the cell
+    /// instead of reading it, so that the caller can overlap the cache misses of several samples.
     pub(crate) fn random_cell<R: Rng>(&self, rng: &mut R) -> Option<&Option<Entry>> {
         const DRAWS: usize = 8;
         let cell = (0..DRAWS).find_map(|_| {
@@ -48,8 +49,8 @@ impl Table {
         Some(cell)
     }
 
-    /// Picks a random segment and a random cell (bucket) index. The cell may be empty, or lie
-    /// beyond the end of a segment that is smaller than the largest one.
+    /// Picks a random segment and a random cell (bucket) index. The index range is that of the
+    /// largest segment, so the cell may not exist in a smaller one. The cell may also be empty.
     fn draw<R: Rng>(&self, rng: &mut R) -> Position {
         let (leaves, cells) = match &self.leaves {
             None => (1, self.single.capacity()),

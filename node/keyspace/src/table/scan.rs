@@ -64,10 +64,10 @@ impl Table {
     /// Like [`Self::scan`], but never returns an entry twice, even if the table shrinks between
     /// calls.
     ///
-    /// `scan` compares `position` only with the hash bits that are stored with each entry (its
-    /// tag). After segments merge, tags are less precise than `position`. An entry whose tag ties
-    /// with `position` may then have been returned already. This method hashes the keys of such
-    /// entries again, and skips those that lie before `position`.
+    /// `scan` can repeat an entry because it compares `position` only with the entry's tag, the 16
+    /// hash bits that the table stores. When segments merge, each tag loses its lowest bit. An
+    /// entry just before `position` may then have the same tag as `position`. For entries with that
+    /// tag, this method recomputes the full hash and skips those before `position`.
     pub(crate) fn scan_once<'t>(
         &'t self,
         position: u64,
@@ -84,10 +84,10 @@ impl Table {
     }
 }
 
-/// Converts `tag`, a cursor within one segment, to a scan position in the whole table. If `tag` is
-/// `None`, returns the position just after the segment.
+/// Converts a scan cursor within one segment to a scan position in the whole table.
 ///
-/// The segment is identified by its hash prefix `prefix`, which is `depth` bits long.
+/// The segment holds the hashes that start with the `depth` bits of `prefix`. `tag` is the cursor
+/// within the segment, or `None` for the position just after the segment.
 fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
     let start = u64::from(prefix) << (POSITION_BITS - depth);
     match tag {
@@ -96,16 +96,18 @@ fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
     }
 }
 
-/// Converts between a scan position and a client's `SCAN` cursor by reversing the bits.
+/// Converts between an internal scan position and a client's `SCAN` cursor by reversing the bits.
 ///
-/// In a small table, the low bits of positions are zero, so reversing yields small cursors. That
-/// matters because some tools (`redis-cli --cluster import`) support only 31-bit cursors.
+/// The reversal keeps cursors small, because some tools (`redis-cli --cluster import`) support only
+/// 31-bit cursors. In a small table, the low bits of a position are zero, so the high bits of the
+/// cursor are zero.
 #[inline]
 pub(crate) const fn reverse_cursor_bits(position: u64) -> u64 {
     position.reverse_bits() >> (64 - POSITION_BITS)
 }
 
-/// Returns the scan position of a hash.
+/// Returns the position at which a table scan visits `hash`, which is the hash's top
+/// `POSITION_BITS` bits.
 #[inline]
 pub(crate) const fn position_of(hash: u64) -> u64 {
     hash >> (64 - POSITION_BITS)

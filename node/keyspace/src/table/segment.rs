@@ -1,14 +1,15 @@
-//! A segment: a small open-addressing hash table, of which a [`Table`](super::Table) has one or
-//! more.
+//! A segment: a small open-addressing hash table. A [`Table`](super::Table) consists of one or more
+//! segments.
 //!
-//! A *cell* is a bucket, which is empty or holds a pointer to an entry. The top bits of the pointer
-//! are the entry's *tag*, 16 bits of its key's hash. Eight cells form a *group*, which is the size
-//! of a cache line.
+//! - A *cell* is a bucket. It is empty or holds a pointer to an entry.
+//! - A *tag* is 16 bits of a key's hash. It is stored in the top bits of the entry's pointer.
+//! - A *group* is eight cells, the size of a cache line.
+//! - An entry's *home group* is the group where probing starts: `tag * groups / 65536`.
 //!
-//! An entry's *home group*, where probing starts, is its tag scaled to the number of groups. This
-//! preserves the order of tags, and lets resizing read only the pointers, not the keys. If the home
-//! group is full, the entry overflows to the next group with a free cell. Removal shifts overflowed
-//! entries back, so there are no tombstones and lookups never degrade.
+//! Home groups are thus in the same order as tags. Resizing reads only the pointers, not the keys.
+//!
+//! If the home group is full, the entry overflows to the next group with a free cell. Removal
+//! shifts overflowed entries back, so there are no tombstones and lookups never degrade.
 
 use shoal_prefetch::prefetch;
 
@@ -113,10 +114,10 @@ impl Segment {
         (tag as usize * self.groups()) >> 16
     }
 
-    /// Returns the smallest tag (16 bits of a hash) whose probe sequence starts at `group`. This is
-    /// the inverse of [`Self::home`].
+    /// Returns the smallest tag (16 bits of a hash) for which probing starts at the cell group
+    /// `group`. This is the inverse of [`Self::home`].
     ///
-    /// If `group` equals the number of groups, the result is 65536, one more than the largest tag.
+    /// `group` may be one past the last group. The result is then 65536, one past the largest tag.
     const fn first_tag(&self, group: usize) -> u32 {
         ((group << 16).div_ceil(self.groups())) as u32
     }
@@ -208,8 +209,8 @@ impl Segment {
 
     /// Inserts an entry into a segment that is expected to grow to `expected` entries.
     ///
-    /// Below that size, a full segment doubles its capacity, because every resize has to move all
-    /// entries. Above that size, the segment grows in the usual small steps.
+    /// Every resize moves all entries, so this method avoids resizes: a full segment doubles its
+    /// capacity, up to `expected`. Beyond `expected`, the segment grows in the usual small steps.
     #[inline]
     pub(super) fn insert_towards(&mut self, entry: Entry, expected: usize) {
         if self.len() >= limit(self.cells.len()) {
@@ -241,12 +242,12 @@ impl Segment {
         }
     }
 
-    /// Stores an entry during a resize, usually without searching for a free cell.
+    /// Stores an entry in the new cell array during a resize. Usually avoids the search for a free
+    /// cell that [`Segment::place`] performs.
     ///
-    /// `filled[g]` is the number of entries that this method has stored in cell group `g`. Groups
-    /// fill from their start, so that number is also the index of the group's next free cell. Falls
-    /// back to [`Segment::place`] if the group is full, or if an entry from another group has
-    /// overflowed into that cell.
+    /// Each group of eight cells fills from its start, and `filled[g]` is the expected index of the
+    /// next free cell in group `g`. This method falls back to `place` if the entry's group is full,
+    /// or if an overflow from another group has taken that cell.
     #[inline]
     fn place_next(&mut self, entry: Entry, filled: &mut [u8]) {
         let home = self.home(entry.tag());
@@ -332,9 +333,11 @@ impl Segment {
 
     /// Performs one scan step, which covers one group of eight cells.
     ///
-    /// The cursor `from` is a tag (16 bits of a hash), and selects the group. Calls `f` for each
-    /// entry that hashes to this group and has a tag of at least `from`. Returns the next cursor,
-    /// or `None` after the last group.
+    /// The cursor `from` is a tag, that is, 16 bits of a hash. The step covers the group to which
+    /// `from` maps. It calls `f` for each entry that maps to the same group and has a tag of at
+    /// least `from`.
+    ///
+    /// Returns the next cursor, or `None` after the last group.
     pub(super) fn scan<'s>(&'s self, from: u16, f: &mut dyn FnMut(&'s Entry)) -> Option<u16> {
         let groups = self.groups();
         let home = self.home(from);
@@ -378,9 +381,9 @@ impl Segment {
                     f(entry);
                 }
             }
-            // Stop once `span` groups have been scanned and the current group has an empty cell.
-            // Entries overflow only out of full groups, so later groups hold no entry with a tag in
-            // `tags`.
+            // The wanted entries map to the first `span` groups, but may have overflowed into later
+            // ones. Entries overflow only out of full groups. After `span` groups, the scan can
+            // therefore stop at the first group with an empty cell.
             if step + 1 >= span && cells.iter().any(Option::is_none) {
                 break;
             }
@@ -389,11 +392,14 @@ impl Segment {
     }
 }
 
-/// Compares a group of cells with the hash bits `tag`. Returns a bit mask of the cells that match,
-/// and whether any cell is empty.
+/// Compares the hash bits stored in a group of cells with `tag`. Returns `(matches, empty)`:
 ///
-/// The comparison is branchless, because the CPU cannot predict which cell matches. A mispredicted
-/// branch would stop the CPU from starting on the next command during the cache miss.
+/// - Bit `i` of `matches` is set if cell `i` matches.
+/// - `empty` is `true` if any cell is empty.
+///
+/// The comparison is branchless, because the CPU cannot predict which cell matches. Loading the
+/// cells is often a cache miss. Without a mispredicted branch, the CPU can already start on the
+/// next command while it waits.
 #[inline]
 fn compare(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
     // Convert a full group of eight cells, the common case, to an array. The compiler then knows

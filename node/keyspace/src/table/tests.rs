@@ -217,7 +217,8 @@ fn random_entry_is_uniformly_distributed() {
         Table::default(),
     );
     assert!(table.random(&mut rng).is_none());
-    // For uniform draws, the statistic has a mean of `len` and a standard deviation of √(2 len).
+    // Accept a chi-squared statistic within four standard deviations of its mean. For uniform
+    // draws, the mean is `len` and the standard deviation is √(2 len).
     let plausible = |table: &Table, sum: f64| {
         let len = table.len() as f64;
         (sum - len).abs() < 4.0 * (2.0 * len).sqrt()
@@ -287,9 +288,9 @@ fn scan_once_returns_no_entry_before_its_cursor_position() {
     (0..200).for_each(|n| insert(&mut table, &hasher, n));
     let position = |entry: &Entry| position_of(hasher.hash(entry.key()));
     for entry in table.iter() {
-        // Resume the scan exactly at the entry's position, and then one position later. Only the
-        // first scan may return the entry. Such cursors are more precise than the hash bits that
-        // the table stores, as happens when segments merge during a scan.
+        // A scan that starts at the entry's position must return the entry. A scan that starts one
+        // position later must not. The stored hash bits are too coarse to distinguish these two
+        // cursors. Real scans meet such cursors after segments have merged.
         for start in [position(entry), position(entry) + 1] {
             let mut found_entry = false;
             table.scan_once(start, &hasher, &mut |found| {

@@ -7,8 +7,8 @@
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
 
-/// The numbers of entries with TTLs in a segment. The fields are small enough to fit in the padding
-/// of the `Segment` struct.
+/// Counts the entries with TTLs in one segment of a hash table. The counts are 16 bits wide, so
+/// that they fit in the padding of the `Segment` struct.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct VolatileCounts {
     /// Entries with a TTL.
@@ -18,7 +18,7 @@ pub(super) struct VolatileCounts {
 }
 
 impl VolatileCounts {
-    /// Returns the contribution of `entry` to its segment's counts: 0 or 1 in each field.
+    /// Returns the TTL counts for the single entry `entry`. Each count is 0 or 1.
     #[inline]
     pub(super) fn of(entry: &Entry) -> Self {
         Self {
@@ -49,19 +49,21 @@ impl VolatileCounts {
 
 const WORD_BITS: usize = u64::BITS as usize;
 
-/// The part of the [`VolatileIndex`] bitmaps that covers 64 consecutive directory indexes.
+/// One 64-bit word from each of the two bitmaps in [`VolatileIndex`].
 #[derive(Clone, Copy, Debug, Default)]
 struct Word {
     expiring: u64,
     timed: u64,
 }
 
-/// Two bitmaps over the segments of a table. One shows which segments hold keys with a TTL, and the
-/// other which hold hashes with field TTLs.
+/// Two bitmaps that show which segments of a hash table hold entries with TTLs. One bitmap is for
+/// key TTLs, and the other for hash field TTLs.
 ///
-/// Each bitmap has one bit per index of the table's directory. If several indexes point to the same
-/// segment, only the bit of the first index is used. A 64-bit word covers several thousand entries,
-/// so a linear search takes microseconds even with a hundred million entries.
+/// Each bitmap has one bit per element of the table's directory, the array that maps hash prefixes
+/// to segments. If several elements point to the same segment, only the first one's bit is used.
+///
+/// A 64-bit word covers several thousand entries, so a linear search takes microseconds even with a
+/// hundred million entries.
 #[derive(Clone, Debug)]
 pub(super) struct VolatileIndex(Box<[Word]>);
 
@@ -76,8 +78,9 @@ impl VolatileIndex {
         size_of_val::<[Word]>(&self.0)
     }
 
-    /// Updates a segment's bit in both bitmaps: a bit is set if the corresponding count in `counts`
-    /// is nonzero. `slot` is the segment's first directory index.
+    /// Records whether a segment holds keys with a TTL, and whether it holds hashes with field
+    /// TTLs. `counts` are the segment's current counts. `slot` is the first directory index that
+    /// points to the segment.
     #[inline]
     pub(super) fn set(&mut self, slot: usize, counts: VolatileCounts) {
         if let Some(word) = self.0.get_mut(slot / WORD_BITS) {

@@ -14,7 +14,8 @@ pub(crate) struct BatchState {
     args_max: usize,
     /// Number of arguments that remain to be written for the current command.
     args_pending: usize,
-    /// Number of arguments that remain for the commands after the current one.
+    /// Number of the collection's arguments that will be written in later commands, after the
+    /// current command is complete.
     left: usize,
 }
 
@@ -38,7 +39,9 @@ impl BatchState {
 }
 
 impl<'w> Batcher<'w> {
-    /// Starts or resumes the commands for a key.
+    /// Creates a writer that emits a collection's elements as commands of the form
+    /// `name key element...`. Pass the `state` of an earlier `Batcher` to resume a partly written
+    /// collection.
     pub(super) const fn new(
         out: ReplyWriter<'w>,
         name: &'w [u8],

@@ -32,7 +32,8 @@ pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
     }
 }
 
-/// Creates an empty stream by adding an entry with `MAXLEN 0`.
+/// Writes a command that creates an empty stream. `XADD` adds a dummy entry, which `MAXLEN 0`
+/// immediately trims.
 fn empty(key: &[u8], out: &mut CommandWriter) {
     let first = IdText::new(StreamId { ms: 0, seq: 1 });
     out.command(&[b"XADD", key, b"MAXLEN", b"0", first.as_bytes(), b"x", b"y"]);

@@ -1,9 +1,14 @@
 //! Incremental writing of large values during a snapshot.
 //!
-//! The snapshot's traversal queues each large value that it finds, and writes it in parts before it
-//! continues. Modifying a queued value forces the rest of it to be written in one slow step. To
-//! avoid that, the caller can [check](Snapshot::must_write_first) the key beforehand, ask for the
-//! value to be written [next](Snapshot::prioritize), and delay the command until then.
+//! The snapshot queues each large value that its traversal finds. It writes the value in parts
+//! before the traversal continues.
+//!
+//! If a command modifies a queued value, the rest of the value must first be written in one slow
+//! step. The caller can avoid that stall:
+//!
+//! 1. Check the key with [`Snapshot::must_write_first`].
+//! 2. Call [`Snapshot::prioritize`] to have the value written next.
+//! 3. Delay the command until the value is written.
 //!
 //! Other keys that must be saved while a value is partly written go to a [side
 //! buffer](super::Output) until the value is complete.
@@ -19,16 +24,16 @@ use crate::table::Table;
 #[derive(Debug)]
 pub(super) struct QueuedValue {
     pub(super) db: usize,
-    /// The index of the key's hash table within its database. `None` if that table was removed from
-    /// the database, in which case it is the first table in `Snapshot::detached`.
+    /// The index of the key's hash table within its database. `None` means that the table was
+    /// removed, as by `FLUSHDB`. The key is then in the first table of `Snapshot::detached`.
     pub(super) table: Option<usize>,
     pub(super) hash: u64,
     pub(super) key: Box<[u8]>,
 }
 
-/// Size threshold in bytes for delaying writes. A command that modifies a larger value should wait
-/// until the snapshot has written that value. Smaller values are serialized immediately, which
-/// takes at most about 1 ms.
+/// Size in bytes above which a value is too large to serialize in one step. A command that modifies
+/// such a value should wait until the snapshot has written it. Serializing a smaller value takes at
+/// most about 1 ms.
 const HUGE: usize = 512 * 1024;
 
 impl Snapshot {
@@ -40,7 +45,8 @@ impl Snapshot {
             || entry.mark() != self.mark && self.is_ahead(location) && self.output.includes(entry))
     }
 
-    /// Queues the entry to be written next, if [`Self::must_write_first`] is true.
+    /// Queues a large value for the snapshot to write next, because a command is waiting to modify
+    /// it. Does nothing if [`Self::must_write_first`] is false or the value is already queued.
     pub(crate) fn prioritize(&mut self, location: &Location, entry: &Entry) {
         if !self.must_write_first(location, entry)
             || self.position_of_large(location, entry).is_some()
@@ -48,8 +54,8 @@ impl Snapshot {
             return;
         }
         entry.set_mark(self.mark);
-        // Insert at the front of the queue, unless the first value is partly written and must be
-        // finished first.
+        // Insert at the front of the queue. If the value at the front is partly written, insert
+        // behind it instead, because that value must be finished first.
         let next = usize::from(self.output.is_open()).min(self.large.len());
         self.large.insert(
             next,

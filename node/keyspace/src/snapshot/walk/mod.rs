@@ -1,14 +1,15 @@
 //! The keyspace traversal that writes a snapshot, and the handling of concurrent writes.
 //!
-//! The traversal visits databases and tables by index, and entries by hash. One comparison
-//! therefore shows whether it has passed a key. Keys that it has passed can change freely. For all
-//! other keys, these rules apply:
+//! The traversal visits keys in the order of (database index, table index, key hash). Comparing a
+//! key with the traversal's cursor therefore shows whether the key was already visited. Visited
+//! keys can change freely. For all other keys, these rules apply:
 //!
-//! - Before an entry is changed or removed, it is written and [marked](super::marks). The traversal
-//!   skips marked entries.
+//! - Before an entry is changed or removed, it is written and [marked](super::marks).
 //! - A new entry is marked too, because it does not belong in the snapshot.
-//! - If a whole table is removed, as by `FLUSHDB`, the snapshot keeps that table until the
-//!   traversal has written it. Such a table is called *detached*.
+//! - The traversal skips marked entries.
+//!
+//! If a whole table is removed, as by `FLUSHDB`, the snapshot keeps that table until the traversal
+//! has written it. Such a table is called *detached*.
 
 mod large;
 
@@ -27,8 +28,8 @@ use crate::rdb::LargeValue;
 use crate::table::{self, END, Table};
 use large::QueuedValue;
 
-/// Fixed cost of a traversal step, in bytes of the budget. It is added to the bytes that the step
-/// writes, so that steps that write nothing still use up the budget.
+/// Number of bytes that each traversal step is charged in addition to the bytes that it writes.
+/// Steps that write nothing thus still use up the byte budget of `Snapshot::advance`.
 const STEP_COST: usize = 32;
 
 /// The position of the traversal. `db` is the database's index when the snapshot began.
@@ -52,8 +53,8 @@ struct Detached {
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     output: Output,
-    /// This snapshot's number. The traversal skips entries that are marked with it, which are those
-    /// that were already written or were created after the snapshot began.
+    /// The number with which this snapshot marks the entries that it must skip. An entry is marked
+    /// if it was already written, or if it was created after the snapshot began.
     mark: u8,
     /// The hasher of the tables that the snapshot writes. The snapshot has its own copy, because a
     /// full resync may replace the keyspace with one that has a different seed.
@@ -155,8 +156,10 @@ impl Snapshot {
         }
     }
 
-    /// Takes a hash table that was removed from its database, and keeps it until the snapshot has
-    /// written it. Returns the table to the caller if the snapshot does not need it.
+    /// Takes ownership of a hash table that was removed from its database, as by `FLUSHDB`, so that
+    /// the snapshot can still write its keys.
+    ///
+    /// Returns the table to the caller instead if none of its keys remain to be written.
     pub(crate) fn keep(&mut self, db: usize, index: usize, table: Table) -> Option<Table> {
         let db = self.original(db);
         self.finish_all_in(db, index, &table);
@@ -189,8 +192,8 @@ impl Snapshot {
         }
     }
 
-    /// Stops traversing the keyspace's databases, because a new dataset has replaced them. From
-    /// then on, the snapshot writes only the tables that it has kept from the old dataset.
+    /// Stops traversing the live databases, because a new dataset has replaced their contents. The
+    /// snapshot continues with the tables of the old dataset that were passed to `keep`.
     pub(crate) const fn leave_databases(&mut self) {
         self.cursor.db = usize::MAX;
     }
@@ -228,8 +231,8 @@ impl Snapshot {
         true
     }
 
-    /// Writes a few entries of the tables that were removed during the snapshot. Returns `false` if
-    /// there are no such tables.
+    /// Writes a few entries from a hash table that was removed, as by `FLUSHDB`, before the
+    /// snapshot had written it. Returns `false` if no such table remains.
     fn step_detached(&mut self, lazy_free_queue: &mut LazyFreeQueue) -> bool {
         let Some(mut kept) = self.detached.pop_front() else {
             return false;
