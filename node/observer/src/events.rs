@@ -9,12 +9,13 @@ use crate::timeline::Timeline;
 /// The maximum age of a `CLUSTER EVENTS` entry, in milliseconds. Older entries are not reported.
 const AGE_MAX: u64 = 3_600_000;
 
-/// Adds the entries of a `CLUSTER EVENTS` reply from node `by` to the timeline. Returns the highest
-/// event ID in the reply, or `None` if the reply has no valid entry.
+/// Adds the entries of a `CLUSTER EVENTS` reply from node `by` to the timeline. Each entry has the
+/// form `[id, Unix milliseconds, name, [node, …], text]`.
 ///
-/// Each entry has the form `[id, Unix milliseconds, name, [node, …], text]`. `ahead` is the number
-/// of microseconds by which the node's clock is ahead of the observer's, and is subtracted from
-/// each timestamp.
+/// `ahead` is the number of microseconds by which the node's clock is ahead of the observer's. Each
+/// timestamp is corrected by that amount.
+///
+/// Returns the highest event ID in the reply, or `None` if the reply has no valid entry.
 pub(crate) fn record(
     timeline: &mut Timeline,
     (by, ahead): (NodeId, i64),

@@ -61,8 +61,10 @@ impl Heat {
         }
     }
 
-    /// Advances the slot scan by one batch, and returns the primary that owns the batch and the
-    /// queries to send to that primary. Returns `None` at the end of a scan.
+    /// Selects the next batch of slots for which to collect heat map statistics.
+    ///
+    /// Returns the primary that owns these slots, and the queries to send to it. Returns `None`
+    /// once all slots have been covered, and starts again from slot 0 on the next call.
     pub(crate) fn step(
         &mut self,
         now: Instant,
@@ -72,8 +74,8 @@ impl Heat {
             let ranges = line.slots.ranges();
             ranges.map(|range| (range.end().get(), range.start().get(), line.id))
         });
-        // Index the slot ranges by their last slot. A lookup from `self.next` then finds the first
-        // range that is not fully scanned.
+        // Key each slot range by its last slot. The first key at or after `self.next` then belongs
+        // to the first range that still has slots to query.
         let ranges: BTreeMap<u16, (u16, NodeId)> = ranges
             .map(|(end, start, node)| (end, (start, node)))
             .collect();

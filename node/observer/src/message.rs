@@ -76,8 +76,8 @@ pub struct Node {
     pub primary: Option<NodeId>,
     /// The node's health, according to its peers and the observer.
     pub health: Health,
-    /// Whether the node responds to clients, or `None` if no problem is known. This is separate
-    /// from `health`, because a node that its peers flag PFAIL or FAIL may still respond.
+    /// Whether an unhealthy node is still reachable and not loading. For example, a node that its
+    /// peers flag PFAIL or FAIL may still respond to clients. `None` if the node is healthy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answers: Option<bool>,
     /// The slots that the node owns, as inclusive ranges.
@@ -204,7 +204,7 @@ pub struct Event {
 }
 
 impl Event {
-    /// Creates an event with an empty [`by`](Self::by).
+    /// Creates an event. Its list of reporting peers, [`by`](Self::by), is empty.
     pub fn new(
         at: u64,
         kind: Kind,

@@ -305,8 +305,8 @@ impl Observer {
         for (query, frame) in request.queries.iter().zip(frames) {
             match (frame.as_error(), request.node) {
                 (Some(error), node) => {
-                    // A rejected query is not retried for several minutes. `LOADING` is a temporary
-                    // error, so it does not count as a rejection.
+                    // Queries in `refused` are not retried for several minutes. Leave out a query
+                    // that failed with `LOADING`, because that error is temporary.
                     if !error.starts_with(b"LOADING") {
                         refused.push(*query);
                     }
@@ -509,12 +509,14 @@ impl Observer {
         self.count_served(now);
     }
 
-    /// Checks whether the reference node's `CLUSTER NODES` reply, `nodes`, still represents the
-    /// cluster. If not, returns a reachable node whose view should be reported instead.
+    /// Returns a reachable node to replace the reference node, whose view of the topology the
+    /// observer reports. Returns `None` if no replacement is needed.
     ///
-    /// The reference node is in a minority partition if it flags most primaries PFAIL or FAIL
-    /// although the observer can reach them. It has left the cluster if it lists fewer than half of
-    /// the previously known nodes.
+    /// `nodes` is the reference node's latest `CLUSTER NODES` reply. The node is replaced in two
+    /// cases:
+    ///
+    /// - It is in a minority partition: it flags most primaries as down, but they are reachable.
+    /// - It has left the cluster: it lists fewer than half of the previously known nodes.
     fn better_reference(&self, nodes: &[NodeLine]) -> Option<NodeId> {
         let responds = |id: &NodeId| {
             let member = self.cluster.members.get(id);
@@ -535,8 +537,8 @@ impl Observer {
         suspected.chain(missing).next().copied()
     }
 
-    /// Replaces the reference node, whose view of the topology the observer reports, with `other`.
-    /// If `other` is `None`, picks a reachable node, preferably a primary with slots.
+    /// Makes `other` the reference node, whose `CLUSTER NODES` reply the observer reports as the
+    /// topology. If `other` is `None`, picks a reachable node, preferably a primary with slots.
     fn change_reference(&mut self, now: Now, other: Option<NodeId>) {
         if let Some(old) = self.reference.take() {
             self.timeline.disregard(old);
@@ -586,8 +588,8 @@ impl Observer {
         if !self.summary.as_ref().is_some_and(same) {
             self.summary = Some(summary.clone());
             self.messages.push_back(Message::Cluster(summary));
-            // Publish the pending node updates now instead of batching them further, so that
-            // consumers receive them together with the new count of served slots.
+            // Changes of nodes are normally published in batches. Publish the pending batch now, so
+            // that consumers receive it together with the new number of served slots.
             self.next_batch = now.instant;
         }
     }

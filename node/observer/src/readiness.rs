@@ -40,10 +40,10 @@ pub fn check_node(info: &Info) -> Result<(), String> {
     Err(format!("master_link_status:down ({reason})"))
 }
 
-/// Checks the reply to `CLUSTER INFO`.
+/// Checks that the reply to `CLUSTER INFO` contains `cluster_state:ok`.
 ///
 /// # Errors
-/// Returns the cluster state if the node answers `CLUSTERDOWN`.
+/// Returns a message if `cluster_state` is missing or has another value.
 pub fn check_cluster(cluster_info: &Info) -> Result<(), String> {
     match cluster_info.get("cluster_state") {
         Some("ok") => Ok(()),

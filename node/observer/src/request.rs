@@ -17,8 +17,9 @@ pub struct Request {
     pub(crate) queries: Vec<Query>,
 }
 
-/// The name that the driver should set with `CLIENT SETNAME`. It identifies the observer to
-/// operators, and excludes its commands from the lists of slow and large commands.
+/// The name that the observer's connections should set with `CLIENT SETNAME`. Operators can
+/// recognize the connections by it. The observer also uses it to omit its own commands from the
+/// lists of slow and large commands.
 pub const CLIENT_NAME: &str = "shoal-observer";
 
 /// The outcome of a [`Request`].

@@ -43,10 +43,10 @@ pub(crate) struct Schedule {
     pub(crate) is_reference: bool,
     /// ID of the last `CLUSTER EVENTS` entry received from this node.
     pub(crate) last_event: u64,
-    /// The offset of this node's polls within each polling period.
+    /// The delay from the start of each polling period until this node is polled.
     ///
-    /// All nodes of a shard have the same offset, so their replication offsets are sampled at the
-    /// same time and yield an accurate replication lag. Different shards have different offsets,
+    /// All nodes of a shard have the same delay. Their replication offsets are thus sampled at the
+    /// same time, which gives an accurate replication lag. Different shards have different delays,
     /// which spreads the requests over time.
     phase: Duration,
 }
@@ -86,8 +86,8 @@ impl Schedule {
         }
     }
 
-    /// Returns the queries to send now and marks them in flight. `server` is the server's name and
-    /// version, if known.
+    /// Returns the queries that are due for this node, and records that a request is in flight.
+    /// `server` is the node's software and version, such as `redis 7.2.4`, if known.
     pub(crate) fn begin(&mut self, now: Instant, server: Option<&str>) -> Vec<Query> {
         let mut queries = Vec::new();
         if now < self.next() {
@@ -123,8 +123,8 @@ impl Schedule {
                 *due = now + UNSUPPORTED_RETRY;
             } else if sent.iter().any(matches_query) {
                 let period = period(query, self.is_reference, fast);
-                // Polls happen at multiples of the period plus the shard's offset, `phase`. Choose
-                // the first such time that is at least half a period from now.
+                // The node is polled at the times `n * period + self.phase`. Choose the first such
+                // time that is at least half a period from now.
                 let cycle = micros(period).max(1);
                 let early = micros(self.phase) % cycle;
                 let soon = (now + period / 2).as_micros().saturating_sub(early);

@@ -117,7 +117,8 @@ const RULES: [Rule; 5] = [
     (Kind::Replaced, |old, new| old.owns_slots && !new.owns_slots),
 ];
 
-/// Returns the event for a change in the number of served slots.
+/// Returns the kind of event to emit when the number of served slots changes from `old` to `new`.
+/// Returns `None` if the numbers are equal.
 pub(crate) fn coverage_change(old: usize, new: usize) -> Option<Kind> {
     let full = new == usize::from(SLOT_COUNT);
     (new != old).then_some(if full { Kind::Served } else { Kind::Unserved })

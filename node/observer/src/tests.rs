@@ -428,7 +428,8 @@ fn migrating_slot_is_reported() {
     servers.nodes = servers
         .nodes
         .replace(" 0-5460", &format!(" 0-5460 [7->-{other}]"));
-    // Only the node itself reports its open slots.
+    // A migrating slot appears only in the `CLUSTER NODES` reply of its own node, on the `myself`
+    // line.
     let all = servers.nodes.clone();
     assert!(all.contains("myself"));
     let advice = servers.expect(
@@ -566,6 +567,7 @@ fn node_unreachable_only_from_observer_causes_warning_but_no_outage() {
     let node = servers.at(" 5461-10922");
     servers.unreachable.push(node.clone());
     servers.expect(Level::Warning, &format!("{node} is unreachable from here"));
-    // Clients may still reach the node, so its slots count as served.
+    // Only the observer cannot reach the node. Clients may still reach it, so no outage is
+    // reported.
     assert!(!servers.kinds().contains(&Kind::Unserved));
 }

@@ -11,11 +11,12 @@ use shoal_slots::{NodeId, SLOT_COUNT, SlotSet};
 use crate::message::{Event, Kind};
 use crate::status::{Status, coverage_change};
 
-/// Maximum number of PFAIL reporters tracked per node. In a large cluster, every node reports.
+/// Maximum number of peers that are recorded as flagging one node PFAIL. Each recorded peer
+/// produces an event, and in a large cluster every peer would flag a failed node.
 const REPORTERS_MAX: usize = 8;
-/// Minimum time in milliseconds between a PFAIL or FAIL report and the node's recovery. The flag
-/// takes time to spread through the cluster, so a peer that lacks the flag during this time does
-/// not indicate a recovery.
+/// Minimum time in milliseconds from a node's latest PFAIL or FAIL report until the node can count
+/// as recovered. The flag takes time to spread through the cluster. During this time, a peer
+/// without the flag may simply not have received it yet.
 const RECOVERY_DELAY_MS: u64 = 1000;
 
 /// A queue of deduplicated cluster events, and the per-node state that is used to recognize
@@ -24,8 +25,8 @@ const RECOVERY_DELAY_MS: u64 = 1000;
 pub(crate) struct Timeline {
     events: VecDeque<Event>,
     nodes: BTreeMap<NodeId, Record>,
-    /// During an outage (some slots are not served): its start time in Unix milliseconds, and the
-    /// lowest number of served slots so far.
+    /// The current outage, or `None` if all slots are served. The first value is the start time in
+    /// Unix milliseconds. The second is the lowest number of served slots during the outage.
     outage: Option<(u64, usize)>,
     /// Whether a failure, failover or outage has occurred since the cluster was last reported
     /// healthy with a `Kind::Well` event.
@@ -43,8 +44,8 @@ struct Record {
     by: BTreeSet<NodeId>,
     /// The time of the latest PFAIL or FAIL report.
     since: u64,
-    /// When the node recovered, or `None` if it has been flagged again since. PFAIL and FAIL
-    /// reports from before this time are ignored.
+    /// When the node's PFAIL and FAIL flags were cleared. Failure reports from before this time are
+    /// stale and are ignored. Reset to `None` when the node is flagged again.
     recovered: Option<u64>,
 }
 
@@ -71,12 +72,13 @@ impl Timeline {
         }
     }
 
-    /// Records that node `by` flags `node` PFAIL. Emits a separate event for each reporting node.
-    /// (Other status changes emit one event, however many nodes report them.)
+    /// Records that node `by` flags `node` PFAIL. Unlike other status changes, this emits a
+    /// separate event for each peer that reports it.
     pub(crate) fn suspected(&mut self, at: u64, node: NodeId, by: NodeId) {
         let record = self.nodes.entry(node).or_default();
-        // Ignore a PFAIL report that is dated after the node was marked FAIL. Accept one that is
-        // dated earlier. Such a report can arrive late, because nodes are polled one after another.
+        // Ignore a PFAIL report that is dated after the node was marked FAIL, or before it
+        // recovered. A report that is dated before the FAIL still counts. It can arrive after the
+        // FAIL, because nodes are polled one after another.
         let late = record.status.failed && at >= record.since;
         if late || record.recovered.is_some_and(|recovered| at <= recovered) {
             return;
@@ -111,10 +113,11 @@ impl Timeline {
         }
     }
 
-    /// Records that node `by` does not flag `node` PFAIL or FAIL.
+    /// Records that node `by` considers `node` healthy, that is, flags it neither PFAIL nor FAIL.
     ///
-    /// This counts as a recovery if `node` was marked FAIL, or if no other peer suspects it. No
-    /// recovery is reported within [`RECOVERY_DELAY_MS`] of the latest PFAIL or FAIL report.
+    /// A node that is marked FAIL recovers with the first such report. A node that is only PFAIL
+    /// recovers when no peer suspects it any more. In both cases, [`RECOVERY_DELAY_MS`] must have
+    /// passed since the latest PFAIL or FAIL report.
     pub(crate) fn trusted(&mut self, at: u64, node: NodeId, by: NodeId) {
         let Some(record) = self.nodes.get_mut(&node) else {
             return;
@@ -126,8 +129,8 @@ impl Timeline {
         }
     }
 
-    /// Discards the PFAIL reports made by node `by`, because the observer no longer follows that
-    /// node's `CLUSTER NODES`.
+    /// Discards all PFAIL reports made by node `by`. Called when the observer stops taking the
+    /// cluster's topology from that node's `CLUSTER NODES` reply.
     pub(crate) fn disregard(&mut self, by: NodeId) {
         for record in self.nodes.values_mut() {
             record.by.remove(&by);
@@ -137,8 +140,9 @@ impl Timeline {
     /// Records that a node owns slots. Emits a promotion event if the node owned none before.
     pub(crate) fn promoted(&mut self, at: u64, node: NodeId) {
         if at < self.began {
-            // The promotion happened before observation began, so the initial status may already
-            // show the node as a slot owner. Reset that status, or no event would be emitted.
+            // `update` emits an event only if the status changes. This promotion happened before
+            // observation began, so the node may already be recorded as a slot owner. Clear the
+            // flag first to get the event.
             self.nodes.entry(node).or_default().status.owns_slots = false;
         }
         self.update(at, node, |status| status.owns_slots = true);
@@ -178,9 +182,9 @@ impl Timeline {
             }
         }
         for id in before.keys() {
-            // Record a loss of slots only if the node owned slots in `before`. A replica that has
-            // just reported its promotion through `CLUSTER EVENTS` may still have no slots in
-            // either `CLUSTER NODES` reply. It must not be reported as having lost them.
+            // Check `before` too, to avoid a false report that a newly promoted replica lost its
+            // slots. The observer may learn of the promotion from `CLUSTER EVENTS` while both
+            // `CLUSTER NODES` replies still show the replica without slots.
             if owns(before, id) && !owns(after, id) {
                 self.update(at, *id, |status| status.owns_slots = false);
             }
@@ -233,8 +237,8 @@ impl Timeline {
         self.nodes.remove(&node);
     }
 
-    /// Records a failure or failover at time `at`, so that an event is emitted when the cluster is
-    /// healthy again. Does nothing if `at` is before observation began.
+    /// Records that a failure or failover happened at time `at`. `report_if_healthy` then emits an
+    /// event once the cluster has recovered. Ignores a time before observation began.
     const fn mark_disrupted(&mut self, at: u64) {
         self.disrupted |= at >= self.began;
     }

@@ -1,4 +1,5 @@
-//! Checks for unserved slots, open slots and disagreement about slot owners.
+//! Health checks for hash slots. They report slots that are not served, slots in the migrating or
+//! importing state, and nodes that disagree about a slot's owner.
 
 use core::time::Duration;
 
@@ -129,8 +130,8 @@ pub(super) fn disagreement(cluster: &ClusterView, now: Instant, findings: &mut F
     {
         return;
     }
-    // Ignore `CLUSTER NODES` replies that were fetched before `CONVERGENCE_TIME` had passed since
-    // a slot last changed its owner. The node may not have known of the change yet.
+    // Nodes need up to `CONVERGENCE_TIME` to learn that a slot has changed its owner. Compare only
+    // the `CLUSTER NODES` replies that were fetched at least that long after the last change.
     let since = cluster.changed.map(|changed| changed + CONVERGENCE_TIME);
     let views = cluster.members.iter().filter_map(|(id, member)| {
         let view = member.view.as_ref()?;
