@@ -41,9 +41,10 @@ impl Clock {
         u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Converts a state machine's deadline to a tokio instant.
+    /// Converts a state machine's deadline to a tokio instant, for use in a timer.
     ///
-    /// The result is at most one day away, even for `None`, so the caller must re-arm its timer.
+    /// A deadline of `None`, or one that is more than a day away, becomes one day from now. The
+    /// timer may therefore fire early, and the caller must then set it again.
     pub fn deadline(self, deadline: Option<Instant>) -> tokio::time::Instant {
         const FAR: std::time::Duration = std::time::Duration::from_secs(86_400);
         let wait = deadline.map_or(FAR, |deadline| deadline.since(self.now().instant).min(FAR));

@@ -15,10 +15,10 @@ use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
-/// A short grace period, for protocols whose peers send a request as soon as they connect.
+/// A short minimum idle time before a [`Gate`] may evict a connection. It suits protocols whose
+/// peers send a request as soon as they connect.
 ///
-/// The grace period is the time that a connection must be idle before it can be evicted. A longer
-/// period would delay new connections while the [`Gate`] is full of idle ones.
+/// A longer time would delay new connections while the gate is full of idle ones.
 pub const SHORT_GRACE: Duration = Duration::from_millis(25);
 
 const POOL_MIN: usize = 16;
@@ -73,7 +73,8 @@ pub struct Permit {
 }
 
 impl Gate {
-    /// Creates a gate whose connections can be evicted after `grace` and expire after `timeout`.
+    /// Creates a gate. A connection that has been idle for `grace` may be evicted to make room for
+    /// a new one. A connection that has been idle for `timeout` expires even if there is room.
     pub fn new(grace: Duration, timeout: Duration) -> Arc<Self> {
         Arc::new(Self {
             grace,
@@ -123,9 +124,10 @@ impl Gate {
         Some(Permit { gate, id, wake })
     }
 
-    /// If the gate is full, evicts the connection that has been idle longest. If that connection
-    /// has been idle for less than the grace period, evicts nothing and returns the time at which
-    /// to try again.
+    /// Makes room in a full gate by evicting the connection that has been idle longest.
+    ///
+    /// A connection must have been idle for `self.grace` before it can be evicted. If it is too
+    /// early, returns the time at which to try again. Returns `None` in all other cases.
     fn evict(&self, capacity: usize) -> Option<Instant> {
         let mut table = self.table();
         let live = || table.entries.values().filter(|entry| !entry.evicted);
@@ -188,7 +190,7 @@ impl Permit {
         output
     }
 
-    /// Records progress, which restarts the idle time.
+    /// Restarts the connection's idle timer. Call this when the connection makes progress.
     pub fn touch(&self) {
         self.update(|entry| entry.idle_since = entry.idle_since.map(|_| Instant::now()));
     }

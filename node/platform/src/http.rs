@@ -27,8 +27,9 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::gate::{Gate, Permit, SHORT_GRACE, pool_size};
 
-/// The time that a client has to send a whole request, and the longest time that a response may
-/// make no progress. A streaming response must therefore produce data more often than this.
+/// The timeout of an HTTP connection. A client must send its whole request within this time. A
+/// response may not stall for longer than this, so a streaming response must produce data more
+/// often.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a request body, in bytes.
 const BODY_MAX: usize = 64 << 10;

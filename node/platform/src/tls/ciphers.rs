@@ -10,7 +10,11 @@ use tokio_rustls::rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::p521;
 
-/// The OpenSSL suite name, the OpenSSL cipher alias and the rustls value of each suite.
+/// The supported cipher suites. Each row holds:
+///
+/// - the suite's name in OpenSSL;
+/// - the OpenSSL keyword that selects all suites with the same cipher, such as `AES256`;
+/// - the suite in rustls.
 const SUITES: [(&str, &str, SupportedCipherSuite); 9] = [
     (
         "TLS_AES_256_GCM_SHA384",

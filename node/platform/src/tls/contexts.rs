@@ -214,8 +214,9 @@ impl Common {
 
     fn client(&self, identity: Option<Identity>) -> Result<ClientConfig, String> {
         let text = |error: tokio_rustls::rustls::Error| error.to_string();
-        // Without a CA, every outgoing handshake fails. That is acceptable, because `load` requires
-        // a CA if `tls-cluster` or `tls-replication` is enabled.
+        // If no CA is configured, every handshake with this configuration fails. A node makes no
+        // outgoing TLS connections in that case, because `load` requires a CA if `tls-cluster` or
+        // `tls-replication` is enabled.
         let authorities = self.authorities.clone();
         let builder = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&self.versions)

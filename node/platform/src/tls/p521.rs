@@ -56,9 +56,11 @@ fn algorithms() -> WebPkiSupportedAlgorithms {
     }
 }
 
-/// The length in bytes to which digests are padded (the size of a SHA-512 digest). ECDSA
-/// verification rejects a digest that is shorter than half the curve's field size, and truncates
-/// one that is longer than the field size.
+/// The length in bytes to which digests are padded, which is the size of a SHA-512 digest.
+///
+/// Padding is needed because ECDSA verification rejects a digest that is shorter than half of
+/// P-521's field size (66 bytes). The padded digest must not exceed the field size, or it would be
+/// truncated.
 const LEN: usize = 64;
 
 /// Pads a digest with leading zeros, which do not change its numeric value.

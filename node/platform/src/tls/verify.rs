@@ -28,12 +28,12 @@ pub(super) struct Authorities {
 }
 
 impl Authorities {
-    /// Returns `true` if a peer's `certificate` is one of the configured CA certificates, and
-    /// webpki rejected it only for being a CA certificate.
+    /// Returns `true` if a peer's `certificate` should be accepted despite the verification
+    /// `error`, because it is itself one of the configured CA certificates. This lets all nodes
+    /// share one self-signed certificate from `openssl req -x509`.
     ///
-    /// Accepting such a certificate lets all nodes share one self-signed certificate from
-    /// `openssl req -x509`. It cannot be expired, because webpki checks the validity period before
-    /// the CA flag.
+    /// Only the error `CaUsedAsEndEntity` is overridden. An expired certificate is still rejected,
+    /// because webpki checks the validity period first and reports a different error.
     fn is_configured_ca(&self, certificate: &CertificateDer<'_>, error: &Error) -> bool {
         webpki_error(error) == Some(&webpki::Error::CaUsedAsEndEntity)
             && self.certificates.iter().any(|own| own == certificate)
