@@ -1,13 +1,16 @@
-//! Statistics and control of jemalloc. They cover the whole process, so a node uses them only under
-//! [`ProcessControl::ALLOCATOR`](crate::ProcessControl::ALLOCATOR).
+//! Statistics and control of jemalloc.
+//!
+//! The allocator is shared by the whole process. A node therefore accesses it only if the
+//! application has granted the [`ProcessControl::ALLOCATOR`](crate::ProcessControl::ALLOCATOR)
+//! flag.
 
 use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryStats};
 
 const NOT_PERMITTED: &str = "Operation not permitted";
 const NOT_SUPPORTED: &str = "Stats not supported for the current allocator";
 
-/// Evaluates the first expression if the node controls jemalloc, and the optional second one
-/// otherwise.
+/// Evaluates `$jemalloc` if the `jemalloc` feature is enabled and the node has the
+/// `ProcessControl::ALLOCATOR` flag. In all other cases, evaluates the optional `$other`.
 macro_rules! if_jemalloc {
     ($jemalloc:expr $(, $other:expr)?) => {
         'result: {
@@ -34,9 +37,8 @@ pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, Strin
             if_jemalloc!(jemalloc::control(name, value), Err(NOT_SUPPORTED.into()))
                 .map(AllocatorAnswer::Number)
         }
-        // Handle `thread.tcache.flush` separately, because it is an action and has no value.
-        // Writing to it flushes the cache, which the Redis test suite does. Reading it returns an
-        // error.
+        // `thread.tcache.flush` is an action rather than a setting, so it has no value. A write, as
+        // the Redis test suite sends, flushes the thread cache. A read returns an error.
         AllocatorRequest::Text { name, value } if name == b"thread.tcache.flush" => {
             flush_thread_cache();
             value
@@ -66,12 +68,14 @@ pub(crate) fn work_in_background(enabled: bool) {
     if_jemalloc!(jemalloc::work_in_background(enabled));
 }
 
-/// A reader of allocator statistics that looks up their names only once.
+/// Reads jemalloc's memory statistics. The name of each statistic is resolved on first use and then
+/// cached.
 #[derive(Default)]
 pub(crate) struct Probe(#[cfg(feature = "jemalloc")] std::cell::OnceCell<jemalloc::Probe>);
 
 impl Probe {
-    /// Returns all statistics except the RSS. Memory in thread caches counts as free.
+    /// Returns the allocator's memory statistics, without the resident set size. Blocks in
+    /// jemalloc's thread caches are counted as free memory.
     pub(crate) fn read(&self) -> MemoryStats {
         flush_thread_cache();
         if_jemalloc!(self.0.get_or_init(jemalloc::Probe::new).read(), None).unwrap_or_default()
