@@ -1,9 +1,11 @@
 //! The replica's side of a failover election: scheduling, ranking and vote counting.
 //!
 //! The caller describes the cluster state in an [`ElectionContext`] and executes the resulting
-//! [`ElectionAction`]s in order. Safety (one winner per epoch) follows from each voter voting once
-//! per epoch. The delays only make it likely that the most up-to-date replica wins on the first
-//! attempt.
+//! [`ElectionAction`]s in order.
+//!
+//! An epoch has at most one winner, because each voter votes once per epoch. That guarantee does
+//! not depend on timing. The delays before a vote request only make it likely that the most
+//! up-to-date replica wins on the first attempt.
 
 mod context;
 
@@ -23,8 +25,9 @@ pub use context::{ElectionContext, ElectionError, PrimaryLink, Sibling};
 pub enum ElectionAction {
     /// Send a PONG to the primary's other replicas, so that they learn this node's offset.
     AnnounceOffset,
-    /// Broadcast FAIL again, on the same links as the vote request, so that every voter processes
-    /// the FAIL first (see [`crate::EarlyStart`]).
+    /// Broadcast the FAIL message for the primary again, on the cluster bus links that will carry
+    /// the vote request. Every voter then learns of the failure before it is asked to vote. See
+    /// [`crate::EarlyStart`].
     AnnounceFailure {
         /// The failed primary.
         primary: NodeId,
@@ -37,9 +40,11 @@ pub enum ElectionAction {
         /// Whether to set FORCEACK, which requests votes even if the primary has not failed.
         force: bool,
     },
-    /// Broadcast the vote request (AUTH_REQUEST) again in the same epoch, because the request or a
-    /// vote may have been lost when a connection broke. A voter that has already voted in this
-    /// epoch replies only if it voted for this node.
+    /// Broadcast the vote request (AUTH_REQUEST) again in the same epoch. A broken connection may
+    /// have lost the earlier request or a vote.
+    ///
+    /// A voter that already voted for this node resends its vote. A voter that voted for another
+    /// node in this epoch does not reply.
     RepeatRequest {
         /// The epoch of the election.
         epoch: Epoch,
@@ -54,8 +59,10 @@ pub enum ElectionAction {
     },
 }
 
-/// A handler with one method per [`ElectionAction`] variant. Unlike a `match` on that
-/// non-exhaustive enum, an implementation stops compiling if a variant is added.
+/// A handler with one method per [`ElectionAction`] variant.
+///
+/// Implement this trait to get a compile error when a new action is added. A `match` on the
+/// non-exhaustive enum needs a wildcard arm, which would hide the new action.
 pub trait ElectionHandler {
     /// Sends this replica's offset to the primary's other replicas. See
     /// [`ElectionAction::AnnounceOffset`].
@@ -120,7 +127,8 @@ struct Attempt {
     primary: NodeId,
     manual: bool,
     scheduled_at: Instant,
-    /// The time at which votes are requested if the full election delay applies.
+    /// The time at which this replica requests votes if it waits for the whole election delay. Once
+    /// votes are requested, the election timeout counts from this time.
     due: Instant,
     /// The time at which votes are actually requested. This is earlier than `due` if
     /// [`crate::EarlyStart`] lets the candidate skip the election delay.
@@ -128,8 +136,8 @@ struct Attempt {
     rank: u32,
     shard_rank: u32,
     requested: Option<Epoch>,
-    /// When to repeat the vote request. The repeat uses a new epoch if the votes may have gone to
-    /// another candidate, and the same epoch otherwise.
+    /// The time at which to send the vote request again. The request uses a new epoch if the
+    /// missing votes may have gone to another candidate.
     resend_at: Option<Instant>,
     /// Number of times that a repeat of the vote request has been scheduled. The delay doubles each
     /// time.
@@ -154,7 +162,7 @@ pub struct Election {
     attempt: Option<Attempt>,
     refusal: Option<ElectionError>,
     /// Whether this replica was allowed to run for election at the last check. While this is
-    /// `false`, no timer is needed, because only a change in the cluster state can make the replica
+    /// `false`, `poll_timeout` returns no deadline, because waiting alone cannot make the replica
     /// eligible.
     eligible: bool,
     actions: VecDeque<ElectionAction>,
@@ -187,9 +195,9 @@ impl Election {
     /// Advances the election. Call this when `context` changes and at [`Election::poll_timeout`].
     /// Extra calls are harmless.
     pub fn handle_timeout(&mut self, now: Now, context: &ElectionContext) {
-        // Once a `CLUSTER FAILOVER` has ended, discard the election attempt that it started.
-        // Otherwise the operator's next `CLUSTER FAILOVER` would have to wait for the election
-        // retry delay.
+        // Discard the election attempt of a `CLUSTER FAILOVER` that has ended. If the attempt were
+        // kept, the operator's next `CLUSTER FAILOVER` would have to wait for the election retry
+        // delay.
         if !context.manual && self.attempt.as_ref().is_some_and(|attempt| attempt.manual) {
             self.attempt = None;
         }
@@ -229,8 +237,10 @@ impl Election {
         }
     }
 
-    /// Records that another replica requested votes in `epoch`. If `epoch` is at least that of this
-    /// node's own request, the votes may be split, so this node's next request uses a new epoch.
+    /// Records that another replica requested votes in `epoch`.
+    ///
+    /// If this node requested votes in the same or an earlier epoch, the two replicas may have
+    /// split the votes. This node then uses a new epoch for its next request.
     pub fn competing_request_received(&mut self, epoch: Epoch) {
         if let Some(attempt) = &mut self.attempt {
             attempt.contested |= attempt
@@ -296,9 +306,10 @@ impl Election {
         self.refusal
     }
 
-    /// Cancels the election attempt, unless it has already requested votes. Keeping such an attempt
-    /// preserves its epoch and retry time, so that a flapping primary does not trigger a new vote
-    /// request each time it fails.
+    /// Cancels an election attempt that has not requested votes yet.
+    ///
+    /// An attempt that has requested votes is kept, with its epoch and retry time. This prevents a
+    /// flapping primary from triggering a new vote request each time it fails.
     fn withdraw(&mut self) {
         if self
             .attempt
@@ -326,7 +337,8 @@ impl Election {
             if now.instant < attempt.effective_due {
                 return;
             }
-            // Measure the election timeout from the time of the actual request.
+            // An early start requests votes before `due`. Move `due` back to now in that case,
+            // because the election timeout counts from `due`.
             attempt.due = attempt.due.min(now.instant);
         }
         if now.instant - attempt.due > timing.election_timeout() {
@@ -418,8 +430,9 @@ impl Election {
             .push_back(ElectionAction::RepeatRequest { epoch, force });
     }
 
-    /// Rebroadcasts FAIL for `primary` ahead of a vote request, if early starts are enabled. A
-    /// voter that has not yet learned of the failure would refuse its vote.
+    /// Rebroadcasts FAIL for `primary` before a vote request, because a voter that does not know of
+    /// the failure refuses to vote. This is needed only with `early_start`, which skips the delay
+    /// that lets the original FAIL message spread.
     fn announce_failure(&mut self, context: &ElectionContext, primary: NodeId) {
         if context.primary_failed && self.timing.early_start.is_some() {
             self.actions
@@ -427,8 +440,8 @@ impl Election {
         }
     }
 
-    /// Schedules the next vote request with exponential backoff. Jitter keeps candidates that split
-    /// the vote from colliding again.
+    /// Schedules the next vote request with exponential backoff. The delay includes random jitter,
+    /// so that two candidates that split the votes do not retry at the same time.
     fn schedule_resend(&mut self, now: Now) {
         let pause = self.timing.contest_pause;
         if pause.is_zero() {
@@ -453,25 +466,29 @@ impl Election {
 }
 
 impl Attempt {
-    /// Returns `true` if repeating the vote request in this epoch has not helped, and a new epoch
-    /// is needed. The missing votes then probably went to a candidate that this node cannot reach.
+    /// Returns `true` if the vote request has been repeated too often in this epoch, so that a new
+    /// epoch is needed.
     ///
-    /// A few repeats are allowed in case packets were lost. A node that already has votes gets more
-    /// repeats, because a new epoch discards those votes.
+    /// A few repeats recover from lost packets. Votes that are still missing after that probably
+    /// went to a candidate that this node cannot reach. A node that already has some votes gets
+    /// more repeats, because a new epoch would discard those votes.
     fn resends_exhausted(&self) -> bool {
         let max_repeats = if self.votes.is_empty() { 1 } else { 3 };
         self.repeats > max_repeats
     }
 
-    /// Recomputes this replica's rank among its siblings, and its shard's rank among the failed
-    /// shards. Each rank adds to the election delay, so the request time `due` moves accordingly.
+    /// Recomputes `rank` and `shard_rank`, and adjusts the time of the vote request (`due`) to
+    /// match.
+    ///
+    /// The request is delayed by `rank_step` for each better replica in this shard, and by
+    /// `shard_step` for each failed shard whose election comes first.
     fn update_rank(&mut self, context: &ElectionContext, timing: &Timing) {
         if self.manual {
             return;
         }
-        // Never lower `shard_rank`, which staggers the elections of shards that fail together.
-        // Otherwise, whenever one shard recovers, all waiting shards would move their elections
-        // earlier at once.
+        // Never lower `shard_rank`, this shard's position in the election order of the failed
+        // shards. If it could fall, the recovery of one shard would move the elections of all
+        // waiting shards earlier at once.
         let (rank, shard_rank) = (
             context.rank(),
             context.shard_rank(self.primary).max(self.shard_rank),
@@ -486,9 +503,14 @@ impl Attempt {
         (self.rank, self.shard_rank) = (rank, shard_rank);
     }
 
-    /// Returns the time at which to request votes without the usual election delay, or `None` if
-    /// that is not allowed. This replica must be the best candidate in its shard, and every other
-    /// eligible replica must have reported its offset since the primary failed.
+    /// Returns the time at which this replica can request votes without waiting for the usual
+    /// election delay.
+    ///
+    /// Returns `None` unless all of these conditions hold:
+    ///
+    /// - `early_start` is enabled, and the failover is automatic.
+    /// - This replica is the best candidate in its shard.
+    /// - Every other eligible replica has reported its offset since the primary failed.
     fn early_due(&self, context: &ElectionContext, timing: &Timing) -> Option<Instant> {
         let early = timing.early_start?;
         let is_best = !self.manual && self.rank == 0 && context.siblings_reported_offsets();

@@ -54,9 +54,10 @@ pub enum PsyncError {
     /// A coordinated `FAILOVER` is in progress.
     #[error("NOMASTERLINK Can't SYNC while failing over")]
     FailingOver,
-    /// The dataset has hash fields with a TTL, which the replica's server version cannot load. The
-    /// reply uses the `NOMASTERLINK` code because a replica then waits a second before it retries.
-    /// After any other error, it would retry with `SYNC` in a tight loop.
+    /// The dataset has hash fields with a TTL, which the replica's server version cannot load.
+    ///
+    /// The reply uses the `NOMASTERLINK` code to slow down retries. A replica waits a second after
+    /// that error, but retries with `SYNC` in a tight loop after any other.
     #[error(
         "NOMASTERLINK Can't SYNC: the dataset has hash fields with a TTL, which version {0} cannot load. Upgrade this replica to Valkey 9"
     )]

@@ -39,13 +39,16 @@ pub enum PrimaryEvent {
     /// The backlog and replication ID were discarded after `repl-backlog-ttl` without replicas.
     HistoryDropped,
     /// [`crate::Primary::output`] has new bytes for this replica, such as snapshot data or a
-    /// keepalive. Write them to its socket. Direct replies to the replica's commands do not emit
-    /// this event.
+    /// keepalive. Write them to the replica's socket.
+    ///
+    /// This event is not emitted for direct replies to the replica's own commands.
     Output(ReplicaKey),
 }
 
-/// A handler with one method per [`PrimaryEvent`] variant. Unlike a `match` on that non-exhaustive
-/// enum, an implementation stops compiling if a variant is added.
+/// A handler with one method per [`PrimaryEvent`] variant.
+///
+/// Implement this trait to get a compile error when a new event is added. A `match` on the
+/// non-exhaustive enum needs a wildcard arm, which would hide the new event.
 pub trait PrimaryEventHandler {
     /// Closes the connection to `replica`. See [`PrimaryEvent::Close`].
     fn close(&mut self, replica: ReplicaKey, reason: CloseReason);
@@ -94,10 +97,11 @@ pub enum CloseReason {
     SnapshotOnly,
     /// The snapshot could not be created.
     SnapshotFailed,
-    /// While the replica was waiting for a snapshot, the dataset gained hash fields with a TTL,
-    /// which the replica's server version cannot load. See [`crate::Primary::set_has_field_ttls`].
+    /// The replica's server version cannot load hash fields with a TTL, and such fields were added
+    /// while the replica waited for a snapshot. See [`crate::Primary::set_has_field_ttls`].
     NeedsUpgrade,
-    /// The replication ID or the dataset was replaced, so replicas must send PSYNC again.
+    /// This node changed its replication ID or replaced its dataset, so its replicas must reconnect
+    /// and send PSYNC again.
     HistoryChanged,
 }
 
@@ -139,8 +143,10 @@ pub enum ReplicaEvent {
     LinkUp,
 }
 
-/// A handler with one method per [`ReplicaEvent`] variant. Unlike a `match` on that non-exhaustive
-/// enum, an implementation stops compiling if a variant is added.
+/// A handler with one method per [`ReplicaEvent`] variant.
+///
+/// Implement this trait to get a compile error when a new event is added. A `match` on the
+/// non-exhaustive enum needs a wildcard arm, which would hide the new event.
 pub trait ReplicaEventHandler {
     /// Opens a connection to the primary. See [`ReplicaEvent::Connect`].
     fn connect(&mut self);
@@ -225,7 +231,8 @@ pub enum DisconnectReason {
 }
 
 impl DisconnectReason {
-    /// Returns `true` if the data from the primary was unusable, so that retries should back off.
+    /// Returns `true` if the replica should reconnect with exponential backoff, because it could
+    /// not use the primary's snapshot or command stream.
     pub(crate) const fn needs_backoff(&self) -> bool {
         matches!(
             self,

@@ -21,7 +21,8 @@ pub enum ManualKind {
     Plain,
     /// Holds an election without involving the primary (`FORCE`).
     Force,
-    /// Involves neither the primary nor the voters (`TAKEOVER`).
+    /// `CLUSTER FAILOVER TAKEOVER`, which promotes the replica without contacting the primary and
+    /// without an election.
     Takeover,
 }
 
@@ -104,7 +105,7 @@ pub enum ManualAction {
     TakeOver,
     /// On the primary: pause client writes, then call [`ManualFailover::paused_at`].
     PauseWrites {
-        /// The time at which the pause expires.
+        /// The time at which the pause of client writes expires.
         until: Instant,
     },
     /// On the primary: send the replica a cluster bus PING with the PAUSED flag and the replication
@@ -119,8 +120,10 @@ pub enum ManualAction {
     Ended(ManualEnd),
 }
 
-/// A handler with one method per [`ManualAction`] variant. Unlike a `match` on that non-exhaustive
-/// enum, an implementation stops compiling if a variant is added.
+/// A handler with one method per [`ManualAction`] variant.
+///
+/// Implement this trait to get a compile error when a new action is added. A `match` on the
+/// non-exhaustive enum needs a wildcard arm, which would hide the new action.
 pub trait ManualHandler {
     /// Sends MFSTART to the primary `to`, asking it to pause writes. See
     /// [`ManualAction::SendMfStart`].
@@ -199,10 +202,12 @@ impl ManualFailover {
         self.timing = timing;
     }
 
-    /// Starts a manual failover on a replica, for an operator or a primary that is shutting down.
+    /// Starts a manual failover on a replica. The request comes from an operator, or from a primary
+    /// that is shutting down.
     ///
-    /// Only `FORCE` and `TAKEOVER` replace a failover in progress. A repeated plain request keeps
-    /// the original deadline, because repeated requests could otherwise extend it indefinitely.
+    /// If a failover is already in progress, `FORCE` and `TAKEOVER` replace it. A request without
+    /// options continues it and keeps its deadline, so that repeated requests cannot extend it
+    /// indefinitely.
     ///
     /// # Errors
     /// Returns a [`ManualFailoverError`] and leaves the state unchanged.
@@ -250,9 +255,11 @@ impl ManualFailover {
         matches!(self.state, State::Requesting { primary, .. } if primary == node)
     }
 
-    /// Records, on a replica, the replication offset at which its primary `from` paused writes.
-    /// Call this for each cluster bus packet with the PAUSED flag. Only the first offset of a
-    /// failover is kept.
+    /// Records the replication offset at which the primary `from` paused writes. This replica must
+    /// reach that offset before it starts the election.
+    ///
+    /// Call this for each cluster bus packet with the PAUSED flag. Only the first offset reported
+    /// during a failover is kept.
     pub fn primary_paused(&mut self, from: NodeId, offset: ReplOffset) {
         if let State::Requesting {
             primary, target, ..
@@ -282,9 +289,11 @@ impl ManualFailover {
         matches!(self.state, State::Requesting { ready: true, .. })
     }
 
-    /// Handles MFSTART, a replica's request to pause writes for a manual failover. If writes are
-    /// already paused for another replica, the sender takes that replica's place. A repeated
-    /// request from the same replica continues the pause and announces it again.
+    /// Handles MFSTART, a replica's request to pause writes for a manual failover.
+    ///
+    /// A primary serves one manual failover at a time, so a request from another replica replaces
+    /// the current one. If the same replica repeats its request, writes stay paused and the primary
+    /// sends the replica its replication offset again.
     ///
     /// # Errors
     /// Returns a [`PauseError`] and leaves the state unchanged.

@@ -1,7 +1,8 @@
 //! Replica migration: a spare replica moves to an orphaned primary, one without working replicas.
 //!
-//! Each replica decides independently. Given the same cluster state, all choose the same candidate:
-//! the smallest ID among the replicas of the primaries that have the most replicas.
+//! Each replica decides independently whether to move. All replicas apply the same rule, so they
+//! choose the same one if they see the same cluster state. The rule considers the shards with the
+//! most replicas, and picks the replica with the smallest node ID.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -148,9 +149,11 @@ impl MigrationContext {
         self.cluster_ok && self.allowed && self.in_step && mine.is_some_and(has_spare)
     }
 
-    /// Returns the replica that should migrate to an orphaned primary: the one with the smallest ID
-    /// among the shards that have the most replicas. Unlike Redis, this skips failed replicas,
-    /// because choosing one would block the migration.
+    /// Returns the replica that should migrate to an orphaned primary.
+    ///
+    /// The candidates are the replicas of the shards that have the most working replicas, and the
+    /// smallest node ID wins. Unlike Redis, this skips failed replicas. A failed replica cannot
+    /// migrate, so choosing one would block the migration.
     fn candidate(&self) -> Option<NodeId> {
         let most = self.most_replicas();
         let largest = self

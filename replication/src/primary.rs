@@ -1,10 +1,15 @@
 //! The primary's side of replication: the stream, its backlog and the attached replicas.
 //!
-//! Every node has a `Primary`, whatever its role. A replica forwards the stream to sub-replicas
-//! through [`Primary::feed_stream`], so that they can resume after it is promoted.
+//! Every node has a `Primary`, even a replica. A replica passes the stream that it receives to
+//! [`Primary::feed_stream`], which forwards it to sub-replicas. If the replica is promoted, its
+//! sub-replicas can then resume with a partial resync.
 //!
-//! `stream` holds the replication IDs and the backlog, and `peer` the per-replica state. `sync`
-//! handles the commands with which replicas attach, and `snapshot` handles full resyncs.
+//! The submodules are:
+//!
+//! - `stream`: the replication IDs and the backlog.
+//! - `peer`: the state of each replica.
+//! - `sync`: the commands with which replicas attach.
+//! - `snapshot`: full resyncs.
 
 mod peer;
 mod snapshot;
@@ -78,9 +83,9 @@ pub struct Primary {
     snapshot: Option<Snapshot>,
     /// Whether the dataset has hash fields with a TTL, which not every replica version can load.
     has_field_ttls: bool,
-    /// The due time of the last snapshot requested with `SnapshotWanted`, which suppresses
-    /// duplicate events. This is cleared once a second, so that the event repeats until the
-    /// snapshot starts.
+    /// Prevents duplicate `SnapshotWanted` events. Holds the start time of the snapshot that the
+    /// last event requested. The field is cleared once a second, so that the event repeats until
+    /// the caller starts the snapshot.
     snapshot_asked: Option<Instant>,
     paused: bool,
     /// Start of the current PING period, while replicas are attached.
@@ -177,8 +182,9 @@ impl Primary {
         previous.map_or(ReplId::NONE, |(replid, _)| replid)
     }
 
-    /// Returns the first offset for which the previous replication ID is not valid
-    /// (`second_repl_offset`). INFO reports `None` as -1.
+    /// Returns the offset at which this node switched to its current replication ID
+    /// (`second_repl_offset`). This is the first offset that the previous ID does not cover.
+    /// Returns `None`, shown as -1 in INFO, if there is no previous ID.
     #[must_use]
     pub fn second_offset(&self) -> Option<ReplOffset> {
         let previous = self.stream.previous();
@@ -251,9 +257,11 @@ impl Primary {
         self.adopt(History { replid, offset });
     }
 
-    /// Restores the replication ID and offset stored in an RDB file after a restart. A primary
-    /// switches to a new ID but still accepts partial resyncs with the old one. A replica keeps the
-    /// ID, and must also call [`Primary::become_replica`].
+    /// Restores the replication ID and offset that were stored in an RDB file, after a restart.
+    ///
+    /// If `as_replica` is `true`, this node keeps the ID, and the caller must also call
+    /// [`Primary::become_replica`]. If it is `false`, this node switches to a new ID but still
+    /// accepts partial resyncs with the restored one.
     pub fn restore(&mut self, now: Now, history: History, as_replica: bool) {
         self.adopt(history);
         self.following = as_replica;
@@ -264,15 +272,16 @@ impl Primary {
         }
     }
 
-    /// Generates a new replication ID, clears the previous one and allocates the backlog. Used when
-    /// the first replica attaches and for `DEBUG CHANGE-REPL-ID`.
+    /// Starts a new replication history: generates a replication ID, clears `master_replid2` and
+    /// allocates the backlog. Used when the first replica attaches and for `DEBUG CHANGE-REPL-ID`.
     pub fn start_history(&mut self) {
         self.stream.reset_replid(ReplId::random(&mut self.rng));
         self.stream_db = None;
         self.stream.open(self.config.backlog_size);
     }
 
-    /// Frees the backlog and changes the replication ID after `repl-backlog-ttl`.
+    /// Frees the backlog and changes the replication ID. Called once this primary has had no
+    /// replicas for `repl-backlog-ttl`.
     fn drop_history(&mut self) {
         self.stream.close();
         self.stream.reset_replid(ReplId::random(&mut self.rng));
@@ -317,9 +326,10 @@ impl Primary {
         }
     }
 
-    /// Ensures that the replication offset is above zero. A replica that has never synced reports
-    /// offset zero. If the primary were at zero too, that empty replica would appear up to date and
-    /// could be promoted.
+    /// Advances this primary's replication offset if it is still zero.
+    ///
+    /// A replica that has never synced also reports offset zero. With equal offsets, that empty
+    /// replica would appear up to date and could be promoted.
     pub fn begin_stream(&mut self) {
         if self.following || self.offset().0 > 0 {
             return;
@@ -331,8 +341,14 @@ impl Primary {
         }
     }
 
-    /// Appends `REPLCONF GETACK` for `WAIT` or `WAITAOF`, and returns whether it did. Nothing is
-    /// sent without replicas, or during a manual failover, when the offset must not advance.
+    /// Asks all replicas for an immediate ACK by appending `REPLCONF GETACK` to the replication
+    /// stream, for `WAIT` or `WAITAOF`.
+    ///
+    /// Does nothing and returns `false` in these cases:
+    ///
+    /// - This node is a replica.
+    /// - No replica is attached.
+    /// - A manual failover has paused writes, so the replication offset must not advance.
     pub fn request_acks(&mut self) -> bool {
         let useful = !self.following && !self.paused && self.attached().next().is_some();
         if useful {
@@ -353,7 +369,8 @@ impl Primary {
         }
     }
 
-    /// Disconnects replicas over the hard limit, then trims the backlog.
+    /// Disconnects the replicas whose lag exceeds the hard output buffer limit, then trims the
+    /// backlog.
     fn trim(&mut self) {
         self.close_over_hard_limit();
         self.stream.trim(self.slowest());
@@ -398,9 +415,11 @@ impl Primary {
             .count()
     }
 
-    /// Returns the number of online replicas whose last ACK is at most `max_lag` old, for
-    /// `min-replicas-to-write`. Lag is truncated to whole seconds, as in INFO, because ACKs arrive
-    /// slightly more than a second apart.
+    /// Returns the number of online replicas that were last active at most `max_lag` ago, for
+    /// `min-replicas-to-write`.
+    ///
+    /// The comparison uses whole seconds, as INFO does. ACKs arrive slightly more than a second
+    /// apart, so an exact comparison with one second would reject healthy replicas.
     #[must_use]
     pub fn count_good(&self, now: Now, max_lag: Duration) -> usize {
         self.online()
@@ -456,9 +475,12 @@ impl Primary {
         self.no_replicas_since = no_replicas.then_some(now.instant);
     }
 
-    /// Returns the next bytes to write to this connection, if any: reply lines, then the snapshot,
-    /// then the stream. Write them after the client's own pending output, and then call
-    /// [`Primary::output_written`].
+    /// Returns the next bytes to write to the connection `key`, or an empty slice if there are
+    /// none. A replica is sent its reply lines first, then the snapshot, and then the replication
+    /// stream.
+    ///
+    /// First write any ordinary replies that the caller has buffered for this connection. Then
+    /// write these bytes and call [`Primary::output_written`].
     #[must_use]
     pub fn output(&self, key: ReplicaKey) -> &[u8] {
         let Some(peer) = self.peers.get(&key) else {
@@ -480,8 +502,9 @@ impl Primary {
         };
         let Some(front) = peer.queue.front_mut() else {
             peer.cursor = peer.cursor.advance(written as u64);
-            // Free the backlog chunks that were kept only for this replica. Do not wait for the
-            // next write to trim them, because it may not come for a long time.
+            // The backlog grows beyond its configured size to keep the data that a slow replica
+            // still needs. Free the part that has now been sent. The next write command would also
+            // trim the backlog, but it may not come for a long time.
             if self.stream.is_overfull() {
                 self.stream.trim(self.slowest());
             }
@@ -520,12 +543,13 @@ impl Primary {
             .min()
     }
 
-    /// Returns `true` if client writes should be paused because a replica's lag is near the hard
-    /// output buffer limit. The pause lets a slow replica catch up, instead of being disconnected
-    /// and needing a full resync.
+    /// Returns `true` if client writes should be paused so that a slow replica can catch up.
+    /// Without the pause, the replica would exceed the hard output buffer limit, be disconnected
+    /// and need a full resync.
     ///
-    /// The pause starts at three quarters of the limit. It ends when the lag falls to half the
-    /// limit, or when the replica has been silent for [`crate::PrimaryConfig::writer_patience`].
+    /// The pause starts when the replica's lag exceeds three quarters of that limit. It ends when
+    /// the lag falls to half the limit, or when the replica has been silent for
+    /// [`crate::PrimaryConfig::writer_patience`].
     pub fn should_pause_writers(&mut self, now: Now) -> bool {
         if self.config.writer_patience.is_zero() || self.following {
             self.writers_paused = false;
@@ -542,8 +566,8 @@ impl Primary {
         self.writers_paused && !self.is_near_limit(now, 2)
     }
 
-    /// Returns `true` if any responsive replica lags by more than `quarters / 4` of the hard output
-    /// buffer limit.
+    /// Returns `true` if any replica lags by more than `quarters / 4` of the hard output buffer
+    /// limit. Ignores replicas that have been silent for the `writer_patience` timeout.
     fn is_near_limit(&self, now: Now, quarters: u64) -> bool {
         let timeout = self.config.writer_patience;
         let (end, bound) = match self.hard_limit() {
@@ -556,11 +580,12 @@ impl Primary {
             .any(|peer| end.saturating_sub(peer.cursor.0) > bound)
     }
 
-    /// Returns the lag in bytes at which a replica is disconnected, or `None` if there is no limit.
+    /// Returns the lag in bytes above which a replica is disconnected, or `None` if there is no
+    /// limit.
     ///
-    /// The limit is the larger of the configured hard limit and the backlog size. The length of the
-    /// longest unsent command is added, so that one huge value cannot force every replica into a
-    /// full resync.
+    /// The base value is the configured hard output buffer limit, but at least the backlog size.
+    /// The length of the longest unsent command is added to it, so that one huge value cannot force
+    /// every replica into a full resync.
     fn hard_limit(&self) -> Option<u64> {
         let hard = self.config.lag_limit.hard_len;
         (hard > 0).then(|| {
@@ -658,8 +683,8 @@ impl Primary {
         self.close_timed_out(now);
         self.close_over_soft_limit(now);
         self.send_newlines();
-        // Allow `SnapshotWanted` to be emitted again, in case the caller could not start the
-        // snapshot the last time.
+        // Let the `SnapshotWanted` event be emitted again. The caller may have been unable to start
+        // the snapshot after the previous event.
         self.snapshot_asked = None;
         if self.attached().next().is_none() {
             self.next_tick = None;
@@ -669,8 +694,11 @@ impl Primary {
         self.trim();
     }
 
-    /// Disconnects replicas that have stopped sending ACKs or reading their snapshot. Exempts plain
-    /// SYNC clients, which send no ACKs, and replicas that are waiting for snapshot data.
+    /// Disconnects replicas that have sent no ACK, or read none of their snapshot, for
+    /// `repl-timeout`.
+    ///
+    /// An online client that used plain SYNC never times out, because it sends no ACKs. A replica
+    /// also cannot time out while it waits for this node to produce snapshot data.
     fn close_timed_out(&mut self, now: Now) {
         let silent: Vec<(ReplicaKey, CloseReason)> = self
             .peers
@@ -708,8 +736,9 @@ impl Primary {
         }
     }
 
-    /// Returns when the next PING is due in the replication stream. The time is not stored, so that
-    /// a change of `repl-ping-replica-period` takes effect immediately.
+    /// Returns the time at which the next PING is due in the replication stream. The time is
+    /// recomputed on each call, so that a change of `repl-ping-replica-period` takes effect
+    /// immediately.
     fn ping_due(&self) -> Option<Instant> {
         self.ping_base.map(|base| base + self.config.ping_period)
     }
@@ -725,9 +754,9 @@ impl Primary {
         if self.may_ping() {
             self.append(PING);
         }
-        // Start the next PING period at the scheduled time, not at the current time, so that the
-        // schedule does not drift. If this PING is a whole period late, restart the schedule
-        // instead.
+        // Count the next PING period from `due` rather than from now, so that small delays do not
+        // accumulate. If this PING is a whole period late, count from now instead, to avoid a burst
+        // of overdue PINGs.
         let late = now.instant - due >= self.config.ping_period;
         self.ping_base = Some(if late { now.instant } else { due });
     }
@@ -739,8 +768,9 @@ impl Primary {
             .map(|since| since + ttl)
     }
 
-    /// Returns when the write pause for lagging replicas ends, assuming that no replica sends
-    /// anything more. Returns `None` if writes are not paused.
+    /// Returns the time at which client writes resume if the lagging replicas stay silent. Writes
+    /// are paused for a replica only until it has been silent for the `writer_patience` timeout.
+    /// Returns `None` if writes are not paused.
     fn writer_pause_deadline(&self) -> Option<Instant> {
         let reading = self.peers.values().filter(|peer| peer.reads_stream());
         let silent = reading.map(|peer| peer.last_activity + self.config.writer_patience);

@@ -143,8 +143,8 @@ pub enum PsyncReply {
     },
     /// `-NOMASTERLINK …` or `-LOADING …`: a temporary error.
     TryLater,
-    /// An error other than `-NOMASTERLINK` or `-LOADING`. The primary may not know `PSYNC` but
-    /// still support `SYNC`.
+    /// An error other than `-NOMASTERLINK` or `-LOADING`. The primary may be too old to support
+    /// `PSYNC`, so the replica can fall back to `SYNC`.
     NotSupported,
 }
 
@@ -167,8 +167,10 @@ impl PsyncReply {
         }
     }
 
-    /// Appends the reply line and its terminator to `out`. Writes nothing for `TryLater` and
-    /// `NotSupported`, which carry no message; to send an error, format a [`PsyncError`] instead.
+    /// Appends the reply line and its terminator to `out`.
+    ///
+    /// Writes nothing for the error variants `TryLater` and `NotSupported`, because they do not
+    /// store the error message. To send an error, format a [`PsyncError`] instead.
     pub fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::KeepWaiting => out.push(b'\n'),

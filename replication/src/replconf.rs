@@ -108,7 +108,8 @@ pub(crate) fn write_ack(out: &mut Vec<u8>, offset: ReplOffset, fsynced: Option<R
     }
 }
 
-/// Parses space-separated filters. Only `functions` is valid; an empty list excludes all data.
+/// Parses the value of `REPLCONF rdb-filter-only`, a space-separated list of the data to include in
+/// the snapshot. The only valid entry is `functions`. An empty list includes nothing.
 fn filter(value: &[u8]) -> Result<SnapshotFilter, PsyncError> {
     let mut filter = SnapshotFilter::Nothing;
     for token in value

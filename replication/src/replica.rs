@@ -52,7 +52,8 @@ enum Phase {
     /// Not connected; the next attempt is at this time.
     Waiting(Instant),
     Connecting,
-    /// Waiting for the replies to the handshake commands that were sent, in the order listed.
+    /// Waiting for the replies to handshake commands. The queue lists the expected replies in
+    /// order.
     Handshake(VecDeque<Reply>),
     /// The server's identity is unverified, so PSYNC is not sent until the caller has called
     /// [`Replica::confirm_primary`].
@@ -66,8 +67,8 @@ enum Phase {
     Receiving(Payload),
     /// The driver is loading the snapshot.
     Loading {
-        /// Whether the snapshot ended with an EOF marker. If so, the primary sends no commands
-        /// until it receives an ACK.
+        /// Whether the snapshot ended with an EOF marker. After such a snapshot, the primary waits
+        /// for `REPLCONF ACK` before it starts the command stream.
         marked: bool,
         connected: bool,
     },
@@ -75,8 +76,10 @@ enum Phase {
 }
 
 /// The buffer of replicated commands, temporarily moved out of a [`Replica`] by
-/// [`Replica::lend_received`]. The caller can then borrow a command and the `Replica` at the same
-/// time.
+/// [`Replica::lend_received`].
+///
+/// A command borrows from this buffer. With the buffer moved out, the caller can hold a command and
+/// still call methods on the `Replica`.
 #[derive(Debug)]
 pub struct Received(Box<Stream>);
 
@@ -89,7 +92,7 @@ impl Received {
     }
 
     /// Marks the current command as applied, like [`Replica::applied`]. `link` must be the
-    /// [`Replica`] that this buffer was taken from.
+    /// [`Replica`] whose `lend_received` returned `self`.
     pub fn applied(&mut self, link: &mut Replica) {
         self.0.applied();
         link.update_offset(self.0.offset());
@@ -105,7 +108,8 @@ pub struct Replica {
     history: Option<History>,
     /// The replication ID and offset of the snapshot being received.
     incoming: Option<History>,
-    /// Whether to add the `FAILOVER` argument to PSYNC. Cleared by the first reply to PSYNC.
+    /// Whether to send `PSYNC … FAILOVER`, which asks the server to promote itself to primary.
+    /// Cleared by the first reply to PSYNC.
     hand_over: bool,
     /// Whether AUTH and REPLCONF have been sent on this connection.
     introduced: bool,
@@ -116,8 +120,8 @@ pub struct Replica {
     /// An incomplete line left over from the previous read.
     partial: BytesMut,
     stream: Box<Stream>,
-    /// An empty `Stream` that [`Replica::lend_received`] swaps with `stream`. It is reused to avoid
-    /// an allocation per call.
+    /// An empty placeholder that takes the place of `stream` while [`Replica::lend_received`] has
+    /// moved the real one out. The placeholder is reused to avoid an allocation per call.
     spare: Option<Box<Stream>>,
     fsynced: Option<ReplOffset>,
     last_io: Instant,
@@ -132,9 +136,9 @@ pub struct Replica {
 impl Replica {
     /// Creates a replica and emits [`ReplicaEvent::Connect`].
     ///
-    /// `history` is the replication ID and offset from which to attempt a partial resync. A demoted
-    /// primary passes its own, and a replica that changes primaries passes those of its previous
-    /// link. `None` forces a full resync.
+    /// `history` is the replication ID and offset from which to attempt a partial resync. `None`
+    /// forces a full resync. A demoted primary passes its own ID and offset. A replica that changes
+    /// primaries passes the ID and offset that it reached with the previous primary.
     #[must_use]
     pub fn new(config: ReplicaConfig, history: Option<History>, now: Now) -> Self {
         let mut replica = Self {
@@ -161,8 +165,10 @@ impl Replica {
         replica
     }
 
-    /// Asks the new primary to promote itself, for the standalone `FAILOVER` command. The replica
-    /// sends `PSYNC … FAILOVER` until it gets a reply. An error reply causes
+    /// Makes the handshake send `PSYNC … FAILOVER`, which asks the server to promote itself to
+    /// primary. A primary that steps down for the standalone `FAILOVER` command calls this.
+    ///
+    /// Each reconnect repeats the request until the server replies. An error reply causes
     /// [`DisconnectReason::HandOverRefused`], with no fallback to plain `SYNC`.
     pub fn hand_over(&mut self) {
         self.hand_over = true;
@@ -215,15 +221,19 @@ impl Replica {
         self.last_io
     }
 
-    /// Returns when the link to the primary went down, or `None` if it is up or has never been up.
-    /// If it has never been up, the age and origin of this node's data are unknown.
+    /// Returns the time at which the link to the primary went down.
+    ///
+    /// Returns `None` if the link is up. Also returns `None` if the link has never been up, in
+    /// which case the age and origin of this node's data are unknown.
     #[must_use]
     pub const fn down_since(&self) -> Option<Instant> {
         self.down_since
     }
 
-    /// Returns the replication ID and processed offset for a partial resync. Returns `None` before
-    /// the first full resync, and from [`Replica::discard_history`] until a snapshot is loaded.
+    /// Returns the replication ID and processed offset, from which a partial resync can resume.
+    ///
+    /// Returns `None` if the next resync must be a full one. That is the case before the first
+    /// sync, and after [`Replica::discard_history`] until a snapshot is loaded.
     #[must_use]
     pub const fn history(&self) -> Option<History> {
         self.history
@@ -245,21 +255,24 @@ impl Replica {
         ReplOffset(self.offset().0 + waiting)
     }
 
-    /// Discards the replication ID and offset, so that no partial resync is possible. Call this
-    /// just before a snapshot replaces the dataset, and no earlier. If the transfer is interrupted
-    /// before that point, the old data is still valid for a partial resync.
+    /// Discards the replication ID and offset, so that the next resync must be a full one.
+    ///
+    /// Call this just before a snapshot replaces the dataset, and no earlier. Until then the old
+    /// data is intact, so a replica whose snapshot transfer fails can still try a partial resync.
     pub const fn discard_history(&mut self) {
         self.history = None;
         self.down_since = None;
     }
 
-    /// Sets [`Replica::down_since`]. When a node switches to a new primary, use this to carry over
-    /// the time at which its previous replication link went down.
+    /// Sets the time at which the replication link went down, as returned by
+    /// [`Replica::down_since`]. A node that switches to a new primary uses this to keep the time at
+    /// which it lost the link to its previous primary.
     pub const fn set_down_since(&mut self, since: Instant) {
         self.down_since = Some(since);
     }
 
-    /// Sets the offset that is synced to the AOF, to report as `FACK` (Redis 7.2 and later).
+    /// Records the replication offset up to which the AOF is synced to disk. The replica reports
+    /// this offset in the `FACK` argument of `REPLCONF ACK` (Redis 7.2 and later).
     pub fn set_fsynced(&mut self, offset: Option<ReplOffset>) {
         self.fsynced = offset;
     }
@@ -298,8 +311,8 @@ impl Replica {
             bytes
         };
         while !bytes.is_empty() && self.process_input(now, &mut bytes) {}
-        // Keep any unprocessed bytes. If there are none, drop `bytes`, because even an empty
-        // `BytesMut` keeps the allocation that it was split from alive.
+        // Keep the unprocessed bytes for the next call. Do not keep an empty `bytes`, because even
+        // an empty `BytesMut` keeps the allocation of the read buffer alive.
         self.partial = if bytes.is_empty() {
             BytesMut::new()
         } else {
@@ -337,8 +350,8 @@ impl Replica {
                 }
             }
             Phase::AwaitingConfirmation => {
-                // The server has already replied to every handshake command, so any further bytes
-                // violate the protocol.
+                // No reply is expected now: the server has answered every handshake command, and
+                // PSYNC has not been sent yet. Any input is therefore a protocol error.
                 self.disconnect(now, Some(DisconnectReason::Line(LineError::Unexpected)));
                 false
             }
@@ -456,9 +469,12 @@ impl Replica {
         }
     }
 
-    /// Reports that the snapshot failed to load. The replica disconnects, and retries with a
-    /// backoff of up to [`ReplicaConfig::retry_delay_max`]. The retry attempts a partial resync
-    /// from the old replication ID and offset, unless [`Replica::discard_history`] was called.
+    /// Reports that the snapshot failed to load.
+    ///
+    /// The replica disconnects, and reconnects after a backoff of up to
+    /// [`ReplicaConfig::retry_delay_max`]. It then attempts a partial resync from its old
+    /// replication ID and offset. If [`Replica::discard_history`] was called, it requests a full
+    /// resync instead.
     pub fn snapshot_failed(&mut self, now: Now) {
         if matches!(self.phase, Phase::Loading { .. } | Phase::Receiving(_)) {
             self.disconnect(now, Some(DisconnectReason::LoadFailed));
@@ -473,9 +489,11 @@ impl Replica {
         self.events.push_back(ReplicaEvent::LinkUp);
     }
 
-    /// Returns the next command to apply, and keeps returning it until [`Replica::applied`] is
-    /// called. A transaction's commands are withheld until its EXEC arrives, so that a broken link
-    /// never leaves it half applied.
+    /// Returns the next replicated command to apply. Repeated calls return the same command until
+    /// [`Replica::applied`] is called.
+    ///
+    /// The commands of a transaction are withheld until its EXEC arrives, so that a broken link
+    /// never leaves a transaction half applied.
     ///
     /// PING, SELECT, MULTI, EXEC and REPLCONF are handled internally and never returned.
     pub fn next_command(&mut self, now: Now) -> Option<StreamCommand<'_>> {
@@ -491,9 +509,12 @@ impl Replica {
         self.update_offset(self.stream.offset());
     }
 
-    /// Moves the buffer of replicated commands out of this replica, so that the caller can use the
-    /// replica while it borrows a command. Returns `None` unless the link is up. Iterate with
-    /// [`Received::next_command`], and call [`Replica::take_back`] before passing in more bytes.
+    /// Temporarily moves the buffer of replicated commands out of this replica. Returns `None` if
+    /// the link is not up.
+    ///
+    /// Unlike a command from `Replica::next_command`, a command from [`Received::next_command`]
+    /// does not borrow the replica, so the caller can use both at once. Return the buffer with
+    /// [`Replica::take_back`] before the next call to `handle_bytes`.
     #[must_use]
     pub fn lend_received(&mut self) -> Option<Received> {
         if !matches!(self.phase, Phase::Streaming) {
@@ -507,8 +528,8 @@ impl Replica {
     /// Restores the buffer that [`Replica::lend_received`] moved out.
     pub fn take_back(&mut self, received: Received) {
         self.spare = Some(core::mem::replace(&mut self.stream, received.0));
-        // The link may have closed while the caller held the buffer. If so, drop the commands that
-        // were not applied.
+        // The link may have closed between `lend_received` and this call. If so, drop the buffered
+        // commands that were not applied.
         if !matches!(self.phase, Phase::Streaming) {
             self.stream.interrupt();
         }
@@ -519,8 +540,9 @@ impl Replica {
         while matches!(self.phase, Phase::Streaming) {
             match stream.advance() {
                 Ok(Advance::Command) => {
-                    // Update the offset now to count any PING or SELECT that preceded this command.
-                    // The caller may not apply the command itself right away.
+                    // Add any PING or SELECT that preceded this command to the replication offset
+                    // now. `applied` would also count them, but the caller may not call it right
+                    // away.
                     self.update_offset(stream.offset());
                     return true;
                 }
@@ -529,8 +551,8 @@ impl Replica {
                     return false;
                 }
                 Ok(Advance::GetAck) => {
-                    // Reply to `REPLCONF GETACK` with the offset that precedes it, so the GETACK's
-                    // own bytes are not counted.
+                    // Reply to `REPLCONF GETACK` first, and mark it as applied afterwards. The
+                    // acknowledged offset then excludes the bytes of the GETACK itself.
                     self.update_offset(stream.offset());
                     self.acknowledge();
                     stream.applied();
@@ -557,8 +579,10 @@ impl Replica {
         }
     }
 
-    /// Returns the stream bytes processed since the last call, to forward to sub-replicas with
-    /// [`crate::Primary::feed_stream`]. Call this after applying commands and after `handle_*`.
+    /// Returns the bytes of the replication stream that were processed since the last call. Forward
+    /// them to sub-replicas with [`crate::Primary::feed_stream`].
+    ///
+    /// Call this after applying commands, and after each call to a `handle_*` method.
     #[must_use]
     pub fn poll_stream(&mut self) -> Option<Bytes> {
         self.stream.take_processed()
@@ -686,9 +710,11 @@ impl Replica {
         self.disconnect(now, Some(DisconnectReason::Stream(error)));
     }
 
-    /// Closes the connection and schedules a reconnect. The reconnect is immediate if the link was
-    /// up and a partial resync is possible. Otherwise it follows the retry delay, with backoff if
-    /// the primary's data was unusable.
+    /// Closes the connection and schedules a reconnect. The delay depends on the situation:
+    ///
+    /// - There is no delay if the link was up and a partial resync is possible.
+    /// - The delay grows exponentially if the primary's snapshot or stream was unusable.
+    /// - In all other cases, the delay is `retry_delay`.
     fn disconnect(&mut self, now: Now, reason: Option<DisconnectReason>) {
         let resumable = matches!(self.phase, Phase::Streaming) && self.history.is_some();
         let (first, longest) = (self.config.retry_delay, self.config.retry_delay_max);

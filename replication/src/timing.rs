@@ -22,21 +22,23 @@ pub struct Timing {
     /// Additional election delay for each sibling replica that is a better candidate, so that the
     /// replica with the most data requests votes first.
     pub rank_step: Duration,
-    /// The interval between the elections of shards that fail together, so that they do not compete
-    /// for votes in the same epoch. A replica waits one extra step for each failed primary with a
-    /// smaller ID than its own primary. Zero disables this, as in Redis.
+    /// Additional election delay for each failed primary whose ID is smaller than that of this
+    /// replica's primary. Shards that fail together then hold their elections one after another,
+    /// instead of competing for votes in the same epoch. Zero disables the delay, as in Redis.
     pub shard_step: Duration,
-    /// Initial delay before a candidate repeats its vote request, in case the votes went to a
-    /// candidate of another shard. The delay doubles after each request. Zero disables these
-    /// retries, as in Redis.
+    /// How long a candidate waits for a quorum before it first repeats its vote request. The wait
+    /// doubles after each request. Zero disables the repeats, as in Redis.
+    ///
+    /// A repeat helps when the voters gave their votes for this epoch to a candidate of another
+    /// shard.
     pub contest_pause: Duration,
     /// Lower bound of [`Timing::election_timeout`].
     pub election_timeout_min: Duration,
     /// `cluster-replica-validity-factor`: the maximum age of a replica's data for an automatic
     /// failover, in multiples of the node timeout. Zero allows data of any age.
     pub validity_factor: u32,
-    /// `repl-ping-replica-period`. It is added to the maximum age that a replica's data may have
-    /// for an automatic failover.
+    /// The interval at which a primary pings its replicas (`repl-ping-replica-period`). The limit
+    /// on the age of a candidate's data, `data_age_max`, includes one such interval.
     pub ping_period: Duration,
     /// How long a manual failover may take.
     pub manual_timeout: Duration,
@@ -46,7 +48,8 @@ pub struct Timing {
     pub manual_ping_period: Duration,
     /// How long a primary must be orphaned before a replica moves to it.
     pub migration_delay: Duration,
-    /// If set, allows a candidate to skip the election delay when that is safe.
+    /// If set, a candidate skips the election delay once it knows that it is the most up-to-date
+    /// replica of its shard.
     pub early_start: Option<EarlyStart>,
     /// Obsolete and ignored. This field remains only so that existing programs compile.
     #[doc(hidden)]
@@ -69,7 +72,7 @@ pub struct Timing {
 /// safety of an election depends on epochs, votes and the quorum, never on the delay.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct EarlyStart {
-    /// The short delay before the vote request that replaces the usual election delay.
+    /// How long a candidate waits before it requests votes when it skips the usual election delay.
     pub delay: Duration,
 }
 
@@ -96,9 +99,12 @@ impl Timing {
         }
     }
 
-    /// Returns Shoal's defaults: the Redis constants, with early starts and staggered elections for
-    /// shards that fail together. Delays are capped at a fraction of `node_timeout`, so that a
-    /// short timeout also shortens elections.
+    /// Returns Shoal's default timing, which differs from that of Redis mainly in these ways:
+    ///
+    /// - The best candidate can skip the election delay (`early_start`).
+    /// - Shards that fail together hold their elections one after another (`shard_step`).
+    /// - A candidate without a quorum repeats its vote request (`contest_pause`).
+    /// - Delays are capped at a fraction of `node_timeout`, so a short timeout shortens elections.
     #[must_use]
     pub const fn shoal(node_timeout: Duration) -> Self {
         let mut timing = Self::redis(node_timeout);
@@ -150,7 +156,8 @@ const fn shorter(duration: Duration, node_timeout: Duration, parts: u128) -> Dur
     if duration.as_micros() <= part {
         duration
     } else {
-        // The cast is lossless, because `part` is less than `duration`, a small constant.
+        // The cast to `u64` is lossless: `part` is less than `duration` here, and callers pass a
+        // `duration` of at most a second.
         Duration::from_micros(part as u64)
     }
 }

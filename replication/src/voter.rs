@@ -1,8 +1,8 @@
 //! The voter's side of a failover election.
 //!
-//! A vote must be persisted before it is sent. Otherwise the node could restart and vote again in
-//! the same epoch. Each vote therefore has two actions, and the second is emitted only after
-//! [`Voter::persisted`].
+//! A vote must be persisted before it is sent. A node that restarted with an unsaved vote could
+//! vote again in the same epoch. Granting a vote therefore emits only `VoterAction::Persist`.
+//! `VoterAction::SendVote` follows once the caller has called [`Voter::persisted`].
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -96,7 +96,7 @@ pub enum VoteError {
         slot: Slot,
         /// The slot's owner.
         owner: NodeId,
-        /// The owner's config epoch.
+        /// The config epoch of `owner`, the node that owns the slot.
         epoch: Epoch,
     },
 }
@@ -123,7 +123,8 @@ pub enum VoterAction {
 pub struct Voter {
     timing: Timing,
     last_vote_epoch: Epoch,
-    /// The time, epoch and candidate of the last vote in each shard, keyed by its primary.
+    /// The last vote that this node cast for a replica of each primary, keyed by the primary's ID.
+    /// The value holds the time of the vote, its epoch and the candidate.
     voted: BTreeMap<NodeId, (Instant, Epoch, NodeId)>,
     unsaved: Vec<(NodeId, Epoch)>,
     sent: Option<(NodeId, Epoch)>,
@@ -155,9 +156,13 @@ impl Voter {
         self.last_vote_epoch
     }
 
-    /// Handles a vote request. Granting it emits [`VoterAction::Persist`] and, after
-    /// [`Voter::persisted`], [`VoterAction::SendVote`]. A repeated request in the same epoch gets
-    /// the same vote again, in case the first was lost with a connection.
+    /// Handles a replica's vote request.
+    ///
+    /// If the vote is granted, this emits [`VoterAction::Persist`]. [`VoterAction::SendVote`]
+    /// follows once the caller has called [`Voter::persisted`].
+    ///
+    /// If a candidate repeats its request in the same epoch, the vote is sent again, because a
+    /// broken connection may have lost it.
     ///
     /// # Errors
     /// Returns the first [`VoteError`] that applies, and leaves the state unchanged.
@@ -179,9 +184,10 @@ impl Voter {
         }
         let pause = self.timing.vote_pause();
         self.voted.retain(|_, (at, ..)| now.instant - *at < pause);
-        // When voting for the same candidate again, keep the time of the earlier vote. That time
-        // starts the `vote_pause` during which the shard's other replicas are denied. If every vote
-        // restarted the pause, two candidates could split the votes indefinitely.
+        // After a vote, this node refuses the shard's other replicas for `vote_pause`. Another vote
+        // for the same candidate must not restart that period, so keep the time of the earlier
+        // vote. If the period restarted, no voter could ever switch candidates, and a split vote
+        // could last forever.
         let before = self.voted.get(&primary);
         let before = before.filter(|(_, epoch, candidate)| {
             *candidate == request.from && request.config_epoch <= *epoch
@@ -197,8 +203,8 @@ impl Voter {
         Ok(())
     }
 
-    /// Reports that the last vote epoch `epoch` is now on disk. Emits [`VoterAction::SendVote`] for
-    /// each pending vote up to and including that epoch.
+    /// Reports that `epoch` has been saved to disk as `lastVoteEpoch`. Emits
+    /// [`VoterAction::SendVote`] for each unsent vote in that epoch or an earlier one.
     pub fn persisted(&mut self, epoch: Epoch) {
         for (to, voted) in core::mem::take(&mut self.unsaved) {
             if voted <= epoch {
@@ -209,8 +215,8 @@ impl Voter {
         }
     }
 
-    /// Reports that the pending votes could not be written to disk, so they are never sent. Their
-    /// epochs still count as used, and no other replica gets a vote in them.
+    /// Reports that `lastVoteEpoch` could not be saved to disk. The votes that were waiting for the
+    /// save are never sent. This node still refuses any other vote in their epochs.
     pub fn persist_failed(&mut self) {
         self.unsaved.clear();
     }
@@ -253,13 +259,15 @@ impl Voter {
         Ok(())
     }
 
-    /// Denies a second vote in the same shard until the first candidate has had time to win and
-    /// announce its promotion. There are two exceptions:
+    /// Refuses the request if this node recently voted for a replica of the same primary. This
+    /// gives that replica time to win and announce its promotion.
     ///
-    /// - The request is for a new failover. The failed primary's config epoch is newer than the
-    ///   first vote, so that primary was elected after the vote.
-    /// - The same candidate is retrying, and `contest_pause` enables retries. A candidate retries
-    ///   when other voters have voted for a candidate of another shard.
+    /// The request is still allowed in two cases:
+    ///
+    /// - It belongs to a later failover. The primary's config epoch is then newer than the earlier
+    ///   vote, which shows that the primary was itself elected after that vote.
+    /// - It comes from the same candidate, and `contest_pause` enables retries. A candidate retries
+    ///   when it lost votes to a candidate of another shard.
     fn check_recent_vote(
         &self,
         now: Now,

@@ -146,9 +146,11 @@ impl ElectionContext {
         }
     }
 
-    /// Returns the age of this replica's data, or `None` if it is unknown. The age is the time
-    /// since the last contact with the primary. As in Redis, one node timeout is subtracted from
-    /// any longer age, to discount the time needed to detect the failure.
+    /// Returns the age of this replica's data, or `None` if it is unknown.
+    ///
+    /// The age is the time since the last contact with the primary. If that time exceeds the node
+    /// timeout, the node timeout is subtracted, as in Redis. Detecting a failure always takes that
+    /// long, so this time does not count against the replica.
     #[must_use]
     pub fn data_age(&self, now: Now, timing: &Timing) -> Option<Duration> {
         let age = match self.link {
@@ -173,8 +175,9 @@ impl ElectionContext {
         u32::try_from(self.eligible_siblings().filter(better).count()).unwrap_or(u32::MAX)
     }
 
-    /// Returns the number of failed primaries whose ID is smaller than `primary`. When several
-    /// shards fail together, they hold their elections in this order.
+    /// Returns the position of `primary`'s shard in the election order. Shards that fail together
+    /// hold their elections in order of their primaries' IDs, so this is the number of failed
+    /// primaries with a smaller ID.
     #[must_use]
     pub fn shard_rank(&self, primary: NodeId) -> u32 {
         let before = self

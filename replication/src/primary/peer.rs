@@ -52,9 +52,10 @@ pub struct ReplicaInfo<'a> {
     pub port: u16,
     /// The sync stage.
     pub stage: ReplicaStage,
-    /// The replica's `state` in `INFO replication`. During a full resync, it is `send_bulk` only
-    /// while a finished RDB file is being sent. It is `wait_bgsave` while that file is being
-    /// written, and during a diskless transfer.
+    /// The replica's `state` in `INFO replication`. During a full resync, the value is:
+    ///
+    /// - `wait_bgsave` while the RDB file is being written, and throughout a diskless transfer.
+    /// - `send_bulk` while a finished RDB file is being sent.
     pub state: &'static str,
     /// The offset that the replica has acknowledged as processed.
     pub acked: ReplOffset,
@@ -128,17 +129,17 @@ impl Peer {
         self.stage == Some(ReplicaStage::WaitingForSnapshot)
     }
 
-    /// Returns `true` if this replica is reading the command stream, or will read it after its
-    /// current snapshot. The backlog must then keep every byte that has not been sent to the
-    /// replica.
+    /// Returns `true` if the backlog must keep the bytes that this replica has not been sent yet.
+    /// That is the case while the replica reads the command stream, and while it receives a
+    /// snapshot that the stream will follow.
     pub(super) fn reads_stream(&self) -> bool {
         let started =
             matches!(self.stage, Some(stage) if stage != ReplicaStage::WaitingForSnapshot);
         started && !self.snapshot_only
     }
 
-    /// Returns the RDB format for hash field TTLs that this replica can load, if any. A replica
-    /// that announces no version is assumed to be Redis.
+    /// Returns the RDB encoding of hash field TTLs that this replica can load, or `None` for Valkey
+    /// before version 9. A replica that announces no version is assumed to be Redis.
     pub(super) fn rdb_flavor(&self) -> Option<RdbFlavor> {
         let Some(version) = &self.version else {
             return Some(RdbFlavor::Redis);

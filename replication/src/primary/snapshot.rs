@@ -14,8 +14,8 @@ use crate::replconf::SnapshotFilter;
 /// The framing of a snapshot on the replication link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SnapshotFraming {
-    /// The snapshot is preceded by `$<length>`, as replicas without `capa eof` require. The caller
-    /// must call [`Primary::snapshot_length`] before passing in any data.
+    /// The snapshot is preceded by `$<length>`. Replicas that did not announce `capa eof` need this
+    /// framing. The caller must call [`Primary::snapshot_length`] before passing in any data.
     Counted,
     /// The snapshot is preceded by `$EOF:<mark>` and followed by the same 40-byte mark. Its length
     /// need not be known, so it can be sent while it is being produced.
@@ -50,7 +50,8 @@ pub struct SnapshotRequest {
 pub struct FullSync {
     /// The parameters of the snapshot.
     pub request: SnapshotRequest,
-    /// The exact position that the snapshot must capture (aux fields `repl-id` and `repl-offset`).
+    /// The replication ID and offset that the snapshot must match exactly. The RDB file stores them
+    /// in the aux fields `repl-id` and `repl-offset`.
     pub history: History,
     /// The number of replicas that receive the snapshot.
     pub receivers: usize,
@@ -68,9 +69,12 @@ pub(super) struct Snapshot {
 }
 
 impl Primary {
-    /// Sets whether the dataset has hash fields with a TTL. Call this before handling a sync
-    /// request and before starting a snapshot. Redis and Valkey encode such fields incompatibly,
-    /// and Valkey before version 9 cannot load them at all.
+    /// Records whether the dataset has hash fields with a TTL. Call this before handling a sync
+    /// request and before starting a snapshot.
+    ///
+    /// Such fields restrict which replicas can load a snapshot. Redis and Valkey encode them
+    /// incompatibly, and Valkey before version 9 cannot load them at all. Waiting replicas that
+    /// cannot load the dataset are disconnected.
     pub fn set_has_field_ttls(&mut self, has_field_ttls: bool) {
         self.has_field_ttls = has_field_ttls;
         let unsupported = |(key, peer): (&ReplicaKey, &Peer)| {
@@ -116,8 +120,8 @@ impl Primary {
             return None;
         }
         self.stream.open(self.config.backlog_size);
-        // Allow another `SnapshotWanted` event, because replicas that cannot use this snapshot may
-        // be waiting for a different one.
+        // Some waiting replicas may be unable to use this snapshot. Let `SnapshotWanted` be emitted
+        // again, so that they get a snapshot of their own.
         self.snapshot_asked = None;
         let members: BTreeSet<ReplicaKey> = self
             .peers
@@ -169,7 +173,8 @@ impl Primary {
         self.snapshot_chunk(Bytes::from(line));
     }
 
-    /// Queues the next bytes of the running snapshot. Does nothing if it has no receivers left.
+    /// Queues the next bytes of the running snapshot for every replica that receives it. Does
+    /// nothing if all those replicas have disconnected.
     pub fn snapshot_chunk(&mut self, chunk: Bytes) {
         let Some(snapshot) = &self.snapshot else {
             return;
@@ -182,8 +187,8 @@ impl Primary {
         }
     }
 
-    /// Returns how many more bytes should be passed to [`Primary::snapshot_chunk`] now, which is
-    /// the free space in the slowest replica's send queue. Returns zero if no snapshot is running.
+    /// Returns the number of bytes that [`Primary::snapshot_chunk`] has room for now. This is the
+    /// free space in the send queue of the slowest replica. Returns zero if no snapshot is running.
     #[must_use]
     pub fn snapshot_room(&self) -> usize {
         if self.snapshot.is_none() {
@@ -247,7 +252,9 @@ impl Primary {
         self.restart_backlog_ttl(now);
     }
 
-    /// Adds a new replica to the snapshot being written to disk, or queues it for the next one.
+    /// Finds a snapshot for a replica that needs a full resync. The replica shares the snapshot
+    /// that is being written to disk, if it can use that one. If not, it waits for the next
+    /// snapshot.
     pub(super) fn join_or_request(&mut self, now: Now, key: ReplicaKey) {
         let Some(peer) = self.peers.get(&key) else {
             return;
@@ -284,7 +291,8 @@ impl Primary {
         }
     }
 
-    /// Returns the due time and parameters of the next snapshot, even while one is running.
+    /// Returns the start time and parameters of the snapshot that the waiting replicas need, or
+    /// `None` if no replica is waiting. Does not check whether another snapshot is still running.
     fn next_snapshot(&self) -> Option<(Instant, SnapshotRequest)> {
         let waiting = || self.peers.values().filter(|peer| peer.is_waiting());
         let first = waiting().min_by_key(|peer| peer.waiting_since)?;
@@ -301,8 +309,8 @@ impl Primary {
             && (self.config.diskless_sync || first.filter != SnapshotFilter::Everything);
         let max_replicas = self.config.diskless_sync_max_replicas;
         let immediate = !marked || (max_replicas > 0 && group().count() >= max_replicas);
-        // `repl-diskless-sync-delay` counts from the arrival of the first waiting replica, so that
-        // later replicas do not extend it.
+        // A diskless snapshot starts `repl-diskless-sync-delay` after the first replica began to
+        // wait. Replicas that arrive later do not extend the delay.
         let due = if immediate {
             since().max()?
         } else {
@@ -314,8 +322,8 @@ impl Primary {
         Some((due, request))
     }
 
-    /// Emits `SnapshotWanted` if a snapshot should start now, unless the event was already emitted
-    /// for that snapshot.
+    /// Emits the `SnapshotWanted` event if a snapshot should start now. Does not emit a duplicate
+    /// for a snapshot that was already requested.
     pub(super) fn request_if_due(&mut self, now: Now) {
         let due = self.next_snapshot().map(|(due, _)| due);
         if self.snapshot_wanted(now).is_some() && due != self.snapshot_asked {
@@ -324,7 +332,8 @@ impl Primary {
         }
     }
 
-    /// Returns when the next `SnapshotWanted` is due.
+    /// Returns the time at which to emit the next `SnapshotWanted` event, which asks the caller to
+    /// start a snapshot for the waiting replicas.
     pub(super) fn snapshot_deadline(&self) -> Option<Instant> {
         let due = self.next_snapshot().map(|(due, _)| due);
         due.filter(|due| self.snapshot.is_none() && self.snapshot_asked != Some(*due))
@@ -367,9 +376,12 @@ impl Primary {
         self.events.push_back(PrimaryEvent::Output(key));
     }
 
-    /// Checks whether the whole snapshot has been written to the replica's socket. If so, puts the
-    /// replica online, waits for its first ACK (after an EOF marker), or disconnects it (for
-    /// `rdb-only`).
+    /// Ends a replica's snapshot transfer if the whole snapshot has been written to its socket. The
+    /// next step depends on the transfer:
+    ///
+    /// - A client that requested `rdb-only` is disconnected.
+    /// - After a snapshot with an EOF marker, the replica goes online at its first ACK.
+    /// - After a length-prefixed snapshot, the replica goes online immediately.
     pub(super) fn payload_progress(&mut self, now: Now, key: ReplicaKey) {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;

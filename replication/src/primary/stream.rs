@@ -69,7 +69,8 @@ impl Stream {
         self.backlog.as_ref()
     }
 
-    /// Returns the length of the longest command not yet sent to every replica.
+    /// Returns the length in bytes of the longest command that at least one replica has not been
+    /// sent yet.
     pub(super) const fn longest(&self) -> u64 {
         self.longest.len
     }
@@ -111,8 +112,9 @@ impl Stream {
         self.frozen_offset = offset;
     }
 
-    /// Returns the offset from which a partial resync can serve `request`. Returns `None` if the
-    /// replication ID does not match, or the backlog does not hold that offset.
+    /// Returns the offset at which a partial resync for `request` starts. Returns `None` if a full
+    /// resync is needed, because the replication ID does not match or the backlog does not hold the
+    /// offset.
     pub(super) fn continuation(&self, request: PsyncRequest) -> Option<ReplOffset> {
         let (replid, offset) = (request.replid?, request.offset()?);
         let replid_matches = replid == self.replid

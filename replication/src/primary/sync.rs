@@ -70,7 +70,8 @@ impl Primary {
         reply
     }
 
-    /// Returns `false` for Valkey-specific options that the configuration disables.
+    /// Returns whether this primary accepts the `REPLCONF` option. Only the Valkey options
+    /// `version` and `set-cluster-node-id` can be disabled in the configuration.
     const fn accepts(&self, option: &ReplconfOption) -> bool {
         match option {
             ReplconfOption::Version(_) => self.config.accept_version,
@@ -193,8 +194,9 @@ impl Primary {
 
     fn start_timers(&mut self, now: Now) {
         self.no_replicas_since = None;
-        // Delay the PING schedule by half a second, so that PINGs do not always coincide with other
-        // once-per-second work that starts now, such as the replica's ACKs.
+        // Shift the PING schedule by half a second. Other once-per-second timers, such as the
+        // replica's ACKs, also start now, and every PING would coincide with them without the
+        // shift.
         let (ping, tick) = (now.instant + TICK / 2, now.instant + TICK);
         self.ping_base.get_or_insert(ping);
         self.next_tick.get_or_insert(tick);

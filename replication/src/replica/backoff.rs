@@ -1,7 +1,8 @@
 //! Exponential backoff between full resyncs.
 //!
-//! An unloadable snapshot or an unusable stream usually recurs until an operator intervenes, and
-//! each attempt costs the primary a snapshot and a transfer of the whole dataset.
+//! If a replica cannot load a snapshot or apply the command stream, the next attempt usually fails
+//! too, until an operator intervenes. Each attempt makes the primary snapshot and send its whole
+//! dataset, so retries must become less frequent.
 
 use core::time::Duration;
 
@@ -18,8 +19,10 @@ impl Backoff {
         self.up_since = Some(now);
     }
 
-    /// Records a failure and returns the retry delay, which doubles from `first` up to `longest`.
-    /// The delay resets if the link was up for at least `longest` since the previous failure.
+    /// Records a failed resync and returns the delay before the next attempt.
+    ///
+    /// The delay starts at `first` and doubles with each failure, up to `longest`. It returns to
+    /// `first` once the link has stayed up for at least `longest`.
     pub(super) fn pause(&mut self, now: Instant, first: Duration, longest: Duration) -> Duration {
         let uptime = self.up_since.take().map(|since| now.since(since));
         if uptime.is_some_and(|time| time >= longest) {

@@ -1,11 +1,12 @@
 //! The replication handshake, from PING to the PSYNC reply.
 //!
-//! PING is sent alone. AUTH and REPLCONF are pipelined after its reply, and PSYNC follows once all
-//! their replies have arrived.
+//! The replica first sends PING and waits for the reply. It then pipelines AUTH and REPLCONF, and
+//! sends PSYNC once all their replies have arrived.
 //!
-//! In a cluster, another server may have taken the primary's address, and a full resync from it
-//! would replace the last copy of the shard. PSYNC is therefore sent only after the server is
-//! identified, by `CLUSTER MYID` or by the driver.
+//! In a cluster, the replica verifies the server's node ID before it sends PSYNC. Another server
+//! may have taken over the primary's address, and a full resync from that server would overwrite
+//! the last copy of the shard's data. The ID is verified with `CLUSTER MYID`, or by the caller
+//! through `Replica::confirm_primary`.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -19,7 +20,8 @@ use crate::error::LineError;
 use crate::event::{DisconnectReason, ReplicaEvent};
 use crate::psync::{PsyncReply, PsyncRequest};
 
-/// A reply that the handshake expects, named after its command.
+/// The kind of reply that the handshake is waiting for. Each variant stands for the reply to one
+/// handshake command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Reply {
     Ping,
@@ -39,11 +41,12 @@ impl Replica {
     /// Sets the cluster node ID that the primary must have in subsequent handshakes. `None`, the
     /// default, accepts any server.
     ///
-    /// The handshake checks the ID with `CLUSTER MYID`. If the server rejects that command, the
-    /// handshake waits for [`Replica::confirm_primary`] before it sends PSYNC. If `masteruser` is
-    /// set, the handshake skips `CLUSTER MYID` and always waits. A replication user usually lacks
-    /// the permission for that command, and each denial would be recorded in the primary's
-    /// `ACL LOG`.
+    /// The handshake normally checks the ID with `CLUSTER MYID`. In two cases, it instead waits for
+    /// the caller to call [`Replica::confirm_primary`] before it sends PSYNC:
+    ///
+    /// - The server rejects `CLUSTER MYID`.
+    /// - `masteruser` is set. `CLUSTER MYID` is then not sent at all, because a replication user is
+    ///   usually not allowed to run it, and the primary would record each denial in `ACL LOG`.
     pub const fn expect_primary(&mut self, node: Option<NodeId>) {
         self.expected = node;
     }
@@ -60,9 +63,9 @@ impl Replica {
     /// Confirms that the connected server is the expected primary, so that the handshake proceeds
     /// to PSYNC. Does nothing unless the handshake is waiting for this confirmation.
     ///
-    /// Base the confirmation only on evidence obtained after the connection was opened. For
-    /// example, once [`Replica::unconfirmed_primary`] returns a node ID, send that node a cluster
-    /// bus PING and confirm when it replies.
+    /// The caller must have verified the primary's identity after the replication connection was
+    /// opened. For example, wait until [`Replica::unconfirmed_primary`] returns a node ID. Then
+    /// send that node a cluster bus PING, and call this method when it replies.
     pub fn confirm_primary(&mut self) {
         if matches!(self.phase, Phase::AwaitingConfirmation) {
             self.request_sync();
@@ -203,7 +206,8 @@ impl Replica {
 
     fn continue_history(&mut self, now: Now, replid: Option<shoal_slots::ReplId>) {
         let Some(history) = &mut self.history else {
-            // `+CONTINUE` is invalid, because this replica requested a full resync.
+            // Without a replication ID and offset, this replica requested a full resync.
+            // `+CONTINUE` is not a valid reply to that request.
             self.disconnect(now, Some(DisconnectReason::Line(LineError::Unexpected)));
             return;
         };

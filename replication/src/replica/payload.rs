@@ -1,9 +1,13 @@
-//! Framing of an incoming snapshot, which is forwarded in chunks and never buffered whole.
+//! Detection of the end of an incoming RDB snapshot. The snapshot is passed on in chunks and is
+//! never buffered whole.
 //!
-//! Only the last 40 bytes received are compared with the EOF marker. This is enough, because the
-//! primary sends nothing after the marker until the first ACK. Searching all bytes could give a
-//! false match: servers generate markers and replication IDs from the same random state, so the
-//! marker can occur inside the snapshot.
+//! A diskless snapshot ends with a 40-byte EOF marker, which is compared only with the last 40
+//! bytes received. This is enough, because the primary sends nothing after the marker until the
+//! replica's first ACK.
+//!
+//! Searching all bytes for the marker could give a false match. Servers generate markers and
+//! replication IDs from the same random state, so the marker can equal an ID that is stored inside
+//! the snapshot.
 
 use bytes::{Bytes, BytesMut};
 
@@ -55,8 +59,10 @@ impl Payload {
     }
 }
 
-/// Consumes `input` and leaves the last 40 bytes received in `tail`, because they may be the EOF
-/// marker. Returns all earlier bytes, which are snapshot data, as two consecutive buffers.
+/// Consumes `input` and returns the bytes that are certain to be snapshot data. The last 40 bytes
+/// received stay in `tail`, because they may be the EOF marker.
+///
+/// The data is returned as two consecutive buffers, either of which may be empty.
 fn take_all_except_tail(tail: &mut BytesMut, input: &mut BytesMut) -> (Bytes, Bytes) {
     if input.len() >= MARK_LEN {
         let before = tail.split().freeze();

@@ -49,8 +49,8 @@ enum Transaction {
     },
 }
 
-/// How the replica treats a command in the replication stream. `Command` is applied to the dataset,
-/// and all other kinds are handled by the replica itself.
+/// The classification of a command in the replication stream. Only a `Command` is returned to the
+/// caller to be applied to the dataset. The replication code handles all other kinds internally.
 enum CommandKind {
     Multi,
     Exec,
@@ -96,7 +96,7 @@ impl Default for Stream {
 
 impl Stream {
     /// Copies the replication offset and selected database from `other`. `Replica::lend_received`
-    /// calls this on the placeholder that it swaps in for the real stream.
+    /// temporarily replaces the real stream with an empty one, which must report the same values.
     pub(super) const fn copy_position(&mut self, other: &Self) {
         self.offset = other.offset;
         self.db = other.db;
@@ -140,8 +140,8 @@ impl Stream {
         self.offset = offset;
     }
 
-    /// Drops the unprocessed input after a disconnection. Bytes that were already processed stay
-    /// available to `take_processed`, for forwarding to sub-replicas.
+    /// Drops the unprocessed input after a disconnection. The processed bytes are kept, because
+    /// they still have to be forwarded to sub-replicas through `take_processed`.
     pub(super) fn interrupt(&mut self) {
         self.input.truncate(self.processed);
         self.next = self.processed;
@@ -231,8 +231,8 @@ impl Stream {
         }
         let processed = self.input.split_to(taken).freeze();
         if self.input.len() < taken / 2 {
-            // The remaining input is small but shares its allocation with the processed bytes. Copy
-            // it, so that the large allocation can be freed.
+            // The few bytes left in `input` share one large allocation with `processed`. Copy them
+            // to a new buffer, so that the large allocation is freed when `processed` is dropped.
             self.input = BytesMut::from(&self.input[..]);
         }
         Some(processed)
@@ -245,8 +245,10 @@ impl Stream {
         }
     }
 
-    /// Handles the `len`-byte command at buffer position `at`. Returns `Some` if the caller must
-    /// apply the command or reply to it, and `None` if parsing can continue.
+    /// Handles the `len`-byte command at buffer position `at`.
+    ///
+    /// Returns `Some` if parsing must stop so that the caller can apply the command or reply to it.
+    /// Returns `None` if parsing can continue with the next command.
     fn step(&mut self, at: usize, len: usize, kind: CommandKind) -> Option<Advance> {
         let end = at + len;
         if let Transaction::Open { body, .. } = self.transaction {
