@@ -17,8 +17,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Returns the kind of an aggregate: an array, map, set, push or attributed frame. `frame` must
-    /// be one of these; any other frame yields `Array`.
+    /// Returns which kind of aggregate `frame` is: an array, map, set, push or attributed frame.
+    /// Returns `Array` if `frame` is not an aggregate.
     pub(crate) fn of(frame: &Frame) -> Self {
         match frame {
             Frame::Map(_) => Self::Map,
@@ -50,8 +50,8 @@ impl Kind {
 struct OpenAggregate {
     kind: Kind,
     frames: Items,
-    /// Number of elements still expected. For a RESP3 streamed aggregate, which declares no length,
-    /// this is the number of elements still allowed.
+    /// Number of elements still expected. A RESP3 streamed aggregate declares no length, so its
+    /// count starts at the maximum number of elements allowed.
     missing: usize,
     /// Whether the aggregate ends with a `.` terminator instead of having a declared length.
     streamed: bool,
@@ -61,8 +61,8 @@ struct OpenAggregate {
 #[derive(Debug, Default)]
 pub(crate) struct Builder {
     open: Vec<OpenAggregate>,
-    /// Total `Vec` capacity that all open aggregates have reserved for frames that have not arrived
-    /// yet.
+    /// Number of unused `Vec` entries that the open aggregates have preallocated in total.
+    /// `Builder::open` limits this number, so that a huge declared length cannot exhaust memory.
     preallocated: usize,
 }
 
@@ -125,9 +125,11 @@ impl Builder {
             .map(|open| open.kind.finish(open.frames.into_vec()))
     }
 
-    /// Handles the `.` terminator of a RESP3 streamed aggregate by closing and returning the
-    /// innermost aggregate. The caller must `push` the result. Fails if that aggregate is not
-    /// streamed, or is a map whose last key has no value.
+    /// Closes and returns the innermost aggregate when the `.` terminator of a RESP3 streamed
+    /// aggregate arrives. The caller must pass the returned frame to `push`.
+    ///
+    /// Fails if the innermost aggregate is not streamed. Also fails for a map whose last key has no
+    /// value.
     pub(crate) fn end_streamed(&mut self) -> Result<Frame, DecodeError> {
         let innermost = self.open.last().filter(|open| open.streamed);
         let innermost = innermost.ok_or(DecodeError::UnexpectedEnd)?;

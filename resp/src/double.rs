@@ -24,8 +24,9 @@ pub fn push_double(out: &mut Vec<u8>, value: f64) {
     }
 }
 
-/// Like [`push_double`], but without the special case for integers: `1e17` is written as `1e+17`,
-/// not with all its zeros. Redis uses both formats, depending on the context.
+/// Appends `value` like [`push_double`], except that a large integer may use scientific notation:
+/// `1e17` is written as `1e+17` instead of `100000000000000000`. Redis uses both formats, depending
+/// on the context.
 pub fn push_shortest_double(out: &mut Vec<u8>, value: f64) {
     if value.is_nan() {
         return out.extend_from_slice(b"nan");
@@ -45,8 +46,13 @@ pub fn push_shortest_double(out: &mut Vec<u8>, value: f64) {
     }
 }
 
-/// Splits the decimal number `text` into its significant digits, the number of those digits, and
-/// the power of ten of the last digit. For example, `1.25e3` yields `125`, 3 and 1.
+/// Splits the decimal number `text` into digits and an exponent. Returns:
+///
+/// 1. A buffer that starts with the significant digits, in ASCII.
+/// 2. The number of those digits.
+/// 3. The power of ten of the last digit.
+///
+/// For example, `1.25e3` is `125 * 10^1`, so it yields `125`, 3 and 1.
 fn significant(text: &[u8]) -> ([u8; 32], usize, i32) {
     let (mut digits, mut count) = ([b'0'; 32], 0usize);
     let (mut exponent, mut after_point) = (0i32, false);

@@ -214,8 +214,8 @@ impl Frame {
     }
 }
 
-/// Compares doubles by their bits and treats all NaNs as equal. As a result, a frame that contains
-/// NaN still equals its encoded and decoded copy.
+/// Compares frames by value. Doubles are compared by their bits, except that all NaNs are equal. A
+/// frame that contains NaN therefore still equals itself after encoding and decoding.
 impl PartialEq for Frame {
     fn eq(&self, other: &Self) -> bool {
         let children = self.children().map(|items| &items[..]).unwrap_or_default();

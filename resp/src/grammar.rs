@@ -8,8 +8,8 @@ use nom::character::complete::{digit1, i64 as integer_token, one_of};
 use nom::combinator::{all_consuming, map_opt, opt, recognize, rest, value};
 use nom::number::complete::recognize_float;
 
-/// A nom result without error details. The decoder needs none, because it reports one fixed error
-/// per frame type, such as `BadDouble`.
+/// The result of a nom parser, with `()` as the error type. Error details are not needed, because
+/// the decoder reports one fixed error per frame type, such as `BadDouble`.
 type Parsed<'a, T> = nom::IResult<&'a [u8], T, ()>;
 
 /// Parses an integer with an optional `+` or `-` sign.

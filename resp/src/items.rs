@@ -1,5 +1,7 @@
-//! Containers for the children of aggregate frames. Drop, clone, comparison and `Debug` use an
-//! explicit stack, because the peer controls the nesting depth.
+//! Containers for the children of aggregate frames.
+//!
+//! Drop, clone, comparison and `Debug` are implemented without recursion. The peer controls the
+//! nesting depth, so recursion could overflow the call stack.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -83,8 +85,8 @@ impl Drop for Items {
                     .filter(|items| !items.is_empty())
                     .map(|items| core::mem::take(&mut items.0)),
             );
-            // `frames` is dropped here. That cannot recurse, because the children of its aggregates
-            // were just moved to `pending`.
+            // `frames` is dropped here. The drop does not recurse, because every nested list in
+            // `frames` was just moved to `pending`.
         }
     }
 }
@@ -228,8 +230,8 @@ pub(crate) fn pairs_of(flat: &[Frame]) -> impl ExactSizeIterator<Item = (&Frame,
 
 /// Compares two lists of frames deeply.
 pub(crate) fn same(left: &[Frame], right: &[Frame]) -> bool {
-    // Compare the two trees frame by frame in pre-order. This also compares their shapes, because
-    // `same_head` checks the number of children.
+    // Compare the two trees frame by frame in pre-order. Trees with different shapes cannot match,
+    // because `same_head` also compares each frame's number of children.
     left.len() == right.len()
         && Walk::new(left)
             .zip(Walk::new(right))

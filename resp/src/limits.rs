@@ -35,9 +35,9 @@ pub struct Limits {
     pub depth_max: usize,
     /// Whether the client is unauthenticated, and so limited to 10 arguments of 16384 bytes each.
     pub unauthenticated: bool,
-    /// Whether header lines and bulk strings must end in CRLF. Redis skips these two bytes
-    /// unchecked, so a proxy and the server can disagree about where a request ends. Set this to
-    /// `false` for the behavior of Redis.
+    /// Whether to reject header lines and bulk strings that do not end in CRLF. Set this to `false`
+    /// to skip these two bytes unchecked, as Redis does. Without the check, a proxy and the server
+    /// can disagree about where a request ends.
     pub check_line_ends: bool,
 }
 

@@ -1,6 +1,8 @@
-//! Tests that parsing takes linear time. In test builds, both parsers count the bytes that they
-//! scan. That count must be proportional to the input size, however the input is split into reads.
-//! This is row 24 of `fuzz/bad-input.md`.
+//! Tests that request parsing and reply decoding take linear time.
+//!
+//! In test builds, the parser and the decoder count the bytes that they scan. That count must be
+//! proportional to the input size, however the input is split into reads. These tests cover row 24
+//! (quadratic time) of the table in `fuzz/bad-input.md`.
 
 use std::vec::Vec;
 
@@ -8,7 +10,8 @@ use bytes::BytesMut;
 
 use crate::{Decoder, Limits, Progress, RequestParser, write_command};
 
-/// The number of scanned bytes allowed per input byte, and the additional number allowed per read.
+/// A parser may scan at most `PER_BYTE` bytes for each input byte, plus `PER_READ` bytes for each
+/// read.
 const PER_BYTE: u64 = 3;
 const PER_READ: u64 = 16;
 

@@ -42,7 +42,8 @@ pub fn canonical_integer(text: &[u8]) -> Option<i64> {
 /// the header length. Returns `None` for any other input, which the slow path must handle.
 #[inline(always)]
 pub(crate) fn short_header(rest: &[u8], kind: u8) -> Option<(usize, usize)> {
-    // Single-digit headers are by far the most common, so compare all four bytes as one `u32`.
+    // A header with a single digit, such as `$3\r\n`, is by far the most common. Check its type
+    // byte and CRLF with one `u32` comparison.
     let bytes = rest.first_chunk::<4>()?;
     let word = u32::from_le_bytes(*bytes);
     let digit = bytes[1].wrapping_sub(b'0');

@@ -45,11 +45,11 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// Stops writing once the output holds more than `limit` bytes.
+    /// Limits the output buffer: once it holds more than `limit` bytes, further writes are
+    /// discarded. The value that crosses the limit is still written in full.
     ///
-    /// The value that crosses the limit is written in full, and later values are discarded. If
-    /// [`is_full`](Self::is_full) returns `true` afterwards, the reply may be incomplete and the
-    /// caller must close the connection instead of sending it.
+    /// Check [`is_full`](Self::is_full) after writing a reply. If it returns `true`, the reply may
+    /// be incomplete, and the caller must close the connection instead of sending the reply.
     #[inline]
     #[must_use]
     pub fn limited(self, limit: usize) -> Self {
@@ -264,8 +264,9 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// Writes a double in the shortest form that round-trips, unless
-    /// [`with_seventeen_digits`](Self::with_seventeen_digits) is set.
+    /// Writes a double. By default, this uses the shortest text that parses back to the same value.
+    /// [`with_seventeen_digits`](Self::with_seventeen_digits) selects the format of Redis 7.0
+    /// instead.
     pub fn double(&mut self, value: f64) {
         if self.seventeen_digits {
             return self.double_text(&seventeen_digits(value));
@@ -368,7 +369,8 @@ impl<'a> ReplyWriter<'a> {
         self.append(|out| push_header(out, kind, len));
     }
 
-    /// Writes one value unless the output is full. Every write goes through this check.
+    /// Calls `write` to append one value, unless the output buffer already exceeds its size limit.
+    /// Every write goes through this check.
     #[inline(always)]
     fn append(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         if !self.is_full() {

@@ -26,8 +26,8 @@ use inline::{split_plain, split_quoted};
 /// Maximum capacity, in entries, of the argument list that the parser reuses between requests. A
 /// larger list is freed, so that one huge request does not pin memory.
 const RANGES_KEPT_MAX: usize = 4096;
-/// Maximum capacity, in bytes, of the buffer for unquoted inline arguments that the parser reuses
-/// between requests. A larger buffer is freed.
+/// Maximum capacity in bytes that the parser's `unquoted` buffer keeps between requests. A larger
+/// buffer is freed. The buffer holds inline arguments after their quotes are removed.
 const UNQUOTED_KEPT_MAX: usize = 4096;
 
 /// The result of [`RequestParser::parse`].
@@ -80,14 +80,16 @@ pub struct RequestParser {
     pub(crate) work: u64,
 }
 
-/// A header line: its number, if valid, and the offset of the next line.
+/// A parsed `*<count>` or `$<length>` line. `value` is the number, or `None` if it is invalid.
+/// `after` is the input offset just past the line.
 struct Line {
     value: Option<i64>,
     after: usize,
 }
 
-/// The syntax of the last parsed request. It determines whether the argument ranges point into the
-/// caller's input or, for an inline request with quotes, into the parser's `unquoted` buffer.
+/// The syntax of the last parsed request, which determines where its arguments are stored. For
+/// `InlineUnquoted`, an inline request whose quotes were removed, they are in the parser's
+/// `unquoted` buffer. For the other variants, they are in the caller's input.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Source {
     Multibulk,
@@ -233,8 +235,9 @@ impl RequestParser {
         }
     }
 
-    /// Parses `missing` bulk string arguments starting at offset `at`. Falls back to
-    /// `arguments_slow` at the first argument that is incomplete or invalid.
+    /// Parses a request's bulk string arguments on the fast path. `at` is the input offset of the
+    /// next argument, and `missing` is the number of arguments left. Falls back to `arguments_slow`
+    /// at the first argument that is incomplete or invalid.
     #[inline]
     fn arguments(
         &mut self,
@@ -288,9 +291,11 @@ impl RequestParser {
         self.arguments_slow(input, None)
     }
 
-    /// Parses the remaining arguments, handling partial input and reporting errors. `pending_len`
-    /// is `Some` if the previous call stopped after an argument's `$<length>` line, and holds that
-    /// length.
+    /// Parses the remaining arguments on the slow path, which handles partial input and reports
+    /// errors.
+    ///
+    /// If an earlier call already parsed the next argument's `$<length>` line, `pending_len` holds
+    /// that length.
     #[cold]
     fn arguments_slow(
         &mut self,
@@ -303,8 +308,8 @@ impl RequestParser {
             {
                 self.work += 12;
             }
-            // Try the fast path again for each argument. After one argument that was split across
-            // reads, the following ones are usually complete.
+            // Try the fast path (`whole_argument`) first. Usually only one argument was split
+            // across reads, and the arguments after it are complete.
             if pending_len.is_none()
                 && let Some(range) = whole_argument(input, self.position, bound)
             {
@@ -406,8 +411,10 @@ impl RequestParser {
     }
 
     /// Returns the index of the line terminator `wanted` in `rest`, or `None` if the line is
-    /// incomplete. As in Redis, the search stops at a NUL byte. A line that contains NUL therefore
-    /// never ends, and eventually fails with `too_big`.
+    /// incomplete. Fails with the error `too_big` if the line exceeds `inline_len_max`.
+    ///
+    /// As in Redis, a terminator after a NUL byte is not found. A line that contains NUL therefore
+    /// stays incomplete until it exceeds the limit.
     fn find_end(
         &mut self,
         rest: &[u8],
@@ -425,8 +432,8 @@ impl RequestParser {
             return Err(too_big);
         }
         if ended.is_none() {
-            // Record where the next call resumes the search. If a NUL byte stopped this search,
-            // resume at the NUL so that it stops the next search too.
+            // Save the position at which the next call resumes the search. If this search stopped
+            // at a NUL byte, resume at that byte, so that a terminator after it is never found.
             self.scanned = found.unwrap_or(rest.len());
         }
         Ok(ended)

@@ -81,7 +81,8 @@ fn mantissa_end(text: &[u8], at: usize, is_digit: impl Fn(&u8) -> bool) -> Optio
     (count > 0).then_some(end)
 }
 
-/// Returns the end of the exponent that starts at `at`, or `at` if there is none.
+/// Returns the index just past an exponent such as `e+10` that starts at `text[at]`. `letter` is
+/// the lowercase letter that introduces the exponent. Returns `at` if there is no exponent.
 fn exponent_end(text: &[u8], at: usize, letter: u8) -> usize {
     if text.get(at).map(u8::to_ascii_lowercase) != Some(letter) {
         return at;
@@ -134,8 +135,8 @@ fn read_hex(text: &[u8]) -> Option<DoublePrefix> {
     })
 }
 
-/// Parses an exponent and clamps its magnitude to 2^40. That prevents integer overflow, and is
-/// still large enough to make the final number zero or infinite.
+/// Parses an exponent and clamps its magnitude to 2^40 to prevent integer overflow. Clamping does
+/// not change the parsed double, because an exponent that large already makes it zero or infinite.
 fn saturating_int(text: &[u8]) -> i64 {
     let (negative, digits) = split_sign(text);
     let magnitude = digits.iter().fold(0i64, |sum, digit| {
@@ -144,20 +145,24 @@ fn saturating_int(text: &[u8]) -> i64 {
     if negative { -magnitude } else { magnitude }
 }
 
-/// Rounds `bits * 2^exponent` to the nearest double, with ties to even. `lost` means that the
-/// number had further nonzero digits that did not fit in `bits`, so an apparent tie rounds up.
+/// Rounds `bits * 2^exponent` to the nearest double, with ties to even.
+///
+/// `lost` is `true` if nonzero low digits did not fit in `bits`. The exact value is then slightly
+/// larger, so a value that looks like a tie is rounded up.
 fn scaled(bits: u64, lost: bool, exponent: i64) -> f64 {
     if bits == 0 {
         return 0.0;
     }
     let shift = bits.leading_zeros();
     let (bits, exponent) = (bits << shift, exponent - i64::from(shift));
-    // The binary exponent of the value's highest set bit, which is now bit 63 of `bits`.
+    // The value is at least `2^power` and less than `2^(power + 1)`, because the shift moved the
+    // highest set bit of `bits` to bit 63.
     let power = exponent + 63;
     if power > 1023 {
         return f64::INFINITY;
     }
-    // A normal double has 53 significant bits. A subnormal one has fewer.
+    // `kept` is the number of significant bits that fit in the result: 53 for a normal double, and
+    // fewer for a subnormal one.
     let kept = (power + 1075).min(53);
     if kept < 0 {
         return 0.0;
@@ -168,12 +173,12 @@ fn scaled(bits: u64, lost: bool, exponent: i64) -> f64 {
     let half = 1u64 << 63;
     let above = rest > half || (rest == half && (lost || whole & 1 == 1));
     let rounded = whole + u64::from(above);
-    // The result is `rounded * 2^unit`. `2^unit` may be subnormal, so it is applied as two smaller
-    // powers of two. The multiplications are exact unless the result overflows.
+    // The result is `rounded * 2^unit`. `2^unit` may be too small for a normal double, so multiply
+    // by `2^high` and `2^low` instead. Both multiplications are exact unless the result overflows.
     let unit = exponent + i64::from(dropped);
     let (high, low) = (unit / 2, unit - unit / 2);
-    // Build the powers of two from their bit patterns, because `f64::powi` needs `std`. `high` and
-    // `low` are both valid exponents of a normal double.
+    // Build each power of two by setting the exponent field of an `f64`, because `f64::powi` needs
+    // `std`. `high` and `low` always fit in the exponent range of a normal double.
     let power_of_two = |exponent: i64| f64::from_bits(((exponent + 1023) as u64) << 52);
     rounded as f64 * power_of_two(high) * power_of_two(low)
 }

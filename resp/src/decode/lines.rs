@@ -38,8 +38,8 @@ impl Decoder {
 /// Converts a line into the text of a simple string or error.
 pub(super) fn one_line(line: BytesMut) -> Result<SimpleStr, DecodeError> {
     let text = match &line[..] {
-        // `OK` is the most frequent reply. Using a static string for it avoids keeping the input
-        // buffer alive.
+        // Use a static string for `OK`, the most frequent reply. A slice of the input buffer would
+        // keep that buffer's allocation alive.
         b"OK" => Bytes::from_static(b"OK"),
         _ => line.freeze(),
     };

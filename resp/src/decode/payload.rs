@@ -41,7 +41,8 @@ impl Decoder {
             return Ok(Step::Opened);
         }
         self.state = State::Line;
-        // Avoid holding a reference to the input buffer for an empty string.
+        // Do not split an empty string off `input`, because the result would keep the input
+        // buffer's allocation alive.
         let payload = if len == 0 {
             Bytes::new()
         } else {
@@ -88,9 +89,12 @@ impl Decoder {
     }
 }
 
-/// Fast path for a bulk string whose `header` bytes and `len` payload bytes are all in `input`.
-/// Removes both with a single buffer split and returns the payload. Returns `None`, leaving `input`
-/// unchanged, if the string is incomplete, empty, malformed or longer than `max`.
+/// Removes a complete bulk string from `input` with a single buffer split, and returns its payload.
+/// This is the fast path. `header` and `len` are the lengths in bytes of the `$<length>` line and
+/// of the payload.
+///
+/// Returns `None`, leaving `input` unchanged, if the string is incomplete, empty, malformed or
+/// longer than `max`.
 #[inline]
 pub(super) fn whole_payload(
     input: &mut BytesMut,

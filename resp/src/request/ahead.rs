@@ -1,10 +1,14 @@
 //! Look-ahead parsing of pipelined requests.
 //!
-//! Parsing a pipeline before executing it lets the server prefetch the keys into the CPU cache. A
-//! batch includes only complete multibulk requests that have few arguments and are within the
-//! limits. The first request that does not qualify ends the batch and is left to
-//! [`RequestParser::parse`], so look-ahead never changes a result. That request is the only one
-//! that is scanned twice, and only during the read in which it starts.
+//! The server parses a batch of requests before executing them, so that it can prefetch their keys
+//! into the CPU cache.
+//!
+//! A batch holds only complete multibulk requests that have few arguments and are within the
+//! limits. Any other request ends the batch and is left to [`RequestParser::parse`], so look-ahead
+//! never changes a result.
+//!
+//! Little work is repeated. Only the request that ends the batch is scanned twice, and only when
+//! its first bytes arrive.
 
 use alloc::vec::Vec;
 
@@ -69,7 +73,8 @@ impl RequestBatch {
         self.ends.is_empty()
     }
 
-    /// Returns whether the batch is at capacity, so that the input may hold more complete requests.
+    /// Returns whether the batch is at capacity. If so, the input may hold further complete
+    /// requests that did not fit.
     #[inline]
     #[must_use]
     pub fn is_full(&self) -> bool {
@@ -125,7 +130,9 @@ impl RequestParser {
         }
     }
 
-    /// Parses the request at `start`, appends its arguments to `ranges`, and returns its end.
+    /// Parses one complete request at input offset `start`, and appends the byte ranges of its
+    /// arguments to `ranges`. Returns the offset just past the request, or `None` if the request
+    /// cannot be part of a batch.
     #[inline]
     fn whole_request(
         &self,

@@ -39,8 +39,8 @@ pub(in crate::request) fn split_plain(line: &[u8], ranges: &mut Vec<ArgRange>) {
     }
 }
 
-/// Appends the unquoted, unescaped arguments of `line` to `text`, and their ranges in it to
-/// `ranges`.
+/// Splits `line` into arguments, resolving quotes and escapes. Appends the bytes of each argument
+/// to `text`, and the argument's range within `text` to `ranges`.
 pub(in crate::request) fn split_quoted(
     line: &[u8],
     text: &mut Vec<u8>,
@@ -63,8 +63,9 @@ fn next_token(line: &[u8], at: usize) -> Option<usize> {
     Some(at + skipped)
 }
 
-/// Appends the token at `at` to `text` and returns its end. A quote may open anywhere in a token,
-/// but the closing quote ends the token.
+/// Appends the argument that starts at `line[at]` to `text`, and returns the index just past the
+/// argument. An opening quote may appear anywhere in an argument, but the closing quote ends the
+/// argument.
 fn token(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     while let Some(&byte) = line.get(at) {
         match byte {
@@ -86,8 +87,8 @@ fn check_after_quote(line: &[u8], at: usize) -> Result<usize, RequestError> {
     }
 }
 
-/// Appends the contents of a double-quoted string to `text`, resolving C-style escapes. `at` is
-/// just past the opening quote, and the result is just past the closing quote.
+/// Appends the contents of a double-quoted string to `text`, resolving C-style escapes. `at` is the
+/// index just past the opening quote. Returns the index just past the closing quote.
 fn double_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     loop {
         match line.get(at..).unwrap_or_default() {
@@ -109,8 +110,8 @@ fn double_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize
     }
 }
 
-/// Appends the contents of a single-quoted string to `text`, resolving its only escape, `\'`. `at`
-/// is just past the opening quote, and the result is just past the closing quote.
+/// Appends the contents of a single-quoted string to `text`. The only escape is `\'`. `at` is the
+/// index just past the opening quote. Returns the index just past the closing quote.
 fn single_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     loop {
         match line.get(at..).unwrap_or_default() {
