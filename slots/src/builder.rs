@@ -104,8 +104,9 @@ impl ViewBuilder {
     fn clear_invalid_indices(&mut self) {
         let count = self.nodes.len();
         let is_invalid = |node: NodeIndex| node.get() >= count;
-        // Collect only the invalid entries, so that the usual case allocates nothing. Speed matters
-        // because a resharding rebuilds the view once per migrated slot.
+        // Collect only the slots whose migration target or source is an invalid node index. There
+        // are usually none, so nothing is allocated. Speed matters because a resharding rebuilds
+        // the `ClusterView` once per migrated slot.
         let invalid_slot = |(slot, node): (Slot, NodeIndex)| is_invalid(node).then_some(slot);
         let migrating: Vec<Slot> = self.table.migrations().filter_map(invalid_slot).collect();
         let importing: Vec<Slot> = self.table.imports().filter_map(invalid_slot).collect();

@@ -43,7 +43,8 @@ macro_rules! forty_characters {
             #[inline]
             pub fn parse(text: &[u8]) -> Result<Self, ParseIdError> {
                 let bytes: [u8; 40] = text.try_into().map_err(|_| ParseIdError)?;
-                // Branchless, because random digits and letters would defeat branch prediction.
+                // Check the characters without branching. An ID is a random mix of digits and
+                // letters, so the CPU would often mispredict a branch on the kind of character.
                 let is_wrong = |b: &u8| (b.wrapping_sub(b'0') > 9) & (b.wrapping_sub(b'a') > b'z' - b'a');
                 let wrong = bytes.iter().fold(0, |wrong, b| wrong | u8::from(is_wrong(b)));
                 if wrong == 0 { Ok(Self(bytes)) } else { Err(ParseIdError) }

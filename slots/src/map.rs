@@ -13,8 +13,8 @@ use crate::topology::Topology;
 struct MapShard {
     primary: Address,
     replicas: Vec<Address>,
-    /// Number of slots that this shard owns. The entry of a shard without slots is reused for the
-    /// next new shard, which bounds the map's size.
+    /// Number of slots that this shard owns. When this reaches zero, the next new shard overwrites
+    /// this entry, so that the list of shards cannot grow without bound.
     slots: u16,
 }
 
@@ -38,11 +38,12 @@ pub struct SlotMap {
     shards: Vec<MapShard>,
 }
 
-/// The effect of a MOVED error on the map, which indicates how urgently to refresh the topology.
+/// The change that `SlotMap::patch` made for a MOVED error. A client can use this to decide how
+/// soon to fetch the whole cluster topology again.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Patch {
-    /// The map already points to the address in the MOVED error. The request must have been sent
-    /// before the map's last update.
+    /// Nothing changed, because the slot already maps to the address in the MOVED error. The map
+    /// was updated after the redirected request was sent.
     Unchanged,
     /// The new owner was a replica of the slot's old owner, which indicates a failover. All slots
     /// of that shard now map to the new owner.
@@ -63,8 +64,11 @@ impl SlotMap {
         }
     }
 
-    /// Creates a map from a topology that the node at `connected_host` returned. Omits nodes
-    /// without a usable address. The slots of a shard without a usable primary stay unassigned.
+    /// Creates a map from a topology reply. `connected_host` is the host of the connection that
+    /// returned the reply.
+    ///
+    /// Nodes without a usable address are omitted. If a shard's primary is missing or omitted, the
+    /// slots of that shard stay unassigned.
     #[must_use]
     pub fn from_topology(topology: &Topology, connected_host: &str, tls: bool) -> Self {
         let mut map = Self::new();
@@ -143,8 +147,10 @@ impl SlotMap {
         })
     }
 
-    /// Applies a MOVED error. If `address` is a replica in the slot's shard, assumes a failover and
-    /// updates all slots of that shard.
+    /// Updates the map after a MOVED error that redirected `slot` to `address`.
+    ///
+    /// If `address` is a replica of the slot's current owner, a failover is assumed, and all slots
+    /// of that shard are mapped to `address`.
     pub fn patch(&mut self, slot: Slot, address: Address) -> Patch {
         if let Some(shard) = self
             .shard_index(slot)
@@ -186,7 +192,7 @@ impl SlotMap {
     }
 
     fn shard_index(&self, slot: Slot) -> Option<u16> {
-        // A `Slot` is below 16384, so the index is in bounds.
+        // A `Slot` is below 16384, so indexing `shard_of` cannot panic.
         Some(self.shard_of[slot.index()]).filter(|&index| index != UNOWNED)
     }
 

@@ -97,7 +97,8 @@ impl ViewNode {
         if wanted == 0 { other } else { wanted }
     }
 
-    /// Returns whether clients can be redirected to this node. A node flagged `noaddr` has no port.
+    /// Returns whether this node has a known client port, so that clients can be redirected to it.
+    /// This is `false` for a node flagged `noaddr`.
     #[must_use]
     pub const fn has_address(&self) -> bool {
         self.port != 0 || self.tls_port != 0

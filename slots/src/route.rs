@@ -104,9 +104,9 @@ impl Route<'_> {
         self.error_text_with(|node| node.client_host(endpoint), tls)
     }
 
-    /// Like [`error_text`](Self::error_text), but MOVED and ASK name `host` instead of the target
-    /// node's own host. Use this when a client reaches all nodes through one host, as with
-    /// published container ports.
+    /// Like [`error_text`](Self::error_text), but MOVED and ASK errors contain `host` instead of
+    /// the target node's own host. Use this when a client reaches all nodes through one host, such
+    /// as a Docker host that publishes each node's port.
     #[must_use]
     pub fn error_text_at(&self, host: &str, tls: bool) -> Option<String> {
         self.error_text_with(|_| host, tls)
@@ -233,8 +233,11 @@ impl Presence {
     }
 }
 
-/// Applies the ASK and TRYAGAIN rules if `slot` is migrating or importing. Returns `None` if those
-/// rules do not apply, so that the request is routed by the slot's owner.
+/// Routes a request for a slot that is migrating or importing. The result is ASK, TRYAGAIN or local
+/// execution, depending on which keys exist on this node.
+///
+/// Returns `None` if no migration rule applies. The caller then routes the request by the slot's
+/// owner.
 fn route_open_slot<'v, 'k>(
     view: &'v ClusterView,
     request: &RouteRequest,
@@ -242,12 +245,12 @@ fn route_open_slot<'v, 'k>(
     keys: impl Iterator<Item = &'k [u8]> + Clone,
     present: impl FnMut(&[u8]) -> bool,
 ) -> Option<Route<'v>> {
-    // A replica that serves this read also honors its primary's migrating state, and replies ASK if
-    // the keys are missing.
+    // The migrating state applies on any node that serves this request. That includes a replica
+    // serving a read, so the replica replies ASK for missing keys just as its primary does.
     let serves = view.is_mine(slot) || serves_as_replica(view, request, slot);
     let migrating = view.migrating(slot).filter(|_| serves);
-    // A replica ignores the importing state for writes. Otherwise a client could send ASKING and
-    // then write to the replica.
+    // On a replica, the importing state does not apply to writes. If it did, a client could send
+    // ASKING and then write to the replica.
     let importing = migrating.is_none()
         && view.importing(slot).is_some()
         && (view.my_role() == Role::Primary || request.kind != CommandKind::Write);
@@ -282,7 +285,8 @@ fn route_by_owner<'v>(
     }
 }
 
-/// Returns `redirection`, or a retryable CLUSTERDOWN error if `target` has no address.
+/// Returns `redirection`, the MOVED or ASK reply that points to `target`. If `target` has no known
+/// address, returns a CLUSTERDOWN error instead, which the client can retry.
 const fn redirect<'v>(target: &ViewNode, redirection: Route<'v>) -> Route<'v> {
     if target.has_address() {
         redirection

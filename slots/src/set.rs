@@ -158,8 +158,8 @@ impl SlotSet {
     /// Returns whether the sets have a slot in common.
     #[must_use]
     pub fn intersects(&self, other: &Self) -> bool {
-        // OR all words together instead of returning at the first match, which avoids a branch per
-        // word.
+        // Combine all 64-bit words of the intersection with OR, and test the result once. Returning
+        // at the first nonzero word would cost a branch per word.
         let common = self.words().zip(other.words()).map(|(a, b)| a & b);
         common.fold(0, |any, word| any | word) != 0
     }
@@ -196,7 +196,8 @@ impl SlotSet {
             .map(|bytes| u64::from_le_bytes(*bytes))
     }
 
-    /// Returns the first position at or after `from` whose bit equals `wanted`, scanning by word.
+    /// Returns the first slot number at or after `from` that is in the set (`wanted` is `true`) or
+    /// not in the set (`wanted` is `false`). Checks 64 slots at a time.
     fn find(&self, from: u16, wanted: bool) -> Option<u16> {
         let chunks = self.0.as_chunks::<WORD_BYTES>().0;
         let mut base = usize::from(from) / 64;

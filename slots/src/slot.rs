@@ -38,8 +38,11 @@ impl Slot {
         Self(crc16(hash_tag(key)) & (SLOT_COUNT - 1))
     }
 
-    /// Returns the slot shared by all keys that match a glob pattern. Returns `None` unless the
-    /// pattern is a literal or has a complete hash tag before its first special character.
+    /// Returns the slot shared by all keys that match a glob pattern, or `None` if the keys can be
+    /// in different slots.
+    ///
+    /// A pattern has a single slot if it contains no special characters, or if a complete hash tag
+    /// precedes its first special character.
     ///
     /// ```
     /// use shoal_slots::Slot;

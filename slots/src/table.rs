@@ -77,7 +77,8 @@ impl SlotTable {
         }
     }
 
-    /// Replaces all migrating and importing states. Much faster than thousands of single updates.
+    /// Replaces the migrating and importing states of all slots. With thousands of such slots, this
+    /// is much faster than calling `set_migrating` or `set_importing` for each one.
     pub fn set_migration_states(
         &mut self,
         migrating: impl IntoIterator<Item = (Slot, NodeIndex)>,
@@ -92,7 +93,8 @@ impl SlotTable {
         self.owners[slot.index()] = owner.map_or(UNOWNED, |node| node.0);
     }
 
-    /// Sets the owners of consecutive slots from slot 0. Slots beyond `owners` are unchanged.
+    /// Sets the owner of slot `n` to the `n`th item of `owners`, counting from 0. If `owners` ends
+    /// early, the remaining slots are unchanged.
     pub fn set_owners(&mut self, owners: impl IntoIterator<Item = Option<NodeIndex>>) {
         for (entry, owner) in self.owners.iter_mut().zip(owners) {
             *entry = owner.map_or(UNOWNED, |node| node.0);
@@ -107,9 +109,9 @@ impl SlotTable {
 
     /// Assigns a set of slots to `owner`.
     pub fn assign(&mut self, slots: &SlotSet, owner: NodeIndex) {
-        // Each byte of the set covers eight slots. Bytes with no bits or all bits set are the most
-        // common, so handle them without a loop. Speed matters because a resharding rebuilds the
-        // table once per migrated slot.
+        // This must be fast, because a resharding rebuilds the table once per migrated slot. Each
+        // byte of the `slots` bitmap covers eight slots. Most bytes are 0 or 0xff, so handle those
+        // without a loop over the bits.
         let (groups, _) = self.owners.as_chunks_mut::<8>();
         for (group, &bits) in groups.iter_mut().zip(slots.as_bytes()) {
             match bits {
@@ -132,8 +134,9 @@ impl SlotTable {
         let mut bytes = [0; SLOT_BYTES];
         let (blocks, _) = self.owners.as_chunks::<64>();
         for (bytes, block) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(blocks) {
-            // A node usually owns either all or none of a block of 64 slots. Counting the matches
-            // detects both cases, and is much faster than building the bitmap bit by bit.
+            // A node usually owns either all or none of a block of 64 slots. Count the slots that
+            // it owns in the block, which is fast. Build the bitmap bit by bit only for a partly
+            // owned block.
             let is_owned = |entry: &u16| *entry == owner.0;
             let count: u16 = block.iter().map(|entry| u16::from(is_owned(entry))).sum();
             let bits = match count {
@@ -150,8 +153,8 @@ impl SlotTable {
     pub(crate) fn drop_owners_from(&mut self, nodes: usize) {
         let nodes = u16::try_from(nodes).unwrap_or(UNOWNED);
         let is_invalid = |owner: u16| (nodes..UNOWNED).contains(&owner);
-        // Out-of-range owner indices are rare, so first look for one with a read-only scan. That
-        // scan takes only a microsecond.
+        // Check whether any owner index is out of range before running the loop that clears them.
+        // Such indices are rare, and the read-only check takes only a microsecond.
         if self
             .owners
             .iter()

@@ -8,10 +8,11 @@ use alloc::string::String;
 pub struct UnresolvedAddress {
     /// A host name or an IP address.
     pub host: String,
-    /// The client port, or 0 if the address omits it. For 0, the connecting node uses its own port
-    /// number.
+    /// The client port, or 0 if the address omits it. A node that connects to an address with port
+    /// 0 assumes that the other node uses the same port number as itself.
     pub port: u16,
-    /// The cluster bus port. Defaults to the client port plus 10000, or 0 if both are omitted.
+    /// The cluster bus port. If the address omits it, this is the client port plus 10000. If the
+    /// address has no ports at all, this is 0.
     pub bus_port: u16,
 }
 
@@ -64,8 +65,9 @@ impl UnresolvedAddress {
     /// Returns whether `host` is a single positive number, which is probably a port given in place
     /// of a host.
     ///
-    /// Resolvers turn such text into an unexpected IP address: `7100` becomes 0.0.27.188. The
-    /// result is `false` for the common shorthands `0` and `127.1`.
+    /// A resolver would silently read such a number as an IP address: `7100` becomes 0.0.27.188.
+    /// `0` and `127.1` do not count as bare numbers, because they are common abbreviations of
+    /// 0.0.0.0 and 127.0.0.1.
     #[must_use]
     pub fn is_bare_number(host: &str) -> bool {
         host.trim_ascii()

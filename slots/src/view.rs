@@ -1,8 +1,8 @@
 //! An immutable snapshot of the cluster state, used to route commands. When the cluster changes, a
 //! new snapshot replaces the old one, so every command sees a consistent state without locking.
 //!
-//! A precomputed bit per slot records whether this node serves the slot unconditionally. The full
-//! [`route`](crate::route) logic runs only if that bit is clear.
+//! The snapshot has a precomputed bitmap of the slots that this node can serve without any routing
+//! checks. The full [`route`](crate::route) logic runs only for the other slots.
 
 use alloc::vec::Vec;
 
@@ -92,8 +92,9 @@ impl ClusterView {
         self.fast_path.contains(slot)
     }
 
-    /// Returns whether a read from a READONLY client can run locally without further checks. Like
-    /// [`Self::serves_unconditionally`], but a replica also serves the slots of its primary.
+    /// Returns whether a read of `slot` from a READONLY client can run locally without further
+    /// checks. This is the same test as [`Self::serves_unconditionally`], except that on a replica
+    /// the slots of its primary also qualify.
     #[inline]
     #[must_use]
     pub const fn serves_reads_unconditionally(&self, slot: Slot) -> bool {

@@ -112,8 +112,8 @@ impl Shard {
     fn add(&mut self, node: TopologyNode) {
         match (node.role, &self.primary) {
             (Role::Primary, None) => self.primary = Some(node),
-            // During a failover, a shard can list two primaries. If the one listed first has
-            // failed, replace it with this one.
+            // During a failover, a shard can list both its old and its new primary. If the primary
+            // that was added earlier has failed, replace it with `node`.
             (Role::Primary, Some(earlier)) if earlier.health == Health::Failed => {
                 self.primary = Some(node)
             }

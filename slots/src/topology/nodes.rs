@@ -68,7 +68,8 @@ struct Line {
     slots: Vec<RangeInclusive<Slot>>,
 }
 
-/// Returns `None` if the line is malformed, or `Some(None)` if the node should be omitted.
+/// Parses one line of CLUSTER NODES. Returns `None` if the line is malformed. Returns `Some(None)`
+/// if the line is valid but the node cannot serve clients.
 fn parse_line(text: &str) -> Option<Option<Line>> {
     let mut tokens = text.split(' ');
     let id = NodeId::parse(tokens.next()?.as_bytes()).ok()?;
@@ -122,7 +123,8 @@ fn parse_line(text: &str) -> Option<Option<Line>> {
     }))
 }
 
-/// Returns the host, port and host name. The bus port is optional because Redis 3 omits it.
+/// Parses `<ip>:<port>[@<bus port>][,<hostname>]` into the IP address, port and host name. The bus
+/// port is ignored, and Redis 3 does not send one.
 fn parse_address(text: &str) -> Option<(&str, u16, Option<&str>)> {
     let mut parts = text.split(',');
     let address = parts.next()?;
