@@ -7,7 +7,7 @@
 use shoal_slots::Instant;
 
 use super::dataset::{MemoryUsers, expire::ExpireCycle, large_payloads::LargePayloads};
-use super::persistence::snapshots::{BacklogGauge, Scheduler};
+use super::persistence::snapshots::{CowGauge, Scheduler};
 use super::persistence::{aof::AofContext, loading::FullResync};
 use super::replication::{StatusReporter, handover::synced_replicas, slot_changes::SlotReplicator};
 use super::stats::hot_keys::Totals;
@@ -54,8 +54,8 @@ timers! { |plane, now|
     },
     // Check the snapshot's unwritten data before the replication timers run. The check may end a
     // write pause, which lets those timers resume applying the primary's stream.
-    BacklogGauge::of(plane).due(now) => plane.check_snapshot_backlog(),
-    (BacklogGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
+    CowGauge::of(plane).due(now) => plane.check_cow_buffer(),
+    (CowGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
         .then_some(now) => Scheduler::of(plane).end_aborted_snapshot(),
     plane.primary.poll_timeout() => {
         plane.primary.handle_timeout(plane.outbox.now);

@@ -1,7 +1,7 @@
 //! Memory usage during a snapshot.
 //!
 //! Before a write changes a key that the snapshot has not saved yet, the old value is added to the
-//! *snapshot backlog*. That backlog must stay bounded even if the disk or the replica that receives
+//! *copy-on-write buffer*, which must stay bounded even if the disk or the replica that receives
 //! the snapshot stalls.
 
 use shoal_core::ClientId;

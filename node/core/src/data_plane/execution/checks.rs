@@ -23,7 +23,7 @@ use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::{Admission, Transaction};
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::dataset::scripts::Busy;
-use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::refuse_replica;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
@@ -188,7 +188,7 @@ impl DataPlane {
             && self.pause.holds(flags.intersects(MAY_WRITE));
         if paused
             || Holds::of(self).awaits_migration(client, spec, args)
-            || BacklogLimiter::of(self).waits_for_snapshot(client, spec, args)
+            || CowLimiter::of(self).waits_for_snapshot(client, spec, args)
             || Holds::of(self).awaits_payload(client, spec, args)
         {
             return Flow::Hold;

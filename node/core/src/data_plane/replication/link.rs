@@ -7,7 +7,7 @@ use shoal_slots::{ReplId, Slot};
 use super::unapplied::ErrorAction;
 use super::{Propagator, StatusReporter};
 use crate::data_plane::persistence::loading::FullResync;
-use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLinkInput};
 
 /// The reason that is logged when a disconnection aborts a full resync.
@@ -91,7 +91,7 @@ impl DataPlane {
             // therefore means that this command continues one.
             let offset = Some(upstream.offset());
             if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
-                BacklogLimiter::of(self).enforce_hard_limit();
+                CowLimiter::of(self).enforce_hard_limit();
             } else {
                 self.throttle_for_snapshot();
                 if self.pause.for_full_buffer() {

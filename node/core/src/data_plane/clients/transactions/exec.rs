@@ -17,7 +17,7 @@ use crate::data_plane::execution::KnownKeys;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::routing::Router;
-use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::note_offset;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
@@ -128,7 +128,7 @@ impl DataPlane {
         }
         self.stats.commands += 1;
         self.scripts.clear_current_sha();
-        BacklogLimiter::of(self).enforce_hard_limit();
+        CowLimiter::of(self).enforce_hard_limit();
         self.feed_monitors(CommandSource::Client(client), false, spec, args);
         match spec.handler {
             Handler::Keyspace(run) => {

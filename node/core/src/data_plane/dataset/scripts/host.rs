@@ -27,7 +27,7 @@ use crate::data_plane::execution::run::reads_all_keys;
 use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::execution::state_checks::StateChecks;
 use crate::data_plane::execution::{Request, only_key};
-use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::stream::Destinations;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
@@ -380,7 +380,7 @@ impl ScriptHost for Host<'_> {
             Ok(slot) => slot,
             Err(text) => return Err(self.refuse(Some(spec), &text)),
         };
-        BacklogLimiter::of(self.plane).enforce_hard_limit();
+        CowLimiter::of(self.plane).enforce_hard_limit();
         let source = CommandSource::Script(self.state.client);
         self.plane.feed_monitors(source, true, spec, call.args);
         let start = reply.len();

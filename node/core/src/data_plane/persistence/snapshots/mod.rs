@@ -5,7 +5,7 @@
 //! clients are served, as long as the disk or the replicas keep up. A snapshot requested meanwhile
 //! is queued, or refused where Redis refuses it.
 
-mod backlog;
+mod cow_buffer;
 mod file;
 mod header;
 mod pace;
@@ -22,7 +22,7 @@ use shoal_rdb::Family;
 use shoal_replication::{FullSync, Primary, RdbFlavor, SnapshotFilter};
 use shoal_slots::{Instant, Now};
 
-pub(crate) use backlog::{BacklogGauge, BacklogLimiter};
+pub(crate) use cow_buffer::{CowGauge, CowLimiter};
 pub(crate) use file::{SnapshotFile, SnapshotStep};
 pub(crate) use header::Header;
 pub(crate) use pace::Pace;
@@ -35,7 +35,7 @@ use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::settings::PersistenceSettings;
 use crate::disk::FileKey;
 use crate::messages::Ticket;
-use backlog::{Backlog, Throttle};
+use cow_buffer::{CowBuffer, Throttle};
 use pace::StepSize;
 use transfer::Transfer;
 
@@ -180,7 +180,7 @@ struct Job {
     /// The size in bytes of the snapshot's output queue at the last measurement. The queue holds
     /// the data that the disk or the slowest replica has not accepted yet.
     queued_memory: usize,
-    backlog: Backlog,
+    cow_buffer: CowBuffer,
     /// Whether the snapshot was aborted, because writes buffered too many old values or the disk
     /// stalled.
     aborted: bool,
@@ -435,7 +435,7 @@ impl Snapshots {
             file: new.file,
             total_queued: 0,
             queued_memory: 0,
-            backlog: Backlog::new(keyspace.memory_used()),
+            cow_buffer: CowBuffer::new(keyspace.memory_used()),
             aborted: false,
         }));
         let what = match purpose {
@@ -492,7 +492,7 @@ impl Snapshots {
         job.paced = done;
         if keyspace.snapshot_buffered() >= OUTPUT_LEN_MIN || !more {
             job.queue_output(keyspace.take_snapshot_bytes(), primary, outbox);
-            job.backlog.scan_advanced();
+            job.cow_buffer.scan_advanced();
         }
         if more {
             self.poll_held(keyspace, outbox);

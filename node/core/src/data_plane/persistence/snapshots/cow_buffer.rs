@@ -1,13 +1,13 @@
 //! Limits the memory that writes consume while a snapshot is running.
 //!
-//! A write to a key that the snapshot has not reached yet first serializes the key's old value. The
-//! *snapshot backlog* (unrelated to the replication backlog) is the part of those bytes that the
-//! *consumer*, a file or the slowest replica, has not accepted yet. Three rules bound it:
+//! A write to a key that the snapshot has not reached yet first serializes the key's old value.
+//! These old values wait in the *copy-on-write (COW) buffer* until the *consumer*, a file or the
+//! slowest replica, accepts them. Three rules bound the buffer:
 //!
 //! 1. Above the limit, writes are paused between commands until the consumer catches up.
 //! 2. If the consumer stalls during that pause, the replica is disconnected or the snapshot is
 //!    aborted.
-//! 3. A transaction or script cannot be paused halfway. If it takes the backlog above the *hard
+//! 3. A transaction or script cannot be paused halfway. If it takes the buffer above the *hard
 //!    limit*, which is at least twice the limit, the snapshot is aborted.
 
 use core::time::Duration;
@@ -43,7 +43,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Tracks the old values that wait to be written to the running snapshot. A write command saves a
 /// key's old value if the snapshot has not reached that key yet. All sizes are in bytes.
 #[derive(Debug)]
-pub(super) struct Backlog {
+pub(super) struct CowBuffer {
     limit: usize,
     /// The number of bytes of old values that write commands have added to the snapshot's output
     /// queue. It is reset to 0 whenever the snapshot's keyspace scan adds to that queue.
@@ -55,7 +55,7 @@ pub(super) struct Backlog {
     largest_step: usize,
 }
 
-impl Backlog {
+impl CowBuffer {
     pub(super) fn new(dataset: usize) -> Self {
         Self {
             limit: LIMIT_MIN.max(dataset / DATASET_DIVISOR),
@@ -125,11 +125,11 @@ impl DataPlane {
     #[inline]
     pub(crate) fn throttle_for_snapshot(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT)
-            && BacklogLimiter::of(self).exceeds_backlog_limit()
+            && CowLimiter::of(self).exceeds_limit()
             && !self.snapshots.throttle.is_pausing_writes()
             && !self.scripts.is_suspended()
         {
-            BacklogLimiter::of(self).restart_stall_timer();
+            CowLimiter::of(self).restart_stall_timer();
             self.pause.by_snapshot(true);
             self.update_slow_path();
         }
@@ -137,18 +137,18 @@ impl DataPlane {
 
     /// Pauses or resumes writes depending on how much snapshot data is buffered, and gives up on a
     /// disk or replica that has stopped accepting that data.
-    pub(crate) fn check_snapshot_backlog(&mut self) {
+    pub(crate) fn check_cow_buffer(&mut self) {
         self.throttle_for_snapshot();
         if let Some(wait) = self.snapshots.throttle.wait {
-            if BacklogGauge::of(self).has_drained() {
+            if CowGauge::of(self).has_drained() {
                 self.snapshots.throttle.wait = None;
                 self.pause.by_snapshot(false);
                 self.update_slow_path();
                 self.pause_changed();
-            } else if BacklogGauge::of(self).has_consumer_advanced(wait) {
-                BacklogLimiter::of(self).restart_stall_timer();
+            } else if CowGauge::of(self).has_consumer_advanced(wait) {
+                CowLimiter::of(self).restart_stall_timer();
             } else if wait.deadline <= self.outbox.now.instant {
-                BacklogLimiter::of(self).drop_stalled_consumer();
+                CowLimiter::of(self).drop_stalled_consumer();
             }
         }
     }
@@ -157,13 +157,13 @@ impl DataPlane {
 context! {
     /// A borrowed view of the data plane that measures how many bytes of old values are buffered
     /// for the running snapshot.
-    pub(crate) struct BacklogGauge from DataPlane, BacklogLimiter<'_>, Scheduler<'_> {
+    pub(crate) struct CowGauge from DataPlane, CowLimiter<'_>, Scheduler<'_> {
         ref { snapshots: Snapshots, keyspace: Keyspace, primary: Primary, settings: Settings }
     }
 }
 
-impl<'a> BacklogGauge<'a> {
-    /// Returns the time at which [`DataPlane::check_snapshot_backlog`] must run next, or `None` if
+impl<'a> CowGauge<'a> {
+    /// Returns the time at which [`DataPlane::check_cow_buffer`] must run next, or `None` if
     /// writes are not paused for a snapshot.
     #[inline]
     pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
@@ -192,7 +192,7 @@ impl<'a> BacklogGauge<'a> {
         let Some(job) = self.writing_job() else {
             return 0;
         };
-        let queued = job.queued(self.primary).min(job.backlog.from_writes);
+        let queued = job.queued(self.primary).min(job.cow_buffer.from_writes);
         let flushed = self.keyspace.snapshot_flushed_memory();
         let serialized = self.keyspace.snapshot_memory() - flushed;
         // After `FLUSHALL`, the snapshot keeps the old hash tables alive. They need no more memory
@@ -209,7 +209,7 @@ impl<'a> BacklogGauge<'a> {
 
     fn has_drained(&self) -> bool {
         let job = self.writing_job();
-        job.is_none_or(|job| self.len() + PROGRESS_MIN <= job.backlog.limit)
+        job.is_none_or(|job| self.len() + PROGRESS_MIN <= job.cow_buffer.limit)
     }
 
     fn has_consumer_advanced(&self, wait: Wait) -> bool {
@@ -223,7 +223,7 @@ impl<'a> BacklogGauge<'a> {
 context! {
     /// Limits the memory used by old values that writes have saved for the running snapshot.
     /// Borrows the data plane fields that it needs.
-    pub(crate) struct BacklogLimiter from DataPlane {
+    pub(crate) struct CowLimiter from DataPlane {
         mut {
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, clients: Clients,
             outbox: Outbox,
@@ -232,14 +232,14 @@ context! {
     }
 }
 
-impl BacklogLimiter<'_> {
+impl CowLimiter<'_> {
     /// Aborts the running snapshot if the old values buffered for it exceed the hard limit, which
     /// is at least twice the limit for pausing writes. This function never pauses writes, so it is
     /// safe to call within a transaction.
     #[inline]
     pub(crate) fn enforce_hard_limit(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT) {
-            self.exceeds_backlog_limit();
+            self.exceeds_limit();
         }
     }
 
@@ -248,7 +248,7 @@ impl BacklogLimiter<'_> {
     ///
     /// First moves the serialized old values to the output queue of the disk or the replicas. If
     /// the buffered amount exceeds the hard limit, aborts the snapshot and returns `false`.
-    fn exceeds_backlog_limit(&mut self) -> bool {
+    fn exceeds_limit(&mut self) -> bool {
         let Some(job) = self.snapshots.job.as_mut().filter(|job| job.writing) else {
             return false;
         };
@@ -257,12 +257,12 @@ impl BacklogLimiter<'_> {
         if self.keyspace.snapshot_buffered() >= OUTPUT_LEN_MIN {
             let mut bytes = self.keyspace.take_snapshot_bytes();
             bytes.shrink_to_fit();
-            job.backlog.from_writes += bytes.len();
+            job.cow_buffer.from_writes += bytes.len();
             job.queue_output(bytes, self.primary, self.outbox);
         }
         job.queued_memory = job.queued(self.primary);
         let (len, memory) = (
-            BacklogGauge::of(self).len(),
+            CowGauge::of(self).len(),
             self.snapshots.memory(self.keyspace),
         );
         let Some(job) = &mut self.snapshots.job else {
@@ -270,8 +270,8 @@ impl BacklogLimiter<'_> {
         };
         job.memory_peak = job.memory_peak.max(memory);
         let throttle = &mut self.snapshots.throttle;
-        if !job.backlog.overflows(len, throttle.overflows) {
-            return len > job.backlog.limit;
+        if !job.cow_buffer.overflows(len, throttle.overflows) {
+            return len > job.cow_buffer.limit;
         }
         throttle.overflows += 1;
         self.abort_snapshot("a transaction or script changed too much data to buffer");
@@ -279,7 +279,7 @@ impl BacklogLimiter<'_> {
     }
 
     fn restart_stall_timer(&mut self) {
-        self.snapshots.throttle.wait = BacklogGauge::of(self).writing_job().map(|job| Wait {
+        self.snapshots.throttle.wait = CowGauge::of(self).writing_job().map(|job| Wait {
             consumed: job.consumed(self.primary),
             deadline: self.outbox.now.instant + STALL_TIMEOUT,
         });
@@ -291,7 +291,7 @@ impl BacklogLimiter<'_> {
     /// - If the snapshot is written to a file, aborts the snapshot.
     fn drop_stalled_consumer(&mut self) {
         self.snapshots.throttle.overflows = 0;
-        let diskless = BacklogGauge::of(self)
+        let diskless = CowGauge::of(self)
             .writing_job()
             .is_some_and(|job| job.file.is_none());
         let Some((replica, _)) = self.primary.slowest_receiver().filter(|_| diskless) else {
@@ -361,7 +361,7 @@ impl Scheduler<'_> {
     /// The cleanup may start another snapshot. It is therefore postponed while a script is
     /// suspended or a dataset is loading, when a snapshot would capture incomplete data.
     pub(crate) fn end_aborted_snapshot(&mut self) {
-        if !BacklogGauge::of(self).is_aborted_and_idle()
+        if !CowGauge::of(self).is_aborted_and_idle()
             || self.scripts.is_suspended()
             || LoadState::of(self).is_loading()
         {
