@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn canceled_command_drops_its_connection() {
+    fn canceling_a_command_closes_its_connection_so_the_late_reply_is_never_read() {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -399,7 +399,7 @@ mod tests {
     use crate::{Config, Gossip};
 
     #[test]
-    fn first_ping_to_a_peer_has_gossip_entries_only_in_small_clusters() {
+    fn first_ping_to_a_peer_omits_gossip_about_other_nodes_in_a_large_cluster() {
         for (count, named) in [(LARGE_CLUSTER - 1, ENTRIES_MIN), (LARGE_CLUSTER, 0)] {
             let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
             let mut receiver = None;

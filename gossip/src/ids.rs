@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn find_locates_every_node_id_whether_ids_are_random_or_clustered() {
+    fn node_id_search_finds_every_id_even_if_ids_share_long_prefixes() {
         let mut rng = Pcg64Mcg::seed_from_u64(1);
         for shape in 0..5 {
             let mut ids = Ids::default();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn greater_node_id_never_has_smaller_numeric_prefix() {
+    fn integer_made_from_the_first_four_characters_of_a_node_id_preserves_id_order() {
         let digits = b"09afgz";
         let prefixes = (0..digits.len().pow(4)).map(|number| {
             let mut text = [b'0'; 40];

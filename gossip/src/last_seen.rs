@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn merge_ignores_last_seen_time_of_node_whose_state_revision_differs() {
+    fn gossiped_last_seen_time_is_ignored_if_the_sender_disagrees_on_that_nodes_state() {
         let (mut ours, mut theirs) = (table_of(b"abc"), table_of(b"abc"));
         for index in 0..3 {
             ours.revise(index, [1, 1]);
@@ -308,8 +308,9 @@ mod tests {
         assert_eq!(ours.seen(2), Some(at(128)));
     }
 
+    /// Covers `is_bare`, which recognizes a roster that carries no last-seen times.
     #[test]
-    fn roster_without_times_is_recognized_only_if_both_sides_know_the_same_nodes() {
+    fn node_list_hash_from_a_peer_matches_only_if_the_peer_knows_the_same_nodes() {
         let ours = table_of(b"abc");
         assert!(ours.is_bare(&table_of(b"abc").bare_roster([1, 1])));
         assert!(!ours.is_bare(&table_of(b"abd").bare_roster([1, 1])));
@@ -326,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_peer_becomes_due_once_when_last_seen_time_exceeds_max_age() {
+    fn peer_not_seen_for_too_long_is_returned_for_checking_exactly_once() {
         let mut table = table_of(b"ab");
         table.record(0, at(1000));
         table.record(1, at(1000));
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn cached_oldest_last_seen_time_is_recomputed_shortly_before_it_expires() {
+    fn oldest_last_seen_time_is_refreshed_before_a_peer_would_wrongly_appear_overdue() {
         let mut table = table_of(b"a");
         table.record(0, at(1000));
         table.set_idle(0);
@@ -349,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn merged_last_seen_time_is_never_later_than_true_time_and_at_most_64_ms_earlier() {
+    fn gossiped_last_seen_time_is_rounded_down_by_at_most_64_ms() {
         let (mut ours, mut theirs) = (table_of(b"a"), table_of(b"a"));
         ours.revise(0, [1, 1]);
         theirs.revise(0, [1, 1]);
@@ -362,8 +363,9 @@ mod tests {
         }
     }
 
+    /// The table must rebase its stored times. Only recent times need to stay exact.
     #[test]
-    fn recent_last_seen_times_survive_rebasing_after_weeks_of_uptime() {
+    fn last_seen_times_stay_correct_after_26_days_of_uptime() {
         let day = 24 * 3600 * 1000;
         let mut table = table_of(b"abc");
         table.record(0, at(5));

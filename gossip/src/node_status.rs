@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hash_changes_with_which_nodes_are_pfail_or_fail() {
+    fn cluster_health_hash_changes_when_any_node_becomes_pfail_or_fail() {
         let [one, other] = [b'a', b'b'].map(|letter| NodeId::parse(&[letter; 40]).unwrap());
         let mut statuses = NodeStatuses::default();
         statuses.insert(0, &one, Status::Alive);

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn cancel_removes_future_timer_but_keeps_timer_that_is_already_due() {
+    fn canceling_a_timer_has_no_effect_once_it_is_due() {
         let at = Instant::from_micros;
         let mut timers = NodeTimers::default();
         (0..2 * BLOCK).for_each(|index| timers.insert(index));

@@ -514,7 +514,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn primary_change_schedules_check_of_affected_peers() {
+    fn peers_are_rechecked_when_they_or_this_node_start_following_a_new_primary() {
         let peer = |letter: u8| {
             let id = NodeId::parse(&[letter; 40]).unwrap();
             let shard = shoal_slots::ShardId::parse(&[letter; 40]).unwrap();

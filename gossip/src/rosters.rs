@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn random_ping_interval_is_one_second_unless_node_timeout_is_short() {
+    fn random_peer_is_pinged_once_per_second_or_more_often_with_a_short_node_timeout() {
         for (count, seconds, ticks) in [(6, 15, 10), (1000, 15, 10), (6, 2, 3), (1000, 2, 1)] {
             let mut cluster = cluster_of(count);
             let config = &mut cluster.cx.config;
@@ -370,8 +370,9 @@ mod tests {
         }
     }
 
+    /// In a small cluster, every heartbeat carries them.
     #[test]
-    fn heartbeats_omit_last_seen_times_only_during_bursts_in_large_clusters() {
+    fn large_cluster_limits_how_many_heartbeats_per_tick_carry_last_seen_times() {
         for (count, with_ages) in [
             (LARGE_CLUSTER - 1, 50),
             (LARGE_CLUSTER, FULL_PER_TICK as usize),

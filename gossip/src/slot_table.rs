@@ -663,8 +663,9 @@ mod tests {
         assert_eq!(one.digest(), SlotTable::new().digest());
     }
 
+    /// The second node reuses the first node's owner index, which is still cached.
     #[test]
-    fn slot_lookup_ignores_cached_owner_index_after_another_node_reuses_it() {
+    fn slot_counts_stay_correct_after_a_node_loses_its_last_slot_to_another_node() {
         let mut table = SlotTable::new();
         let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         table.give(nodes, slot(1), &a);

@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn unreachable_node_that_sends_a_packet_is_redialed_without_rate_limit() {
+    fn unreachable_node_is_reconnected_immediately_once_it_sends_a_packet() {
         let (mut gossip, mut now) = with_dead_peers(200);
         let waiting = gossip.nodes().filter(|peer| peer.redial.waits());
         let waiting: Vec<_> = waiting
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn disabled_backoff_dials_every_dead_node_on_every_tick() {
+    fn dead_nodes_are_redialed_on_every_tick_when_backoff_is_disabled() {
         let (mut gossip, mut now) = with_dead_peers(50);
         gossip.config_mut().timing.redial_parts = 0;
         dial_for(&mut gossip, &mut now, 1000, |_| false);
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn periodic_tick_does_not_check_every_node_in_large_cluster() {
+    fn periodic_tick_checks_only_a_fraction_of_the_nodes_in_a_large_cluster() {
         let mut now = Now::default();
         let count = 500;
         let mut gossip = with_peers(count, Config::new(1, 2));

@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn election_delays_shrink_only_with_short_node_timeout() {
+    fn election_delays_equal_those_of_redis_unless_the_node_timeout_is_short() {
         let (long, short) = (Duration::from_secs(15), Duration::from_millis(400));
         let (redis, shoal) = (Timing::redis(long), Timing::shoal(long));
         assert_eq!(shoal.election_delay, redis.election_delay);

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn get_with_out_of_bounds_range_returns_none() {
+    fn argument_whose_byte_range_lies_outside_the_buffer_is_returned_as_none() {
         let ranges = [ArgRange { start: 2, end: 9 }, ArgRange { start: 3, end: 1 }];
         let args = Args::from_ranges(b"abc", &ranges);
         assert_eq!((args.get(0), args.get(1)), (None, None));

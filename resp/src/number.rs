@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn short_header_accepts_only_complete_canonical_headers() {
+    fn fast_length_parser_rejects_incomplete_lines_signs_and_leading_zeros() {
         for value in (0..2000usize).chain([65535, 999_999, 999_999_999]) {
             let text = std::format!("${value}\r\n+");
             assert_eq!(

@@ -97,7 +97,7 @@ proptest! {
 }
 
 #[test]
-fn parse_ahead_in_middle_of_request_returns_empty_batch() {
+fn batch_parsing_returns_nothing_while_a_request_is_partially_parsed() {
     let mut parser = RequestParser::new(Limits::default());
     let mut batch = RequestBatch::default();
     let request = b"*2\r\n$4\r\nECHO\r\n$1\r\nx\r\n";
@@ -111,7 +111,7 @@ fn parse_ahead_in_middle_of_request_returns_empty_batch() {
 }
 
 #[test]
-fn parse_ahead_with_long_pipeline_stops_at_batch_capacity() {
+fn batch_parsing_of_a_long_pipeline_stops_when_the_batch_is_full() {
     let parser = RequestParser::new(Limits::default());
     let mut batch = RequestBatch::default();
     let input = b"*1\r\n$4\r\nPING\r\n".repeat(RequestBatch::CAPACITY + 1);

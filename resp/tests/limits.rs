@@ -38,7 +38,7 @@ fn allocated_by(work: impl FnOnce()) -> usize {
 
 /// All cases share one test, so that no other test thread allocates concurrently.
 #[test]
-fn declared_lengths_do_not_cause_allocation() {
+fn parsers_allocate_for_bytes_received_not_for_lengths_declared_in_headers() {
     // A thousand connections each send the largest allowed request headers but no payload. The
     // parsers must allocate nothing.
     for limits in [Limits::unauthenticated(), Limits::default()] {

@@ -412,7 +412,7 @@ fn malformed_scalars_are_rejected() {
 }
 
 #[test]
-fn and_23_lengths_over_limits_are_rejected() {
+fn reply_with_an_aggregate_string_or_line_over_the_length_limit_is_rejected() {
     for (bytes, got) in [
         ("*2147483648\r\n", 1u64 << 31),
         ("%4294967295\r\n", 4_294_967_295),

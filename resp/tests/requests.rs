@@ -270,8 +270,9 @@ fn unterminated_lines_over_limit_are_rejected() {
     }
 }
 
+/// The parser accepts such requests if `check_line_ends` is off.
 #[test]
-fn request_without_crlf_terminators_is_rejected_unless_check_line_ends_is_off() {
+fn request_with_other_bytes_in_place_of_crlf_is_rejected_by_default() {
     let hidden = b"*1\r\n$4\r\nPINGxx*1\r\n$4\r\nPING\r\n";
     assert_error(Limits::default(), hidden, "invalid bulk length");
     assert_error(
@@ -356,7 +357,7 @@ fn http_requests_are_detected() {
 }
 
 #[test]
-fn parser_reports_argument_ranges_and_missing_bytes() {
+fn parser_reports_where_arguments_are_and_how_many_more_bytes_it_needs() {
     let mut parser = RequestParser::new(Limits::default());
     let input = b"*2\r\n$4\r\nECHO\r\n$1000\r\nabc";
     assert_eq!(parser.parse(input), Ok(Progress::Incomplete));

@@ -164,7 +164,7 @@ mod map {
     }
 
     #[test]
-    fn moved_error_naming_replica_remaps_all_slots_of_its_shard() {
+    fn moved_redirect_to_a_replica_makes_it_primary_for_all_slots_of_its_shard() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 3)), Patch::Promoted);
         assert_eq!(lines(&map), ["0-99 3", "100-199 2"]);
@@ -180,7 +180,7 @@ mod map {
     }
 
     #[test]
-    fn moved_error_naming_unknown_address_reports_new_node() {
+    fn moved_redirect_to_an_unknown_address_adds_that_node_to_the_slot_map() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 9)), Patch::NewNode);
         assert_eq!(map.patch(slot(300), Address::new("h", 9)), Patch::SlotMoved);

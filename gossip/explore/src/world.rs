@@ -275,7 +275,7 @@ mod tests {
     /// The transition cache treats node states with equal hashes as one state. That is correct only
     /// if the hash covers everything that affects a node's behavior.
     #[test]
-    fn equal_digests_imply_equal_transitions() {
+    fn node_states_with_the_same_hash_react_identically_to_the_same_event() {
         for scenario in [
             Scenario::election(2),
             Scenario::slot_migration_with_crashes(1),

@@ -94,8 +94,9 @@ mod tests {
         assert_eq!(order(0), [(3, 'c'), (7, 'a'), (7, 'b'), (11, 'd')]);
     }
 
+    /// Events with the same rounded time are grouped by host.
     #[test]
-    fn coarse_time_granularity_rounds_times_up_and_groups_events_by_host() {
+    fn event_times_are_rounded_up_to_the_clock_resolution() {
         assert_eq!(order(10), [(10, 'b'), (10, 'a'), (10, 'c'), (20, 'd')]);
     }
 }

@@ -79,7 +79,7 @@ fn message_transport_with_packet_loss_drops_and_reorders_messages() {
 }
 
 #[test]
-fn partition_delays_data_on_stream_transport_and_drops_it_on_message_transport() {
+fn partition_delays_data_on_streams_but_drops_datagrams() {
     for (transport, expected) in [
         (Transport::Stream, vec![1, 2, 3]),
         (Transport::Messages, vec![3]),

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn time_unit_is_smallest_in_which_longest_age_fits_one_byte() {
+    fn last_seen_ages_use_the_finest_time_unit_that_fits_them_in_one_byte() {
         for (longest, unit) in [
             (0, 0),
             (254, 0),

@@ -249,8 +249,9 @@ fn replicate_rejects_invalid_targets_and_switches_replica_to_valid_primary() {
     );
 }
 
+/// A primary with keys cannot be reset, and only a new node accepts a config epoch.
 #[test]
-fn reset_rejects_primary_with_keys_and_set_config_epoch_requires_new_node() {
+fn cluster_reset_and_set_config_epoch_reject_invalid_requests() {
     let mut c = cluster();
     assert_rejected(
         &mut c,

@@ -104,7 +104,7 @@ fn enabling_auth_and_rotating_secret_node_by_node_cause_no_pfail() {
 /// node. The relay's address must not be recorded as that node's address, or clients would be
 /// redirected to the relay.
 #[test]
-fn address_of_tcp_relay_is_never_recorded_as_member_address() {
+fn tcp_proxy_in_front_of_a_node_is_never_recorded_as_that_nodes_address() {
     for seed in 0..10 {
         // The relay forwards to another member, or to the dead member restarted at a new address.
         for moved in [false, true] {

@@ -69,7 +69,7 @@ fn overflowing_publish_lengths_are_rejected() {
 }
 
 #[test]
-fn overflowing_module_length_is_rejected() {
+fn module_message_with_a_payload_length_beyond_the_packet_is_rejected() {
     let mut bytes = packet(Body::Module(Default::default()));
     for length in [1, u32::MAX, u32::MAX - 2268] {
         set32(&mut bytes, HEADER_LEN + 8, length);
@@ -265,8 +265,9 @@ fn extreme_header_values_round_trip() {
     );
 }
 
+/// The heartbeat has either more than 65,535 gossip entries or a huge extension.
 #[test]
-fn heartbeat_with_too_many_entries_or_huge_extension_encodes_to_valid_packet() {
+fn oversized_heartbeat_is_still_encoded_as_a_parsable_packet() {
     let many = vec![entry('b'); 70_000];
     let bytes = ping(many, Vec::new());
     let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();

@@ -62,8 +62,9 @@ fn captured_packets_round_trip() {
     }
 }
 
+/// Packets with Valkey's light header are skipped.
 #[test]
-fn captured_full_header_packets_round_trip_in_redis_and_valkey_protocol_variants() {
+fn captured_packets_round_trip_under_redis_7_0_redis_7_2_and_valkey_8_rules() {
     for (name, _, bytes, expected) in captures() {
         if expected["light"] == true {
             continue;
@@ -77,7 +78,7 @@ fn captured_full_header_packets_round_trip_in_redis_and_valkey_protocol_variants
 }
 
 #[test]
-fn parse_shared_does_not_copy_payloads() {
+fn pubsub_message_is_parsed_from_a_shared_buffer_without_copying() {
     for (_, dialect, bytes, _) in captures() {
         let bytes = Bytes::from(bytes);
         let message = Message::parse_shared(&bytes, dialect).unwrap();

@@ -111,7 +111,7 @@ fn fail_flag_reaches_primaries_and_replicas_immediately() {
 }
 
 #[test]
-fn fail_flag_clears_after_two_node_timeouts_for_primary_and_sooner_for_replica() {
+fn recovered_primary_stays_flagged_fail_for_two_node_timeouts_but_replica_does_not() {
     let mut cluster = Cluster::with_replicas(3, 3, Faults::default());
     for (n, least) in [(0, 2 * T), (4, Duration::ZERO)] {
         cluster.isolate(n);
@@ -126,7 +126,7 @@ fn fail_flag_clears_after_two_node_timeouts_for_primary_and_sooner_for_replica()
 }
 
 #[test]
-fn sole_slot_owner_needs_no_other_failure_reports_to_flag_fail() {
+fn primary_of_a_single_shard_cluster_flags_a_dead_node_as_fail_on_its_own() {
     let mut cluster = Cluster::of_primaries(1, 1, Faults::default());
     let replica = cluster.add_node(common::config());
     cluster.meet(replica, 0);
@@ -161,7 +161,7 @@ fn failure_reports_are_counted_and_expire() {
 /// with the milliseconds recorded in `time_to_fail.txt`. Users would notice a change in these
 /// times, so review any difference before updating the file.
 #[test]
-fn failure_detection_time_matches_recorded_baseline() {
+fn time_to_detect_a_failed_node_equals_the_times_recorded_in_the_golden_file() {
     let mut table = String::new();
     for size in [3, 5, 10] {
         for loss in [0, 5, 20] {

@@ -301,7 +301,7 @@ fn dial_self(config: Config, copy: bool, known: bool) -> Vec<Event> {
 }
 
 #[test]
-fn connection_to_self_and_peer_with_same_node_id_are_reported_differently() {
+fn node_distinguishes_connecting_to_itself_from_meeting_a_peer_with_its_id() {
     let mut with_auth = config();
     with_auth.auth.mode = ClusterAuth::Require;
     with_auth.auth.secrets = vec![b"sixteen letters.".to_vec()];

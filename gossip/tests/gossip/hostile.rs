@@ -52,7 +52,7 @@ fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
 }
 
 #[test]
-fn demoted_primary_sending_its_successors_config_epoch_does_not_keep_slots() {
+fn promoted_replica_wins_the_slots_even_if_the_old_primary_sends_the_same_epoch() {
     let mut cluster = three_primaries(1);
     let (mut replaced, mut successor) = (header(&cluster, 1), header(&cluster, 2));
     let (id, slot) = (successor.sender, replaced.slots.first().unwrap());
@@ -69,7 +69,7 @@ fn demoted_primary_sending_its_successors_config_epoch_does_not_keep_slots() {
 }
 
 #[test]
-fn cpu_cache_prefetch_accepts_any_packet_bytes_and_changes_no_state() {
+fn prefetching_for_a_valid_or_malformed_packet_does_not_change_node_state() {
     let mut cluster = three_primaries(1);
     let honest = Packet {
         header: header(&cluster, 1),
@@ -114,8 +114,9 @@ fn forget(node: NodeId) -> Extension {
     }
 }
 
+/// A forgotten-node extension that names an unknown node also removes nothing.
 #[test]
-fn forgotten_node_extension_for_sender_receiver_or_unknown_node_is_ignored() {
+fn gossip_cannot_make_a_node_forget_itself_or_the_sender() {
     let mut cluster = three_primaries(1);
     let (me, sender) = (cluster.id(0), cluster.id(1));
     let extensions = [me, sender, unknown_id(), unknown_id()]
@@ -218,7 +219,7 @@ fn replaying_old_heartbeat_does_not_undo_failover() {
 }
 
 #[test]
-fn unexpected_packets_on_outbound_or_unknown_link_leave_cluster_healthy() {
+fn cluster_stays_healthy_after_packets_arrive_on_the_wrong_connection() {
     let mut cluster = three_primaries(1);
     let id = cluster.id(1);
     let outbound = cluster.gossip(0).node(&id).unwrap().outbound.unwrap();
@@ -241,8 +242,9 @@ fn unexpected_packets_on_outbound_or_unknown_link_leave_cluster_healthy() {
     assert!(cluster.is_formed());
 }
 
+/// The duplicate ID is reported once per link.
 #[test]
-fn packet_with_own_id_is_ignored_and_reported_once_per_link() {
+fn packet_from_a_sender_with_the_receivers_node_id_is_ignored() {
     let mut cluster = three_primaries(1);
     let before = cluster.gossip(0).nodes_conf();
     let mut forged = header(&cluster, 1);
@@ -290,8 +292,9 @@ fn packet_with_epoch_near_u64_max_is_ignored() {
     }
 }
 
+/// The heartbeats describe a replica of itself, a replica with slots, and a replication cycle.
 #[test]
-fn forged_replica_slot_claims_and_replication_cycles_leave_cluster_ok() {
+fn cluster_recovers_from_forged_heartbeats_with_impossible_replica_roles() {
     let mut cluster = three_primaries(1);
     let (me, a, b) = (cluster.id(0), cluster.id(1), cluster.id(2));
     let mut forged = header(&cluster, 1);
@@ -394,7 +397,7 @@ fn meet_flood_starts_no_more_handshakes_than_the_limit() {
 /// A packet is buffered completely before it can be validated, so the size limit must depend on
 /// which node the link is already known to belong to.
 #[test]
-fn large_packets_are_allowed_only_on_inbound_links_of_members() {
+fn large_packets_are_accepted_only_on_connections_opened_by_cluster_members() {
     let mut cluster = three_primaries(1);
     let (other, mut unknown) = (cluster.id(1), header(&cluster, 1));
     unknown.sender = unknown_id();
@@ -454,7 +457,7 @@ fn vote_request_with_stale_config_epoch_is_answered_with_update_message() {
 }
 
 #[test]
-fn vote_request_or_mfstart_updates_recorded_primary_of_sender() {
+fn failover_request_from_a_replica_updates_which_primary_it_is_known_to_follow() {
     // The replica has just switched to another primary, and node 0 does not know that yet.
     for request in [Body::AuthRequest, Body::MfStart] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());

@@ -13,7 +13,7 @@ fn some_slots() -> SlotSet {
 }
 
 #[test]
-fn committed_atomic_import_moves_all_slots_to_target_in_every_nodes_table() {
+fn all_nodes_learn_the_new_slot_owner_after_an_atomic_migration_commits() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 3, Faults::default());
         let (source, slots) = (cluster.id(1), some_slots());
@@ -40,7 +40,7 @@ fn committed_atomic_import_moves_all_slots_to_target_in_every_nodes_table() {
 }
 
 #[test]
-fn atomic_import_fails_if_not_begun_or_if_source_does_not_own_the_slots() {
+fn atomic_slot_migration_rejects_invalid_begin_and_commit_requests() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (source, slots) = (cluster.id(1), some_slots());
     let first = slots.first().unwrap();

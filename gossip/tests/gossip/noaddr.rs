@@ -101,7 +101,7 @@ fn noaddr_member_that_other_nodes_can_reach_is_not_flagged_fail() {
 }
 
 #[test]
-fn isolated_node_does_not_flag_noaddr_member_fail() {
+fn node_cut_off_from_the_cluster_does_not_mark_a_peer_without_an_address_as_failed() {
     for (seed, delay) in (0..10).zip(0..) {
         let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
         let old = replace(&mut cluster, 0);

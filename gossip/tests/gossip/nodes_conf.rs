@@ -232,7 +232,7 @@ fn invalid_vars_line_is_rejected() {
 }
 
 #[test]
-fn foreign_data_variable_in_vars_line_round_trips() {
+fn foreign_data_flag_in_nodes_conf_is_parsed_and_written_back() {
     let node = format!("{A} :0@0 myself,master - 0 0 0 connected\n");
     let text = format!("{node}vars currentEpoch 7 lastVoteEpoch 6 foreignData 1\n");
     let conf = NodesConf::parse(&text).unwrap();
@@ -324,7 +324,7 @@ fn crlf_line_endings_are_accepted() {
 }
 
 #[test]
-fn replica_with_other_shard_id_than_its_primary_parses_and_is_reported() {
+fn shard_id_mismatch_between_replica_and_primary_is_reported_as_a_conflict() {
     let text = format!(
         "{A} :0@0,,shard-id={A} myself,slave {B} 0 0 0 connected\n{B} :0@0,,shard-id={B} master - 0 0 0 connected\n{VARS}"
     );

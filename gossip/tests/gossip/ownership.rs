@@ -103,7 +103,7 @@ fn setslot_node_takes_slot_without_importing_state() {
 
 /// SETSLOT NODE must take a new epoch even if DELSLOTS has first removed the slot's owner.
 #[test]
-fn setslot_node_takes_slot_after_delslots() {
+fn slot_removed_with_delslots_can_be_claimed_with_setslot_node() {
     // Node 0 has the smallest configEpoch, so it can keep the slot only by taking a new epoch.
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let moved = slot(16383);
@@ -122,7 +122,7 @@ fn setslot_node_takes_slot_after_delslots() {
 /// The old owner of a migrated slot imports another slot, and so takes a new epoch, before it
 /// learns of the first migration. It must not win the slot back. The model checker found this case.
 #[test]
-fn migrated_slot_stays_with_target_when_source_imports_another_slot() {
+fn node_that_gains_one_slot_does_not_win_back_another_that_it_just_lost() {
     for (from, over, to) in [
         (0, 1, 2),
         (0, 2, 1),
@@ -179,7 +179,7 @@ fn migrated_slot_stays_with_target_when_source_fails_over() {
 }
 
 #[test]
-fn importing_node_takes_slot_when_only_source_receives_setslot_node() {
+fn slot_migration_completes_even_if_setslot_node_is_sent_only_to_the_source() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
         open_slot(&mut cluster, 16383, 3, 0);
@@ -196,7 +196,7 @@ fn importing_node_takes_slot_when_only_source_receives_setslot_node() {
 /// the source has failed over, and its successor does not claim the slot. The slot then has no
 /// owner in the target's table, and the target must take it.
 #[test]
-fn importing_node_takes_slot_left_unassigned_by_failover() {
+fn migration_target_claims_a_slot_left_without_an_owner_after_the_source_fails_over() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(3));
         open_slot(&mut cluster, 0, 0, 1);
@@ -224,7 +224,7 @@ fn importing_node_takes_slot_left_unassigned_by_failover() {
 }
 
 #[test]
-fn importing_node_does_not_take_slot_given_to_third_node() {
+fn importing_node_does_not_claim_a_slot_that_was_assigned_to_a_third_node() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
         open_slot(&mut cluster, 16383, 3, 0);
@@ -242,7 +242,7 @@ fn importing_node_does_not_take_slot_given_to_third_node() {
 }
 
 #[test]
-fn importing_state_survives_epoch_bump_of_source() {
+fn slot_stays_importing_after_the_source_node_bumps_its_epoch() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let source = cluster.id(0);
     cluster
@@ -464,8 +464,9 @@ fn restarted_node_restores_state_from_nodes_conf() {
     }
 }
 
+/// The node claims an unassigned slot, and marks another node's slot as importing.
 #[test]
-fn slot_with_keys_at_startup_is_taken_if_unassigned_and_set_importing_if_foreign() {
+fn node_that_loads_keys_of_a_slot_it_does_not_own_claims_or_imports_the_slot() {
     let mut cluster = Cluster::unconnected(1, 1, Faults::default());
     cluster
         .call(0, |g, now| g.add_slots(now, &[slot(5)]))

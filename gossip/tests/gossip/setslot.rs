@@ -11,7 +11,7 @@ use crate::common::{Cluster, T};
 /// A primary may replicate a SETSLOT NODE that names a newly promoted node, while its replica has
 /// not learned of that promotion yet.
 #[test]
-fn replica_ignores_replicated_setslot_node_if_new_owner_is_known_as_replica() {
+fn replica_ignores_setslot_from_its_primary_that_assigns_a_slot_to_a_replica() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
     let (owner, promoted) = (cluster.id(0), cluster.id(4).to_string());
@@ -89,7 +89,7 @@ fn take_slot(cluster: &mut Cluster, n: usize, slot: Slot) {
 }
 
 #[test]
-fn setslot_node_on_unowned_slot_takes_new_epoch() {
+fn claiming_an_unassigned_slot_with_setslot_node_bumps_the_config_epoch() {
     let (mut cluster, slot) = with_unowned_slot(1);
     let before = cluster.gossip(1).current_epoch();
     take_slot(&mut cluster, 1, slot);
@@ -97,7 +97,7 @@ fn setslot_node_on_unowned_slot_takes_new_epoch() {
 }
 
 #[test]
-fn setslot_node_on_unowned_slot_wins_against_concurrently_promoted_replica() {
+fn node_keeps_a_slot_claimed_with_setslot_despite_a_concurrent_failover() {
     for seed in 0..10 {
         let (mut cluster, slot) = with_unowned_slot(seed);
         // Promote the replica with an epoch two above the current one, as after a second election

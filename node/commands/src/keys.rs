@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn key_spec_with_keyword_finds_keys_after_that_keyword() {
+    fn keys_are_found_after_a_keyword_such_as_streams_in_xread() {
         const HALF: FindKeys = FindKeys::Range {
             last: -1,
             step: 1,
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_required_key_yields_no_keys_but_missing_store_key_is_skipped() {
+    fn key_extraction_tolerates_a_missing_optional_key_but_not_a_missing_required_key() {
         const TWO: &[KeySpec] = &[KeySpec::one(1, KeyFlags::RO), KeySpec::one(2, KeyFlags::OW)];
         assert_eq!(positions(TWO, "copy a b"), [1, 2]);
         assert_eq!(positions(TWO, "copy a"), []);
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_store_option_yields_key_after_last_occurrence() {
+    fn sort_with_several_store_options_uses_the_last_one_as_destination_key() {
         const RULES: &[KeySpec] = &[
             KeySpec::one(1, KeyFlags::RO),
             spec(BeginSearch::Unknown, FindKeys::Unknown),
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn key_extraction_ignores_values_spelled_like_store_or_streams() {
+    fn key_or_group_named_store_or_streams_is_not_mistaken_for_a_keyword() {
         for (line, expected) in [
             ("pfmerge a", &[1][..]),
             ("pfmerge a b c", &[1, 2, 3]),
@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn key_of_plain_set_has_position_name_and_overwrite_flags() {
+    fn key_of_set_command_is_its_first_argument_and_is_flagged_as_overwritten() {
         let request: [&[u8]; 3] = [b"SET", b"k\0", b"v"];
         let (args, set) = (Args::from_slices(&request), TABLE.lookup(b"set").unwrap());
         let found: Vec<_> = set.keys(args).collect();

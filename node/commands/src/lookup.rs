@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn to_lowercase_changes_only_uppercase_letters() {
+    fn lowercasing_eight_bytes_at_once_changes_only_ascii_uppercase_letters() {
         for byte in 0..=u8::MAX {
             let word = to_lowercase(u64::from_le_bytes([
                 byte, b'A', 0xff, b'z', b'Z', 0, 0x80, byte,

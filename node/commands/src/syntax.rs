@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn sort_and_xadd_syntax_parses_to_nested_and_repeated_arguments() {
+    fn syntax_definitions_of_sort_and_xadd_parse_to_the_expected_argument_trees() {
         let expected = "key:key rule=0, by-pattern:pattern BY shown=pattern rule=1 optional, \
                         limit:block LIMIT optional (offset:integer, count:integer), \
                         get-pattern:pattern GET shown=pattern rule=1 optional multiple multiple_token, \

@@ -709,7 +709,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn option_id_keeps_released_variants_and_maps_each_to_its_option() {
+    fn deprecated_option_enum_still_has_218_variants_that_each_name_their_option() {
         // `TABLE` contains every variant: it is generated from the same list as the exhaustive
         // `match` in `From<OptionId> for Id`.
         assert_eq!(TABLE.len(), 218, "OptionId is frozen");
@@ -726,8 +726,9 @@ mod tests {
         }
     }
 
+    /// A newer option is one without an `OptionId` variant.
     #[test]
-    fn deprecated_api_treats_option_without_enum_variant_as_unknown() {
+    fn deprecated_config_api_rejects_newer_options_as_unknown() {
         assert!(TABLE.iter().all(|spec| spec.name != "a-test-period"));
         assert!(lookup(b"a-test-period").is_none());
         let mut config = Config::new();
@@ -738,7 +739,7 @@ mod tests {
     }
 
     #[test]
-    fn deprecated_set_returns_changes_that_undo_reverts() {
+    fn option_change_made_through_the_deprecated_api_can_be_undone() {
         let mut config = Config::new();
         let changes = config.set(&[(b"slave-priority", b"7")], SetContext::default());
         let expected = vec![Change {
@@ -754,7 +755,7 @@ mod tests {
     }
 
     #[test]
-    fn deprecated_getters_return_option_value_or_zero_if_type_differs() {
+    fn deprecated_getters_return_the_option_value_or_zero_for_an_option_of_another_type() {
         let config = Config::new();
         assert!(config.is_on(OptionId::ProtectedMode));
         assert_eq!(config.number(OptionId::ListMaxListpackSize), -2);

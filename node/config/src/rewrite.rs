@@ -258,8 +258,9 @@ mod tests {
         assert!(new.starts_with(b"user default on nopass\n"));
     }
 
+    /// The option has no variant in the deprecated `OptionId` enum.
     #[test]
-    fn option_missing_from_deprecated_enum_supports_load_get_set_and_rewrite() {
+    fn newly_added_option_can_be_loaded_read_set_and_rewritten() {
         let key = options::A_TEST_PERIOD;
         assert_eq!(load(b"a-test-period 3"), None);
         let mut config = load(b"a-test-alias 4").unwrap();

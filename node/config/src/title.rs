@@ -74,7 +74,7 @@ mod tests {
     use crate::set::SetContext;
 
     #[test]
-    fn template_rejects_unknown_variables_and_blank_titles() {
+    fn proc_title_template_with_an_unknown_variable_or_a_blank_result_is_invalid() {
         for good in [
             "TEST {title} {listen-addr} {port} {tls-port} {unixsocket} {config-file}",
             "{title}{port}",

@@ -225,7 +225,7 @@ fn line_length_is_limited_to_one_mebibyte() {
 }
 
 #[test]
-fn error_for_long_line_puts_reason_first_and_truncates() {
+fn error_for_an_overlong_line_states_the_reason_before_a_shortened_copy_of_the_line() {
     let long = format!("requirepass {}", "a".repeat(LINE_LEN_MAX));
     let text = load(&long).unwrap_err().to_string();
     let reason = text.find("line is longer than 1048576 bytes").unwrap();

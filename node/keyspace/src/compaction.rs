@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_reallocates_tables_once_and_keeps_entry_positions() {
+    fn compacting_hash_tables_changes_neither_key_positions_nor_memory_usage() {
         let hasher = KeyHasher::new(7);
         for tables in [1, 1000] {
             let mut database = Database::new(tables);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn compaction_runs_only_after_significant_growth() {
+    fn hash_tables_are_compacted_only_after_the_key_count_grows_significantly() {
         let hasher = KeyHasher::new(7);
         let mut database = Database::new(1000);
         fill(&mut database, 1000, 50_000, &hasher);

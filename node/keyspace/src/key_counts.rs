@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nth_key_lookup_returns_table_group_that_holds_the_key() {
+    fn key_counts_locate_the_group_of_hash_tables_that_holds_the_nth_key() {
         let keys = [
             (3, 2, 1),
             (7, 1, 0),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn search_for_next_table_skips_table_groups_without_matching_keys() {
+    fn search_for_the_next_table_with_keys_skips_ranges_of_empty_tables() {
         let mut counts = KeyCounts::new(16384);
         counts.change(300, 1, 0);
         assert_eq!(counts.skip_empty(0, KeyFilter::All), Some(296));

@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn queue_split_off_with_take_shares_counters_with_original() {
+    fn objects_taken_from_the_lazy_free_queue_count_as_pending_until_they_are_dropped() {
         let mut lazy_free_queue = LazyFreeQueue::default();
         lazy_free_queue.lazy_free_table(table(300));
         let taken = lazy_free_queue.take();

@@ -30,8 +30,9 @@ pub(crate) const REDIS_8: Replies = replies!("redis-8");
 pub(crate) const VALKEY_9: Replies = replies!("valkey-9");
 pub(crate) const SHOAL: Replies = replies!("shoal");
 
+/// The parsers are those of the gossip and slots crates.
 #[test]
-fn cluster_nodes_parsers_of_gossip_and_slots_crates_give_same_result() {
+fn both_cluster_nodes_parsers_agree_on_addresses_roles_and_slots() {
     for replies in [REDIS_7, REDIS_8, VALKEY_9, SHOAL] {
         let lines = nodes_conf::parse_nodes(replies.nodes).unwrap();
         let mut unmatched: BTreeMap<_, _> = lines.iter().map(|line| (line.id, line)).collect();

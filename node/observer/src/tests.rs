@@ -197,7 +197,7 @@ fn clock(info: &str) -> u64 {
 }
 
 #[test]
-fn healthy_redis_valkey_or_shoal_cluster_yields_node_state_and_no_events() {
+fn observer_reports_roles_and_slots_but_no_problems_for_a_healthy_cluster() {
     for family in [&REDIS_7, &REDIS_8, &VALKEY_9, &SHOAL] {
         let mut servers = MockCluster::new(family);
         servers.run(Duration::from_secs(20));
@@ -407,7 +407,7 @@ fn slots_of_failed_primary_are_reported() {
 }
 
 #[test]
-fn failed_primary_without_address_is_named_by_id() {
+fn alert_identifies_a_failed_primary_by_node_id_if_it_has_no_address() {
     let mut servers = MockCluster::new(&REDIS_7);
     let line = servers.nodes.lines().find(|it| it.contains(" 5461-10922"));
     let fields: Vec<&str> = line.unwrap().split(' ').take(3).collect();
@@ -498,7 +498,7 @@ fn replica_on_same_host_as_primary_is_reported() {
 }
 
 #[test]
-fn clock_disk_memory_and_client_problems_are_reported() {
+fn clock_skew_failed_saves_and_nearly_reached_memory_or_client_limits_are_reported() {
     let mut servers = MockCluster::new(&REDIS_7);
     let node = servers.at(" 5461-10922");
     let late = clock(REDIS_7.primary) - 90_000_000;

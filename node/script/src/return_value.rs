@@ -268,7 +268,7 @@ mod tests {
     use super::truncate_to_i64;
 
     #[test]
-    fn number_conversion_truncates_like_c_cast() {
+    fn lua_number_is_truncated_to_an_integer_reply_like_a_c_cast() {
         for (number, integer) in [
             (3.99, 3),
             (-3.99, -3),

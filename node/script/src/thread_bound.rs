@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "the test needs a second thread")]
-    fn value_is_always_dropped_on_owning_thread() {
+    fn thread_bound_value_is_dropped_only_by_the_thread_that_created_it() {
         let owners = Arc::new(());
         let bind = || ThreadBound::new(Rc::new(Arc::clone(&owners)));
         drop(bind());

@@ -61,7 +61,7 @@ fn script_cache_eviction_keeps_lua_memory_bounded() {
 }
 
 #[test]
-fn start_while_another_script_is_paused_replies_with_error() {
+fn script_fails_with_an_error_while_another_script_is_still_running() {
     let mut scripts = Scripts::new("7.2.4");
     let slow = "for i = 1, 300000 do end return redis.call('ping')";
     add(&mut scripts, slow);

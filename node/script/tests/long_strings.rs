@@ -8,7 +8,7 @@ use common::run;
 /// them. If these 64 similar keys had the same hash, they would take consecutive slots of the
 /// table, and `pairs` would return them in sequence.
 #[test]
-fn long_string_hash_covers_every_character() {
+fn long_lua_strings_that_differ_in_one_character_do_not_collide_in_a_table() {
     let neighbours = run("local t, last, neighbours = {}, 0, 0
          for i = 1, 64 do t[('x'):rep(329) .. string.char(i) .. 'x'] = i end
          for _, i in pairs(t) do

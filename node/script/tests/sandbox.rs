@@ -264,7 +264,7 @@ fn function_libraries_can_register_20000_functions_in_total() {
 /// A full resync can flush the scripts, and with them the Lua state, while an `Execution` from the
 /// old state still exists.
 #[test]
-fn coroutine_recycled_after_script_flush_does_not_break_next_script() {
+fn script_runs_correctly_after_a_coroutine_from_before_script_flush_is_recycled() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let text = "return redis.call('GET', 'a key')";
     let sha = sha1_hex(text.as_bytes());
@@ -313,7 +313,7 @@ fn redis_call_accepts_thousands_of_arguments() {
 }
 
 #[test]
-fn redis_call_saved_in_upvalue_fails_after_its_coroutine_is_dropped() {
+fn redis_call_saved_by_an_earlier_function_invocation_fails_in_a_new_coroutine() {
     let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
     let library = "#!lua name=l\nlocal kept\n\
                    redis.register_function('f', function() kept = kept or redis.call return kept('ping') end)";

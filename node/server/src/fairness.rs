@@ -118,12 +118,12 @@ mod tests {
     }
 
     #[test]
-    fn yield_backoff_skips_no_yield_if_yields_return_quickly() {
+    fn thread_keeps_yielding_the_cpu_as_long_as_yields_return_quickly() {
         assert_eq!(yields_per_second_of_work(Duration::from_micros(30)), 10_000);
     }
 
     #[test]
-    fn yield_backoff_limits_time_lost_to_cpu_bound_process_to_four_percent() {
+    fn yielding_the_cpu_to_a_busy_process_costs_under_four_percent_of_work_time() {
         for slice in [700, 3_000, 12_000].map(Duration::from_micros) {
             let lost = slice * yields_per_second_of_work(slice);
             assert!(lost < Duration::from_millis(40), "{lost:?} at {slice:?}");

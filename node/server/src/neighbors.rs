@@ -69,7 +69,7 @@ mod tests {
     /// The test input is the `/proc/net/route` of a container, in little-endian byte order.
     #[cfg(target_endian = "little")]
     #[test]
-    fn gateway_and_addresses_beyond_local_subnet_count_as_outside_clients() {
+    fn client_is_external_if_its_ip_is_the_gateway_or_outside_the_local_subnet() {
         let routes = Routes::parse(
             "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
              eth0\t00000000\t0100590A\t0003\t0\t0\t100\t00000000\t0\t0\t0\n\

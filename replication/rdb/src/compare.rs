@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn for_version_converts_payload_to_older_version() {
+    fn dump_payload_keeps_its_content_when_converted_to_an_older_rdb_version() {
         let set = Value::SetListpack(listpack(&[b"a", b"b"]));
         let new = dump::write(11, false, |writer| writer.value(&set));
         let old = dump::for_version(&new, 10).unwrap();

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn lzf_reference_before_start_is_rejected() {
+    fn lzf_back_reference_pointing_before_the_start_of_the_output_is_rejected() {
         assert_eq!(decompress(b"\x20\x00", 3), Err(LzfError::BadReference));
         assert_eq!(decompress(b"\x00a\x20\x01", 4), Err(LzfError::BadReference));
         assert_eq!(decompress(b"\x00a\x20\x00", 4), Ok(b"aaaa".to_vec()));

@@ -531,7 +531,7 @@ fn each_election_epoch_has_at_most_one_winner_despite_packet_loss_and_restarts()
 }
 
 #[test]
-fn shoal_timing_elects_replica_without_the_500_ms_delay_of_redis_timing() {
+fn median_election_takes_under_60_ms_with_shoal_timing_and_over_500_ms_with_redis() {
     let redis = recovery_times(200, settings(Timing::redis(NODE_TIMEOUT)));
     let shoal = recovery_times(200, settings(Timing::shoal(NODE_TIMEOUT)));
     let median = |recovery_times: &[Duration]| recovery_times[recovery_times.len() / 2];
@@ -588,7 +588,7 @@ fn simultaneous_failure_of_63_of_128_primaries_is_failed_over_within_4_seconds()
 }
 
 #[test]
-fn election_with_dropped_vote_packets_succeeds_on_first_attempt() {
+fn election_almost_always_succeeds_on_first_attempt_with_10_percent_packet_loss() {
     // With one of three primaries down, both remaining votes are needed.
     let mut settings = settings(Timing::shoal(NODE_TIMEOUT));
     (settings.replicas, settings.loss_percent) = (1, 10);

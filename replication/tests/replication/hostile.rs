@@ -90,7 +90,7 @@ fn invalid_replication_id_is_rejected() {
 }
 
 #[test]
-fn out_of_range_offset_is_rejected() {
+fn replica_rejects_a_negative_malformed_or_overflowing_replication_offset() {
     for (offset, error) in [
         ("9223372036854775808", LineError::OffsetOutOfRange),
         ("18446744073709551616", LineError::OffsetOutOfRange),

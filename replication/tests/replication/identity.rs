@@ -60,8 +60,9 @@ fn replica_sends_psync_once_cluster_myid_matches_expected_primary() {
     assert!(sent(&mut replica).contains("PSYNC"));
 }
 
+/// The replica keeps its replication ID and offset.
 #[test]
-fn replica_connected_to_wrong_server_disconnects_and_keeps_replid_and_offset() {
+fn replica_disconnects_without_syncing_if_the_server_is_not_its_expected_primary() {
     let standalone = "-ERR This instance has cluster support disabled\r\n".to_owned();
     let member = format!("$40\r\n{OTHER}\r\n");
     for (reply, found) in [(standalone, None), (member, Some(id(OTHER)))] {
@@ -85,7 +86,7 @@ fn replica_verifies_node_id_of_primary_again_after_reconnect() {
 }
 
 #[test]
-fn replica_waits_for_confirm_primary_if_cluster_myid_is_denied() {
+fn replica_denied_cluster_myid_delays_psync_until_primary_identity_is_confirmed() {
     let mut replica = awaiting_id();
     feed(&mut replica, NOPERM);
     assert_eq!(sent(&mut replica), "");
@@ -93,8 +94,9 @@ fn replica_waits_for_confirm_primary_if_cluster_myid_is_denied() {
     assert!(sent(&mut replica).contains("PSYNC"));
 }
 
+/// With `masteruser` set, the replica sends no `CLUSTER MYID` and waits for `confirm_primary`.
 #[test]
-fn replica_with_masteruser_skips_cluster_myid_and_times_out_without_confirm_primary() {
+fn replica_with_masteruser_disconnects_if_identity_of_primary_is_never_confirmed() {
     let mut config = ReplicaConfig::new(7000);
     config.credentials = Some(Credentials {
         user: Some(b"repl".to_vec()),

@@ -174,7 +174,7 @@ fn force_and_takeover_do_not_contact_primary() {
 }
 
 #[test]
-fn plain_cluster_failover_does_not_restart_forced_failover() {
+fn cluster_failover_without_options_has_no_effect_during_a_forced_failover() {
     let mut manual = ManualFailover::new(Timing::redis(T));
     let context = replica_context();
     // Start with a forced failover, as a primary requests when it shuts down. A later plain
@@ -391,7 +391,7 @@ fn election_is_delayed_if_other_replica_is_ahead_or_has_not_reported_offset() {
 }
 
 #[test]
-fn failed_election_is_retried_after_twice_its_timeout() {
+fn failed_election_is_retried_after_twice_the_election_timeout() {
     let mut election = Election::new(Timing::redis(T), 3);
     let context = ElectionContext {
         link: PrimaryLink::Up {
@@ -462,8 +462,9 @@ fn vote_request(from: char, epoch: u64) -> (VoteRequest, VoterContext) {
     (request, context)
 }
 
+/// The checks apply in a fixed order, and a primary votes once per epoch.
 #[test]
-fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
+fn vote_request_is_refused_until_every_voting_condition_is_met() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let (request, good) = vote_request('r', 5);
     let candidate = good.candidate.unwrap();
@@ -597,7 +598,7 @@ fn repeated_vote_request_in_same_epoch_is_granted_only_to_original_candidate() {
 }
 
 #[test]
-fn voter_votes_again_in_same_shard_without_waiting_if_primary_was_reelected() {
+fn reelected_primary_can_be_failed_over_again_without_the_usual_voting_delay() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let mut ask = |millis, epoch, config_epoch| {
         let (mut request, mut context) = vote_request('r', epoch);
@@ -614,8 +615,9 @@ fn voter_votes_again_in_same_shard_without_waiting_if_primary_was_reelected() {
     assert_eq!(ask(200, 8, 6), refused);
 }
 
+/// The replica that received the vote can receive another one in a later epoch.
 #[test]
-fn recent_vote_blocks_sibling_replica_but_not_same_candidate() {
+fn primary_that_just_voted_refuses_other_replicas_of_the_same_shard() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
     let mut ask = |millis, epoch, from| {
         let (request, context) = vote_request(from, epoch);

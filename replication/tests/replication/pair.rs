@@ -324,8 +324,9 @@ fn replica_over_lag_limit_is_disconnected_and_resyncs() {
     assert!(world.nodes[0].events.iter().any(cut));
 }
 
+/// Also checks that a paused primary sends neither PING nor GETACK, so its offset stays constant.
 #[test]
-fn getack_triggers_immediate_ack_and_paused_primary_offset_stays_constant() {
+fn replica_acknowledges_immediately_when_the_primary_sends_getack() {
     let mut world = World::new(5, 2, quick_config());
     world.follow(1, 0);
     world.catch_up(1);

@@ -175,7 +175,7 @@ fn second_replica_shares_disk_snapshot_that_is_still_being_written() {
 }
 
 #[test]
-fn primary_emits_events_when_snapshot_fails_loses_all_replicas_or_is_not_started() {
+fn primary_reports_failed_abandoned_and_still_needed_snapshots_as_events() {
     let mut primary = primary(false);
     attach(&mut primary, at(0), A, None);
     primary.full_sync_started(at(0)).unwrap();
@@ -244,8 +244,9 @@ fn redis_and_valkey_replicas_get_separate_snapshots_if_hash_fields_have_ttls() {
     );
 }
 
+/// A filtered snapshot requires `capa eof`.
 #[test]
-fn primary_rejects_rdb_filter_without_capa_eof_and_invalid_psync_failover() {
+fn primary_rejects_sync_requests_with_invalid_filter_or_failover_options() {
     let mut primary = primary(true);
     assert_eq!(
         replconf(&mut primary, A, &["rdb-filter-only", ""]),

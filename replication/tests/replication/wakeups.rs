@@ -62,7 +62,7 @@ fn election_that_receives_no_votes_does_not_busy_loop() {
 }
 
 #[test]
-fn election_timer_deadline_is_in_future_after_process_pause() {
+fn election_does_not_busy_loop_after_the_process_was_suspended() {
     let context = context(Epoch(7));
     let mut election = Election::new(Timing::redis(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &context);
@@ -78,7 +78,7 @@ fn election_timer_deadline_is_in_future_after_process_pause() {
 }
 
 #[test]
-fn election_timer_deadline_is_in_future_when_epoch_is_at_maximum() {
+fn election_does_not_busy_loop_when_the_epoch_cannot_be_incremented() {
     let context = context(Epoch(u64::MAX));
     let mut election = Election::new(Timing::shoal(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &context);

@@ -197,8 +197,9 @@ mod tests {
         std::iter::from_fn(|| barrier.poll_to_data()).count()
     }
 
+    /// Any message to the data plane is withheld in this way. A save without fsync delays nothing.
     #[test]
-    fn message_is_withheld_until_earlier_fsync_save_completes() {
+    fn role_change_takes_effect_only_after_a_pending_nodes_conf_fsync_completes() {
         let mut barrier = Barrier::default();
         barrier.send_to_data(ToData::BecomePrimary);
         let lazy = barrier.request_save(false);
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn non_urgent_save_waits_for_previous_save_and_interval() {
+    fn nodes_conf_saves_without_fsync_are_rate_limited_and_never_overlap() {
         let mut barrier = Barrier::default();
         let first = barrier.request_save(false);
         assert_eq!(
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn save_interval_grows_with_node_count() {
+    fn larger_clusters_wait_longer_between_saves_of_nodes_conf() {
         for (nodes, intervals) in [(1, 1), (100, 1), (101, 2), (1000, 10)] {
             let mut barrier = Barrier::default();
             let first = barrier.request_save(false);
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn queued_client_reply_makes_pending_save_skip_rate_limit() {
+    fn nodes_conf_is_saved_without_delay_when_a_client_reply_is_waiting() {
         let mut barrier = Barrier::default();
         let first = barrier.request_save(false);
         assert_eq!(
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn saveconfig_failure_goes_to_client_unless_save_includes_cluster_change() {
+    fn failed_nodes_conf_save_is_a_client_error_only_if_saveconfig_alone_requested_it() {
         let mut barrier = Barrier::default();
         for ticket in [1, 2] {
             barrier.request_save_for_client(Ticket(ticket), Version::Resp2);

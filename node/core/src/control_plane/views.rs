@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changes_to_other_shards_in_large_cluster_are_delayed() {
+    fn large_cluster_delays_routing_updates_unless_they_affect_this_nodes_shard() {
         let now = Instant::ORIGIN;
         for (nodes, slots, waits) in [(64, "0-9", true), (64, "0-8", false), (63, "0-9", false)] {
             let (mut pacer, before) = (ViewPacer::default(), cluster(nodes, "0-9"));

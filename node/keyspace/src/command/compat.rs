@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn deprecated_command_enums_keep_variant_order_and_command_names() {
+    fn deprecated_command_enums_are_unchanged_since_their_last_release() {
         let variants = TABLE.all().iter().filter_map(|spec| match spec.handler {
             Handler::Node(command) => Some((command, spec.name)),
             _ => None,
@@ -96,8 +96,9 @@ mod tests {
         );
     }
 
+    /// The fallback for a command without a `NodeCommand` variant is `Handler::Container`.
     #[test]
-    fn command_without_node_command_variant_maps_to_container_handler() {
+    fn command_unknown_to_the_deprecated_enum_gets_a_fallback_handler() {
         let ping = find_by_full_name(b"ping").map(|spec| spec.handler);
         assert!(matches!(ping, Some(Handler::Node(NodeCommand::Ping))));
         for (kind, name) in [("node", "New"), ("cluster", "Ping"), ("new", "Help")] {

@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn find_pair_searches_keys_and_ignores_equal_values() {
+    fn field_lookup_in_a_packed_hash_does_not_match_a_value_with_the_same_text() {
         let mut pack = Pack::default();
         for text in [&b"a"[..], b"b", b"b", b"17", b"17", b"a"] {
             pack.push(text);

@@ -97,7 +97,7 @@ fn replacing_value_with_any_size_keeps_key_and_metadata() {
 }
 
 #[test]
-fn set_expiry_preserves_key_value_and_hash_bits() {
+fn changing_the_expiry_of_an_entry_preserves_its_key_and_value() {
     for key in keys() {
         for (_, value) in payloads() {
             let mut entry = make(&key, &value, None);
@@ -115,7 +115,7 @@ fn set_expiry_preserves_key_value_and_hash_bits() {
 }
 
 #[test]
-fn edit_string_keeps_contents_and_ttl_when_string_outgrows_entry() {
+fn string_keeps_its_contents_and_ttl_as_it_grows_too_large_to_store_inline() {
     for key in keys() {
         let mut entry = Entry::new(&key, Payload::Int(12345), Some(9));
         let mut expected = b"12345".to_vec();
@@ -143,7 +143,7 @@ fn packed(texts: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
-fn small_collection_is_edited_inside_entry_up_to_size_limit() {
+fn small_hash_is_edited_in_place_unless_the_edit_exceeds_the_size_limit() {
     for key in keys() {
         for expiry in [None, Some(7)] {
             let mut texts = vec![b"first".to_vec()];
@@ -199,7 +199,7 @@ fn encoding_names_match_redis() {
 }
 
 #[test]
-fn boxed_value_survives_copy_and_rename_and_is_freed_once() {
+fn heap_allocated_value_is_preserved_when_its_key_is_copied_or_renamed() {
     let boxed = || Payload::Boxed(Box::new(Value::String(vec![b'v'; 2000].into())));
     let mut entry = Entry::new(b"key", boxed(), None);
     entry.set_expiry(Some(1));
@@ -225,14 +225,14 @@ fn small_entry_takes_at_most_48_bytes() {
 }
 
 #[test]
-fn resize_value_after_truncation_fills_with_zeros() {
+fn value_that_is_truncated_and_then_extended_is_padded_with_zeros() {
     let mut entry = make(b"key", b"abcd", Some(1));
     assert_eq!(entry.resize_value(1), b"a");
     assert_eq!(entry.resize_value(3), b"a\0\0");
 }
 
 #[test]
-fn in_place_edit_with_invalid_size_or_type_panics_and_leaves_entry_unchanged() {
+fn invalid_in_place_edit_panics_before_it_modifies_the_entry() {
     let boxed = Payload::Boxed(Box::new(Value::Hash(Hash::default())));
     let full = || Payload::Bytes(b"1234567");
     let cases: [(_, fn(&mut Entry)); 7] = [

@@ -122,7 +122,7 @@ fn estimate_is_within_six_standard_errors() {
 }
 
 #[test]
-fn count_of_saturated_registers_does_not_panic() {
+fn counting_a_hyperloglog_with_maximum_register_values_does_not_panic() {
     for value in 1..64 {
         let registers = Registers(Box::new([value; REGISTERS]));
         let expected_max = if value < 46 { 1 << 62 } else { u64::MAX };

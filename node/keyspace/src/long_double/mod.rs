@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_round_up_to_milliseconds() {
+    fn fractional_seconds_are_rounded_up_to_whole_milliseconds() {
         let millis = |text: &str| {
             LongDouble::parse(text.as_bytes())
                 .unwrap()

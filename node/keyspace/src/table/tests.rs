@@ -264,7 +264,7 @@ fn random_distinct_returns_no_duplicates() {
 }
 
 #[test]
-fn free_some_frees_table_in_bounded_steps() {
+fn large_table_can_be_freed_a_few_entries_at_a_time() {
     let (hasher, mut table) = (KeyHasher::new(1), Table::default());
     (0..3000).for_each(|n| insert(&mut table, &hasher, n));
     let (mut steps, mut freed) = (0, 0);
@@ -282,7 +282,7 @@ fn free_some_frees_table_in_bounded_steps() {
 }
 
 #[test]
-fn scan_once_returns_no_entry_before_its_cursor_position() {
+fn resumed_scan_returns_no_entry_from_before_its_cursor() {
     let hasher = KeyHasher::new(3);
     let mut table = Table::default();
     (0..200).for_each(|n| insert(&mut table, &hasher, n));

@@ -227,8 +227,9 @@ fn bit_and_hll_commands_propagate_only_if_bytes_change() {
     }
 }
 
+/// Nothing is recorded for replicas or the AOF.
 #[test]
-fn write_with_propagation_disabled_is_counted_but_not_recorded() {
+fn write_counts_as_a_change_even_if_propagation_is_disabled() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.effects.enabled = false;
     node.send("SET a 1 PXAT 1", NOW);

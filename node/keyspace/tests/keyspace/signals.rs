@@ -141,7 +141,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_change_to_watched_key_is_signaled(commands in prop::collection::vec(command(), 1..60)) {
+    fn every_change_to_a_watched_key_marks_it_as_modified(commands in prop::collection::vec(command(), 1..60)) {
         let mut node = standalone();
         for db in 0..2 {
             for key in KEYS {
@@ -226,7 +226,7 @@ fn keys_with_blocked_clients_become_ready_in_order_of_creation() {
 }
 
 #[test]
-fn replacement_dataset_inherits_watched_and_blocked_keys() {
+fn watched_and_blocked_keys_stay_registered_when_the_whole_dataset_is_replaced() {
     let (mut old, mut new) = (standalone(), standalone());
     for key in KEYS {
         old.keyspace
@@ -254,8 +254,9 @@ fn replacement_dataset_inherits_watched_and_blocked_keys() {
     assert!(!old.keyspace.has_interests());
 }
 
+/// The change is still reported to a running slot migration.
 #[test]
-fn consumer_group_change_is_reported_to_slot_migration_but_not_to_watch() {
+fn consumer_group_change_does_not_trigger_watch() {
     let mut node = standalone();
     node.keyspace.register_interest(0, b"s", Interest::Watched);
     node.send("XADD s 1-1 f v", NOW);
@@ -276,7 +277,7 @@ fn consumer_group_change_is_reported_to_slot_migration_but_not_to_watch() {
 /// A flush invalidates all keys of `CLIENT TRACKING` at once. Reporting them one by one would take
 /// time proportional to the number of keys that clients have read.
 #[test]
-fn flushall_reports_watched_keys_but_not_each_client_tracking_key() {
+fn flushall_invalidates_tracked_keys_all_at_once_but_watched_keys_individually() {
     let mut node = standalone();
     for n in 0..1000 {
         let key = format!("k{n}");

@@ -59,7 +59,7 @@ fn active_expiry_finds_few_keys_with_ttl_without_scanning_other_keys() {
 }
 
 #[test]
-fn active_expiry_finds_few_ttl_fields_of_large_hash_without_full_scan() {
+fn active_expiry_finds_the_few_expired_fields_in_a_large_hash() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for n in 0..PERSISTENT {
         node.send(&format!("HSET h {n} v"), NOW);
@@ -71,7 +71,7 @@ fn active_expiry_finds_few_ttl_fields_of_large_hash_without_full_scan() {
 }
 
 #[test]
-fn active_expiry_removes_one_ttl_field_from_each_small_hash_in_one_call() {
+fn one_active_expiry_cycle_finds_the_single_expired_field_in_each_of_several_hashes() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for hash in 0..VOLATILE {
         for field in 0..100 {
@@ -83,7 +83,7 @@ fn active_expiry_removes_one_ttl_field_from_each_small_hash_in_one_call() {
 }
 
 #[test]
-fn volatile_eviction_with_few_candidates_evicts_on_every_call() {
+fn volatile_eviction_always_finds_a_key_even_if_few_keys_have_a_ttl() {
     for (mut node, prefix) in populated_nodes() {
         for policy in [
             EvictionPolicy::VolatileLru,

@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replacement_file_never_has_wider_permissions() {
+    fn new_file_gives_other_users_no_more_access_than_the_file_it_replaces() {
         let directory = tempfile::tempdir().unwrap();
         let (old, new) = (directory.path().join("old"), directory.path().join("new"));
         let mode = |path: &Path| std::fs::metadata(path).unwrap().mode() & 0o777;

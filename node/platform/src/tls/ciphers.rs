@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn provider_without_supported_suite_fails() {
+    fn cipher_list_without_any_supported_cipher_suite_is_rejected() {
         assert_eq!(
             provider(Some("RC4-MD5"), None).map(|_| ()),
             Err("Failed to configure ciphers: RC4-MD5".into())

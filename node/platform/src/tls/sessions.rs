@@ -127,8 +127,9 @@ mod tests {
         sessions
     }
 
+    /// A limit of zero means that the cache is unbounded.
     #[test]
-    fn full_cache_evicts_oldest_unless_limit_is_zero() {
+    fn full_tls_session_cache_evicts_the_oldest_session() {
         let count = |sessions: &Sessions| sessions.cache().sessions.len();
         let few = filled(3, LONG);
         assert_eq!(count(&few), 3);

@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn length_of_missing_file_fails_but_remove_and_discard_succeed() {
+    fn deleting_a_missing_file_succeeds_but_querying_its_length_fails() {
         in_directory(|files, path| {
             let missing = execute(files, DiskOperation::Length { path: path("x") });
             let error = missing.unwrap_err();

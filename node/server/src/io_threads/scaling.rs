@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn io_threads_without_recent_load_report_count_as_idle() {
+    fn active_io_threads_drop_to_one_after_a_minute_without_load_reports() {
         let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
         active.scale_with_load(3, 8);
         assert_eq!(sizes(&mut active, &mut now, 300)[4], 3);

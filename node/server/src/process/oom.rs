@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn score_is_clamped_to_kernel_range() {
+    fn oom_score_adj_is_capped_at_the_kernel_maximum_of_1000() {
         let mut scores = OomScores {
             relative: true,
             primary: 10,

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_acknowledged_before_cutoff_time_must_survive() {
+    fn checker_requires_writes_acknowledged_before_a_given_time_to_survive() {
         let record = three_writes();
         let allowed = record.allowed(at(2), &[]);
         assert_eq!(
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn flushed_writes_must_not_reappear() {
+    fn checker_rejects_values_written_before_an_acknowledged_flush() {
         let mut record = three_writes();
         let flush = |answered| Flush {
             sent: at(2),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn write_loaded_at_restart_must_survive_later_crashes() {
+    fn checker_requires_a_write_that_survived_one_restart_to_survive_later_crashes() {
         let mut record = three_writes();
         record.reset_to(2);
         let allowed = record.allowed(at(0), &[]);

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn partial_write_is_detected() {
+    fn checker_detects_a_partially_applied_transaction_or_list_push() {
         assert_eq!(Kind::Multi.number_in(&list(&["7", "7"])), Ok(7));
         assert!(Kind::Multi.number_in(&list(&["7", "6"])).is_err());
         assert_eq!(Kind::Push.number_in(&list(&[])), Ok(0));

@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn process_crash_keeps_pending_nodes_conf() {
+    fn nodes_conf_write_in_progress_survives_a_process_crash() {
         let (mut disk, now) = (Disk::default(), Instant::ORIGIN);
         disk.write(now, Generation(1), String::from("on its way").into(), true);
         disk.crash(Loss::Nothing, &mut Pcg64Mcg::new(1));

@@ -102,7 +102,7 @@ fn primary_replaced_by_empty_node_fails_over_with_data() {
 }
 
 #[test]
-fn replica_keeps_data_if_primary_is_replaced_before_gossip_detects_it() {
+fn replica_does_not_resync_from_an_empty_node_that_took_its_primarys_address() {
     for_each_cluster("", |world| {
         // Drop PONG packets (type 1), so that the replica never sees the new node ID on the cluster
         // bus.
@@ -126,7 +126,7 @@ fn replica_keeps_data_if_primary_is_replaced_before_gossip_detects_it() {
 }
 
 #[test]
-fn primary_reset_hard_stops_feeding_its_replica() {
+fn writes_to_a_primary_after_cluster_reset_hard_do_not_reach_its_former_replica() {
     for_each_cluster("cluster-replica-no-failover yes\n", |world| {
         expect_ok(world, PRIMARY, &["FLUSHALL"]).unwrap();
         expect_ok(world, PRIMARY, &["CLUSTER", "RESET", "HARD"]).unwrap();
@@ -166,7 +166,7 @@ fn primaries_that_swap_addresses_keep_their_replicas() {
 }
 
 #[test]
-fn replica_restarted_after_its_primary_is_replaced_still_takes_over() {
+fn restarted_replica_takes_over_from_a_primary_that_was_replaced_by_an_empty_node() {
     let conf = "cluster-replica-validity-factor 0\nappendonly yes\nappendfsync always\n";
     for_each_cluster(conf, |world| {
         let old = replace(world, PRIMARY);

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn halves_splits_selection_into_two_disjoint_sets() {
+    fn node_selection_can_be_split_into_two_disjoint_halves() {
         let nodes = Nodes::parse("1-3,p1,p2", 10).expect("the selector is valid");
         let halves = nodes
             .halves()

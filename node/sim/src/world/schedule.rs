@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn set_replaces_previous_timeout() {
+    fn scheduling_a_host_again_replaces_its_previous_deadline() {
         let at = |seconds: u64| Instant::from_micros(seconds * 1_000_000);
         let (one, other) = (HostId(1), HostId(2));
         let mut schedule = Schedule::default();

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn plan_for_zero_requested_primaries_still_has_one_primary() {
+    fn cluster_plan_has_one_primary_even_if_zero_are_requested() {
         let plan = plan(&hosts(&[1]), 0);
         assert_eq!((plan.primaries, plan.replicas), (vec![0], vec![]));
     }

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn builtin_scenarios_match_cluster_size() {
+    fn builtin_scenarios_use_the_node_and_shard_counts_of_the_observed_cluster() {
         let node = |number: u16| Node {
             slots: Vec::from_iter((number < 4).then_some((number, number))),
             ..Node::new(number.to_string(), "10.0.0.1:7000")

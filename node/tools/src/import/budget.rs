@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dump_pipeline_respects_size_limit_and_requests_oversized_value_alone() {
+    fn batch_of_keys_to_import_fits_the_memory_budget_or_holds_a_single_key() {
         let budget = Budget {
             free: Some(400_000),
         };

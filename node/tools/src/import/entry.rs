@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_name_is_prefixed_only_in_prefix_mode() {
+    fn imported_key_gets_its_database_number_as_a_prefix_only_in_prefix_mode() {
         let entry = |database| Entry {
             database,
             key: "a".into(),
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn time_to_live_distinguishes_persistent_expired_and_live_keys() {
+    fn restore_ttl_is_zero_for_a_persistent_key_and_none_for_an_expired_key() {
         let entry = |expires| Entry {
             database: 0,
             key: Bytes::new(),

@@ -370,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batch_skips_key_that_pttl_reports_missing() {
+    fn import_skips_a_key_that_no_longer_exists_according_to_pttl() {
         let source_db = SourceDatabase {
             node: Address::local(6379),
             run_id: String::new(),

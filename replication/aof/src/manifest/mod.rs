@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn new_file_does_not_reuse_sequence_number_of_history_file() {
+    fn new_aof_file_is_numbered_after_all_files_in_the_manifest_including_obsolete_ones() {
         let names = names();
         let text = b"file a.aof.2.base.rdb seq 2 type b\nfile a.aof.7.incr.aof seq 7 type h\n";
         let mut manifest = Manifest::parse(text).unwrap();

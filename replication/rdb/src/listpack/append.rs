@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn replace_number_works_when_integer_encoding_grows_or_shrinks() {
+    fn listpack_integer_can_be_replaced_by_one_with_a_longer_or_shorter_encoding() {
         for (old, new) in [(0, 127), (127, 128), (128, 1), (5000, -1), (-1, 1 << 40)] {
             let mut list = Listpack::new();
             let (mut expected, mut at) = (Listpack::new(), 0);

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn back_length_encoding_matches_redis() {
+    fn listpack_backlen_field_is_encoded_as_in_redis() {
         for (size, bytes) in [
             (1, &[1_u8][..]),
             (127, &[127]),

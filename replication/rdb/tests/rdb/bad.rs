@@ -352,8 +352,9 @@ fn bad_signature_or_version_is_rejected() {
     }
 }
 
+/// Unknown AUX fields are accepted.
 #[test]
-fn unknown_opcodes_and_module_data_are_rejected_and_unknown_aux_fields_accepted() {
+fn rdb_with_an_unknown_opcode_or_module_data_is_rejected() {
     for code in (26..=0xf3).chain([0xf4]) {
         assert_eq!(kind(&with_body(&[code])), RdbErrorKind::UnknownOpcode(code));
     }
@@ -411,7 +412,7 @@ fn empty_hash_is_skipped_in_rdb_file_and_rejected_in_dump_payload() {
 }
 
 #[test]
-fn trailing_bytes_are_an_error_in_dump_payload_but_returned_to_caller_for_rdb_file() {
+fn trailing_bytes_are_rejected_after_a_dump_payload_but_allowed_after_an_rdb_file() {
     let mut body = dump::strip_footer(&dump::string(b"v", 10, true))
         .unwrap()
         .to_vec();
@@ -428,8 +429,9 @@ fn trailing_bytes_are_an_error_in_dump_payload_but_returned_to_caller_for_rdb_fi
     assert_eq!(reader.offset(), sample().len() as u64);
 }
 
+/// Also checks the error messages for invalid DUMP payloads, which match Redis.
 #[test]
-fn reader_repeats_its_error_and_error_messages_match_redis() {
+fn reader_keeps_returning_the_same_error_after_an_unsupported_rdb_version() {
     let mut reader = Reader::new(Limits::default());
     reader.feed(b"REDIS0018");
     let error = reader.next().unwrap_err();
@@ -455,7 +457,7 @@ fn reader_repeats_its_error_and_error_messages_match_redis() {
 }
 
 #[test]
-fn rdb_with_two_errors_reports_the_first_for_any_chunk_size() {
+fn rdb_with_two_corruptions_reports_the_first_however_the_input_is_split() {
     // A hash with an invalid LZF back-reference, followed by an invalid string encoding.
     let stream = with_body(b"\x04\x01h\x02\x01f\xc3\x02\x03\x20\x00\xe0");
     let expected = items(&stream).unwrap_err();

@@ -237,7 +237,7 @@ fn pending_entry_shared_by_two_consumers_is_rejected() {
 }
 
 #[test]
-fn extreme_counters_and_id_differences_do_not_overflow() {
+fn stream_with_extreme_entries_read_or_entry_ids_is_parsed_without_overflow() {
     let read = |number| read_after(|stream| stream.groups[0].entries_read = Some(number));
     assert!(read(i64::MAX.cast_unsigned()).is_ok());
     let unknown = read_after(|stream| stream.groups[0].entries_read = None);

@@ -233,7 +233,7 @@ fn unsupported_type_error_names_its_key() {
 }
 
 #[test]
-fn incomplete_header_needs_more_input_unless_its_magic_is_already_wrong() {
+fn partial_rdb_header_is_rejected_only_if_it_cannot_become_a_valid_one() {
     for (start, family, version) in [
         ("REDIS0011", Family::Redis, 11),
         ("REDIS0017", Family::Redis, 17),
@@ -270,8 +270,9 @@ fn listpack(elements: &[&[u8]]) -> Vec<u8> {
     [&[u8::try_from(bytes.len()).unwrap()], &bytes[..]].concat()
 }
 
+/// The RDB format calls such a list a template.
 #[test]
-fn hashes_stored_without_field_names_take_them_from_their_template() {
+fn hash_that_refers_to_a_shared_list_of_field_names_loads_with_those_names() {
     let unpacked: &[u8] = b"\x20\x03row\x07\x01x\xc0\x05";
     let packed = [b"\x1e\x06packed", &listpack(&[b"7", b"x", b"5"])[..]].concat();
     let names = b"\xf2\x07\x02\x01a\x02bb\xfe\x00";
@@ -337,7 +338,7 @@ fn files_with_module_metadata_xnack_entries_or_slot_imports_are_read() {
 }
 
 #[test]
-fn skip_unsupported_reports_unsupported_keys_and_reads_the_rest() {
+fn reader_can_skip_keys_of_unsupported_types_and_read_the_remaining_keys() {
     let module = b"\x81\x48\x9e\0\0\0\0\0\0\x05\x02xy\x03abcd\x04abcdefgh\x01\x09\0";
     let values: [(&str, u8, &[u8]); 6] = [
         (

@@ -169,7 +169,7 @@ fn redis_rdb_rewritten_by_shoal_loads_with_same_debug_digest() {
 }
 
 #[test]
-fn newer_payloads_converted_to_version_10_restore_in_redis() {
+fn dump_payloads_of_newer_servers_can_be_restored_after_conversion_to_rdb_10() {
     let Some(server) = Server::start("newer", &Writer::new(WriterConfig::default()).finish())
     else {
         return;

@@ -61,7 +61,7 @@ fn writing_hash_with_field_ttls_raises_rdb_version_to_at_least_12() {
 }
 
 #[test]
-fn appending_side_buffer_with_hash_field_ttls_raises_rdb_version_to_12() {
+fn merging_separately_buffered_hash_with_field_ttls_raises_rdb_version_to_12() {
     let mut writer = writer(10);
     let mut side = writer.side_buffer();
     write_hash_with_ttls(&mut side);
@@ -70,7 +70,7 @@ fn appending_side_buffer_with_hash_field_ttls_raises_rdb_version_to_12() {
 }
 
 #[test]
-fn allow_field_ttls_before_header_is_sent_raises_rdb_version_to_12() {
+fn enabling_hash_field_ttls_before_the_header_is_written_selects_rdb_version_12() {
     let mut writer = writer(10);
     writer.allow_field_ttls().unwrap();
     let start = writer.take();
@@ -79,8 +79,9 @@ fn allow_field_ttls_before_header_is_sent_raises_rdb_version_to_12() {
     assert_contains_hash_with_ttls(&[start, writer.finish()].concat(), 12);
 }
 
+/// Shoal can still read the file.
 #[test]
-fn field_ttls_written_after_version_10_header_fail_check_version_but_file_is_readable() {
+fn writer_reports_a_version_error_for_field_ttls_written_after_an_rdb_10_header() {
     let mut writer = writer(10);
     let start = writer.take();
     assert!(writer.allow_field_ttls().is_err());
@@ -109,7 +110,7 @@ fn dump_payload_with_field_ttls_converts_between_redis_and_valkey_formats() {
 }
 
 #[test]
-fn list_starting_with_2000_empty_quicklist_nodes_is_not_skipped_as_empty() {
+fn list_whose_first_2000_quicklist_nodes_are_empty_still_loads() {
     let mut writer = writer(10);
     let attributes = Attributes::default();
     let mut list = writer.entry(&attributes, b"list").list(2001);

@@ -177,7 +177,7 @@ mod tests {
     use shoal_slots::Instant;
 
     #[test]
-    fn recent_max_drops_values_older_than_window() {
+    fn recent_peak_memory_forgets_values_after_eight_seconds() {
         let mut recent = RecentMax::default();
         recent.note(Instant::ORIGIN, 500);
         recent.note(Instant::ORIGIN, 3);

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn failover_command_pause_has_no_deadline() {
+    fn write_pause_started_by_the_failover_command_never_times_out() {
         let mut pause = Pause::default();
         pause.by_handover(true);
         assert!(pause.for_failover() && pause.holds(true) && !pause.holds(false));

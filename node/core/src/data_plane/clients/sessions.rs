@@ -137,7 +137,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn stale_id_does_not_find_session_in_reused_entry() {
+    fn id_of_a_removed_session_does_not_find_the_new_session_at_the_same_index() {
         let mut sessions = Sessions::default();
         let user = Arc::new(User::default_user(Policy::default()));
         let make = |id| Session::new(id, 1, PeerInfo::default(), &user, Now::default());

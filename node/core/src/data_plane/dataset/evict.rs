@@ -151,7 +151,7 @@ mod tests {
     use super::keys_per_step;
 
     #[test]
-    fn keys_per_step_grows_with_tenacity() {
+    fn higher_maxmemory_eviction_tenacity_evicts_more_keys_at_a_time() {
         assert_eq!(keys_per_step(0), 16);
         assert_eq!(keys_per_step(10), 250);
         assert!(keys_per_step(99) > 50_000_000);

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cursor_visits_all_keys_then_restarts() {
+    fn iteration_over_tracked_keys_restarts_after_the_last_key() {
         let mut tracked = ReplicaTtlKeys::default();
         for key in [b"a", b"b"] {
             tracked.keys.insert((0, key.to_vec()));

@@ -69,7 +69,7 @@ mod tests {
     use shoal_keyspace::command::lookup;
 
     #[test]
-    fn owned_request_round_trips_arguments() {
+    fn copy_of_a_request_has_the_same_arguments_as_the_original() {
         let long = vec![b'x'; 1234];
         for words in [
             &[&b"set"[..], b"", b"0123456789"][..],

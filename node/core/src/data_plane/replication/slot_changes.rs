@@ -297,7 +297,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn setslot_timeout_option_is_parsed_and_removed_from_the_arguments() {
+    fn timeout_option_of_cluster_setslot_is_split_from_the_other_arguments() {
         let args = |text: &str| -> Vec<Bytes> {
             let args = text.split(' ');
             args.map(|word| Bytes::copy_from_slice(word.as_bytes()))

@@ -158,8 +158,9 @@ impl OnError {
 mod tests {
     use super::*;
 
+    /// After a divergence, `OnError` selects whether the replica resyncs, panics or continues.
     #[test]
-    fn failed_replicated_command_causes_resync_or_panic_only_if_data_diverged() {
+    fn replica_ignores_a_failed_command_unless_the_error_shows_that_its_data_diverged() {
         let cases = [
             (
                 ApplyError::unknown("ERR unknown command 'hsetex'"),

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn steadily_growing_counter_reports_its_rate() {
+    fn counter_that_grows_by_50_every_100_ms_has_a_rate_of_500_per_second() {
         let mut rate = Rate::default();
         for tick in 1..=20u64 {
             rate.sample(Instant::from_micros(tick * 100_000), tick * 50);

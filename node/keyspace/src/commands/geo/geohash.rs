@@ -291,12 +291,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn interleave_round_trips(latitude: u32, longitude: u32) {
+        fn interleaving_latitude_and_longitude_bits_is_reversible(latitude: u32, longitude: u32) {
             prop_assert_eq!(deinterleave(interleave(latitude, longitude)), (latitude, longitude));
         }
 
         #[test]
-        fn geohash_cell_of_point_contains_its_coordinates_and_its_score(point in point(), steps in 1u32..=26) {
+        fn point_lies_within_the_area_and_score_range_of_its_geohash_cell(point in point(), steps in 1u32..=26) {
             let cell = point.cell(steps);
             let area = cell.area();
             prop_assert!(area.longitudes.contains(point.longitude));
@@ -306,7 +306,7 @@ mod tests {
         }
 
         #[test]
-        fn neighbor_cell_is_one_step_away_and_opposite_step_returns_to_start(point in point(), steps in 2u32..=26, east in -1i8..=1, north in -1i8..=1) {
+        fn neighbors_of_a_geohash_cell_are_in_the_adjacent_rows_and_columns(point in point(), steps in 2u32..=26, east in -1i8..=1, north in -1i8..=1) {
             let cell = point.cell(steps);
             let other = cell.neighbor(east, north);
             prop_assert_eq!(other.neighbor(-east, -north), cell);

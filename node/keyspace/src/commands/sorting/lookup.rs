@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pattern_splits_into_prefix_suffix_and_field() {
+    fn sort_by_pattern_is_split_at_the_star_and_at_the_hash_field_arrow() {
         let parts = |pattern: &'static str| match Pattern::new(pattern.as_bytes()) {
             Pattern::Element => vec!["#"],
             Pattern::Nothing => vec![],

@@ -187,7 +187,7 @@ fn adding_many_members_at_once_selects_encoding_by_argument_count() {
 }
 
 #[test]
-fn set_difference_is_intset_when_built_by_lookup_but_listpack_when_built_by_removal() {
+fn sdiff_result_is_an_intset_or_a_listpack_depending_on_the_algorithm_used() {
     let options = options(false);
     let hasher = KeyHasher::new(1);
     let context = EditContext {

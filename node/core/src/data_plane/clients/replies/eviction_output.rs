@@ -80,8 +80,9 @@ mod tests {
 
     const CLIENT: ClientId = ClientId::from_u64(7);
 
+    /// This memory is excluded from `maxmemory`.
     #[test]
-    fn eviction_notifications_are_excluded_from_maxmemory_until_their_buffer_is_freed() {
+    fn output_buffer_memory_used_by_eviction_notifications_is_tracked_until_freed() {
         let mut eviction_output = EvictionOutput::default();
         assert_eq!(eviction_output.update(CLIENT, 1000, 1000), 0);
         assert_eq!(

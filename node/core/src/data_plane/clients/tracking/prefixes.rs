@@ -52,7 +52,7 @@ mod tests {
     use super::Prefixes;
 
     #[test]
-    fn overlapping_finds_shorter_longer_and_empty_prefixes() {
+    fn two_tracking_prefixes_overlap_if_one_starts_with_the_other() {
         let mut prefixes = Prefixes::default();
         for name in ["b:", "b;1", "user:1:", "user:2:"] {
             prefixes.insert(name.as_bytes());

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn group_commit_delays_fsync_until_answered_clients_write_again() {
+    fn group_commit_waits_for_as_many_clients_as_the_previous_fsync_served() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         complete_sync(&mut group, &mut now, 50);
         assert!(group.is_waiting(now, 30));

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn durable_offset_advances_past_commands_not_written_to_aof() {
+    fn fsynced_replication_offset_advances_over_pings_that_are_not_written_to_aof() {
         let mut marks = SyncedOffsetTracker::default();
         marks.note(10, ReplOffset(100), None);
         marks.advance(10);

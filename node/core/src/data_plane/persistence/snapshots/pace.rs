@@ -96,8 +96,9 @@ impl StepSize {
 mod tests {
     use super::*;
 
+    /// A negative value is a fraction of a microsecond per key.
     #[test]
-    fn per_key_save_delay_accumulates_whole_and_fractional_microseconds() {
+    fn rdb_key_save_delay_adds_up_over_the_saved_keys() {
         let mut pace = Pace::from(Instant::from_micros(1000));
         pace.spend(5, 0);
         assert_eq!(pace.next(0), Instant::ORIGIN);
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_step_size_is_unchanged_by_slow_call_that_serialized_nothing() {
+    fn snapshot_batch_size_does_not_shrink_if_no_data_was_written_in_the_measured_time() {
         let mut step_size = StepSize::default();
         step_size.took(Duration::from_secs(1));
         assert_eq!(step_size.take(), StepSize::default().bytes);

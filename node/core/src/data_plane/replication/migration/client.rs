@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn output_stops_at_the_unwritten_bytes_limit_and_resumes_once_written() {
+    fn migrate_pauses_sending_while_too_many_bytes_are_waiting_to_be_written() {
         let mut client = Client::default();
         client.enqueue_with_payload(
             Pending::Piece,

@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn untimed_calls_share_elapsed_time_equally() {
+    fn total_time_is_divided_equally_among_commands_that_were_not_timed_individually() {
         let mut stats = CommandStats::default();
         let [get, set] = ["get", "set"]
             .map(|name| shoal_keyspace::command::lookup(name.as_bytes()).expect("a command"));
@@ -220,8 +220,9 @@ mod tests {
         assert_eq!(durations.map(Durations::calls), Some(2));
     }
 
+    /// The other calls use an estimate.
     #[test]
-    fn frequent_command_is_timed_once_in_seven_calls_and_otherwise_estimated() {
+    fn duration_of_a_frequent_command_is_measured_for_only_one_call_in_seven() {
         let get = shoal_keyspace::command::lookup(b"get").unwrap();
         let mut stats = CommandStats::default();
         for _ in 0..ESTIMATE_AFTER {

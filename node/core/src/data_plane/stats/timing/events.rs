@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spikes_in_same_second_keep_maximum() {
+    fn latency_history_keeps_only_the_largest_sample_of_each_second() {
         let mut events = Events::default();
         for (second, millis) in [(1, 300), (1, 200), (2, 400)] {
             events.add("command", second, millis);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn full_series_drops_oldest_samples() {
+    fn full_latency_history_drops_its_oldest_samples() {
         let mut series = Series::default();
         for second in 0..1000 {
             series.add(Sample {

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn only_secrets_are_redacted() {
+    fn passwords_in_logged_commands_are_redacted_and_other_arguments_are_kept() {
         for (line, hidden) in [
             ("AUTH secret", "AUTH (redacted)"),
             ("AUTH alice secret", "AUTH (redacted) (redacted)"),

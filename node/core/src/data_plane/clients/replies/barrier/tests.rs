@@ -60,7 +60,7 @@ impl Fixture {
 }
 
 #[test]
-fn output_not_yet_submitted_to_barrier_is_never_sent() {
+fn reply_is_not_sent_before_it_is_known_whether_it_must_wait_for_fsync() {
     let mut it = Fixture::new();
     it.step(b"a", [0, 0, 0]);
     it.clients.reply(it.client).raw(b"b");
@@ -69,7 +69,7 @@ fn output_not_yet_submitted_to_barrier_is_never_sent() {
 }
 
 #[test]
-fn reply_covered_by_running_fsync_is_not_delayed_by_later_replies() {
+fn reply_is_sent_once_its_own_write_is_fsynced_even_if_later_writes_are_not() {
     let mut it = Fixture::new();
     it.step(b"a", [100, 0, 0]);
     it.step(b"b", [150, 100, 0]);
@@ -84,7 +84,7 @@ fn reply_covered_by_running_fsync_is_not_delayed_by_later_replies() {
 }
 
 #[test]
-fn disabling_barrier_keeps_withholding_output_until_earlier_writes_are_durable() {
+fn replies_waiting_for_fsync_keep_waiting_after_the_fsync_requirement_is_turned_off() {
     let mut it = Fixture::new();
     it.step(b"a", [1, 1, 0]);
     it.clients.enable_barrier(false);
@@ -96,7 +96,7 @@ fn disabling_barrier_keeps_withholding_output_until_earlier_writes_are_durable()
 }
 
 #[test]
-fn closing_client_with_withheld_output_gets_exactly_one_close_event() {
+fn client_closed_while_its_reply_waits_for_fsync_is_closed_exactly_once() {
     for force_close in [false, true] {
         let mut it = Fixture::new();
         it.clients.close_after_reply(it.client);
@@ -111,8 +111,9 @@ fn closing_client_with_withheld_output_gets_exactly_one_close_event() {
     }
 }
 
+/// Writes, fsyncs and reads advance by random amounts.
 #[test]
-fn random_fsync_progress_releases_all_output_in_order_and_only_when_durable() {
+fn replies_are_sent_in_order_and_only_after_their_writes_are_fsynced() {
     for seed in 0..200 {
         let (mut it, mut rng) = (Fixture::new(), Pcg64Mcg::seed_from_u64(seed));
         let mut up_to = |max: u64| rng.next_u64() % (max + 1);

@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn slab_uses_at_most_25_bytes_per_15_byte_member() {
+    fn storing_a_15_byte_member_and_its_score_takes_at_most_25_bytes() {
         let mut members = Members::default();
         for i in 0..100_000u32 {
             members

@@ -76,7 +76,7 @@ proptest! {
     }
 
     #[test]
-    fn seek_returns_rank_of_first_member_that_fails_predicate(count in 0u32..5000, point in 0u32..10_001) {
+    fn btree_search_returns_the_rank_of_the_first_member_not_below_the_target(count in 0u32..5000, point in 0u32..10_001) {
         let mut order = Order::default();
         for n in 0..count {
             order.insert(order.len(), item(n * 2));
@@ -118,7 +118,7 @@ fn random_inserts_fill_leaves_above_78_percent() {
 }
 
 #[test]
-fn in_place_score_update_succeeds_only_between_scores_of_adjacent_members() {
+fn score_is_updated_in_place_only_if_the_member_keeps_its_rank() {
     let mut order = Order::default();
     for n in 0..1000 {
         order.insert(order.len(), item(n));
