@@ -69,7 +69,7 @@ fn nodes_in_one_process_have_separate_directories_and_logs() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn embedded_node_by_default_leaves_signals_limits_and_process_title_unchanged() {
+fn embedded_node_does_not_change_the_signal_handlers_limits_or_title_of_its_process() {
     let test = Test::new();
     let state = || {
         let read = |file| fs::read_to_string(format!("/proc/self/{file}")).unwrap();
@@ -85,7 +85,7 @@ fn embedded_node_by_default_leaves_signals_limits_and_process_title_unchanged() 
 }
 
 #[test]
-fn config_rewrite_updates_file_passed_to_builder_from_file() {
+fn config_rewrite_updates_the_file_that_the_embedded_node_was_configured_from() {
     let test = Test::new();
     let (dir, file) = (test.path(""), test.path("redis.conf"));
     fs::write(&file, format!("dir {dir:?}\nbind 127.0.0.1\nlogfile log")).unwrap();

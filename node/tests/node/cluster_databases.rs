@@ -130,7 +130,7 @@ fn all_databases_survive_slot_migration_and_failover() {
 /// redis-cli migrates only database 0. If the slot has keys in other databases, resharding must
 /// fail before any key is lost.
 #[test]
-fn redis_cli_reshard_with_keys_in_other_databases_fails_without_loss() {
+fn redis_cli_reshard_fails_without_losing_keys_if_a_slot_has_keys_outside_database_0() {
     let Some(cli) = tool("redis-cli") else { return };
     let cluster = Cluster::start(&CONF);
     let keys = keys_in("key", 0..=LAST, 100);

@@ -219,12 +219,12 @@ fn take_over_with(option: &str) {
 }
 
 #[test]
-fn failover_force_promotes_replica_with_highest_epoch() {
+fn cluster_failover_force_promotes_the_replica_and_gives_it_the_highest_epoch() {
     take_over_with("FORCE");
 }
 
 #[test]
-fn failover_takeover_promotes_replica_with_highest_epoch() {
+fn cluster_failover_takeover_promotes_the_replica_and_gives_it_the_highest_epoch() {
     take_over_with("TAKEOVER");
 }
 
@@ -280,13 +280,13 @@ fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line
 }
 
 #[test]
-fn primary_replaced_by_standalone_server_fails_over_with_data() {
+fn replica_takes_over_with_its_data_when_a_standalone_server_replaces_its_primary() {
     assert_replaced_primary_fails_over(&shoal(), &[], "cluster-enabled no");
 }
 
 /// The primary is replaced by an empty node. The user may run only `PSYNC`, `REPLCONF` and `PING`.
 #[test]
-fn replica_takes_over_from_emptied_primary_even_if_masteruser_has_minimal_permissions() {
+fn replica_with_minimal_acl_permissions_takes_over_when_its_primary_restarts_empty() {
     let lines = [
         "user repl on >secret +psync +replconf +ping",
         "masteruser repl",

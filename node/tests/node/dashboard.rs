@@ -346,7 +346,7 @@ fn dashboard_for_password_protected_cluster_requires_token() {
 }
 
 #[test]
-fn dashboard_flooded_with_idle_connections_closes_them_and_serves() {
+fn dashboard_keeps_serving_requests_when_it_is_flooded_with_idle_connections() {
     let node = crate::harness::Server::start_node(&[]);
     let dashboard = Dashboard::start(&[&format!("127.0.0.1:{}", node.port)]);
     let address: std::net::SocketAddr = dashboard.host.parse().unwrap();

@@ -132,7 +132,7 @@ fn nodes_conf_is_saved_even_when_file_descriptors_are_exhausted() {
 }
 
 #[test]
-fn tls_port_flooded_with_stalled_handshakes_accepts_clients() {
+fn tls_port_still_accepts_clients_when_it_is_flooded_with_stalled_handshakes() {
     let directory = tempfile::tempdir().unwrap();
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let write = |name: &str, pem: String| {

@@ -58,7 +58,7 @@ fn assert_nothing_lost(server: &Server, acknowledged: &[u64], round: u64) {
 }
 
 #[test]
-fn kill_with_io_threads_loses_no_acknowledged_write_from_the_aof() {
+fn aof_has_every_acknowledged_write_after_a_server_with_io_threads_is_killed() {
     let aof = ["--appendonly", "yes", "--appendfsync", "no"];
     let mut server = Server::start(&[THREADS, &aof].concat());
     for round in 0..KILLS {
@@ -69,7 +69,7 @@ fn kill_with_io_threads_loses_no_acknowledged_write_from_the_aof() {
 }
 
 #[test]
-fn kill_with_io_threads_loses_no_acknowledged_write_on_promoted_replica() {
+fn replica_has_every_acknowledged_write_after_a_primary_with_io_threads_is_killed() {
     let options = [THREADS, &["--repl-diskless-sync-delay", "0"]].concat();
     let (mut primary, mut replica) = (Server::start(&options), Server::start(&options));
     for round in 0..KILLS {

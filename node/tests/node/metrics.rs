@@ -51,8 +51,9 @@ fn generate_activity(client: &mut Client) {
     }
 }
 
+/// The expected series are built from a Redis server's replies to the same commands.
 #[test]
-fn metrics_endpoint_has_every_series_that_can_be_derived_from_a_redis_server() {
+fn metrics_endpoint_exports_every_metric_that_is_available_for_redis() {
     let Some(redis) = tool("redis-server") else {
         return skip("redis-server");
     };
@@ -222,7 +223,7 @@ fn assert_valid(page: &str) {
 }
 
 #[test]
-fn metrics_after_failover_migration_and_script_error_are_valid() {
+fn metrics_page_stays_valid_after_a_failover_a_slot_migration_and_script_errors() {
     let cluster = Cluster::start(&[
         "repl-diskless-sync-delay 0",
         "latency-tracking-info-percentiles 50 50 99",
@@ -255,7 +256,7 @@ fn metrics_after_failover_migration_and_script_error_are_valid() {
 }
 
 #[test]
-fn metrics_are_served_despite_renamed_info_client_pause_or_busy_script() {
+fn metrics_are_served_even_if_info_is_renamed_clients_are_paused_or_a_script_is_busy() {
     let port = free_port();
     let server = Server::start(&[
         "--metrics-port",

@@ -15,7 +15,7 @@ fn run(args: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn doctor_reports_failed_replica_and_unprotected_primary() {
+fn doctor_reports_a_failed_replica_and_the_primary_that_is_left_without_one() {
     let mut cluster = Cluster::start(&["cluster-node-timeout 2000"]);
     let (first, address) = (cluster.nodes[0].address(), cluster.nodes[5].address());
     let (code, output) = run(&["doctor", &first]);

@@ -261,7 +261,7 @@ fn assert_replica_matches(primary: &Node, replica: &Node) {
 }
 
 #[test]
-fn data_transfers_to_and_from_every_redis_and_valkey_version() {
+fn data_can_be_copied_to_and_from_every_redis_and_valkey_version() {
     let cli = tool("redis-cli");
     std::thread::scope(|scope| {
         for peer in peers() {

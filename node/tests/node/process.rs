@@ -55,7 +55,7 @@ fn process_title_matches_redis() {
 }
 
 #[test]
-fn set_proc_title_no_keeps_command_line() {
+fn process_title_is_unchanged_if_set_proc_title_is_disabled() {
     let server = Server::start(&["--set-proc-title", "no"]);
     assert!(read(&server, "cmdline").contains("--set-proc-title\0no\0"));
 }
@@ -179,7 +179,7 @@ fn sigterm_exits_during_slow_dns_lookup() {
 }
 
 #[test]
-fn restart_as_soon_as_old_process_logs_bye_bye_keeps_node_id() {
+fn node_keeps_its_id_when_restarted_right_after_its_last_shutdown_log_line() {
     let mut server = Server::start_node(&[]);
     let id = server.client().text(&["CLUSTER", "MYID"]);
     server.signal("TERM");

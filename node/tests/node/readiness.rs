@@ -109,7 +109,7 @@ fn node_shutting_down_is_not_ready() {
 }
 
 #[test]
-fn shoal_ping_without_permission_for_info_succeeds_with_warning() {
+fn ping_tool_succeeds_with_a_warning_if_its_user_may_not_run_info() {
     let server = Server::start(&[]);
     server
         .client()

@@ -75,11 +75,11 @@ fn restore_in_both_orders(appendonly: bool) {
 }
 
 #[test]
-fn restoring_a_shard_from_backup_with_aof_works_in_either_node_shutdown_order() {
+fn shard_with_aof_can_be_restored_from_a_backup_whichever_node_is_stopped_first() {
     restore_in_both_orders(true);
 }
 
 #[test]
-fn restoring_a_shard_from_backup_without_aof_works_in_either_node_shutdown_order() {
+fn shard_without_aof_can_be_restored_from_a_backup_whichever_node_is_stopped_first() {
     restore_in_both_orders(false);
 }

@@ -140,7 +140,7 @@ fn unix_socket_serves_with_configured_permissions() {
 }
 
 #[test]
-fn sigterm_after_suspend_and_resume_exits_and_removes_pidfile() {
+fn server_that_was_suspended_and_resumed_still_exits_cleanly_on_sigterm() {
     let mut server = Server::start(&["--pidfile", "p.pid"]);
     let pidfile = server.file("p.pid");
     assert_eq!(

@@ -38,7 +38,7 @@ fn line_breaks_in_addresses_cannot_inject_info_fields() {
 
 /// An internal client can also run commands that `rename-command` has disabled.
 #[test]
-fn internal_client_is_invisible_to_command_stats_slowlog_and_monitor() {
+fn commands_from_an_internal_connection_are_hidden_from_stats_slowlog_and_monitor() {
     let mut rig = Rig::standalone("rename-command PING \"\"\nslowlog-log-slower-than 0");
     let peer = PeerInfo {
         addr: "127.0.0.1:50000".into(),

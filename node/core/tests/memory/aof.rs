@@ -106,8 +106,9 @@ fn replica_promoted_with_incomplete_aof_refuses_writes_until_aof_rewrite() {
     assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[1]));
 }
 
+/// A replica exits anyway, and so does a primary with `SHUTDOWN FORCE`.
 #[test]
-fn shutdown_is_refused_on_primary_but_not_replica_if_full_disk_left_aof_incomplete() {
+fn primary_refuses_to_shut_down_if_a_full_disk_left_its_aof_incomplete() {
     for (role, shutdown, exits) in [
         ("REPLICAOF NO ONE", "SHUTDOWN", false),
         ("REPLICAOF NO ONE", "SHUTDOWN FORCE", true),

@@ -76,7 +76,7 @@ fn assert_disconnected(rig: &mut Rig, case: &str, request: &[u8]) {
 }
 
 #[test]
-fn reply_over_output_or_client_memory_limit_disconnects_before_it_is_built() {
+fn client_is_disconnected_before_a_reply_that_exceeds_its_memory_limit_is_built() {
     for (options, counter) in [
         (OUTPUT_LIMIT, "client_output_buffer_limit_disconnections"),
         ("maxmemory-clients 1mb", "evicted_clients"),
@@ -113,7 +113,7 @@ fn script_result_over_limit_disconnects_client_early() {
 }
 
 #[test]
-fn reply_over_limit_inside_script_is_an_error() {
+fn redis_pcall_returns_an_error_if_the_reply_would_be_too_large() {
     let (mut rig, client) = server(OUTPUT_LIMIT);
     for command in amplifying_commands() {
         let case = format!("{command:.30}");
@@ -144,7 +144,7 @@ fn reply_skipped_by_client_reply_does_not_count_toward_output_buffer_limit() {
 
 /// `CLIENT NO-EVICT` lifts `maxmemory-clients`. Subscribers have their own output buffer limit.
 #[test]
-fn no_evict_client_and_subscriber_receive_replies_larger_than_normal_clients_may() {
+fn client_receives_a_large_reply_if_it_is_exempt_from_the_normal_memory_limits() {
     let subscriber = format!("{OUTPUT_LIMIT}\nclient-output-buffer-limit pubsub 8mb 0 0");
     for (options, exemption) in [
         ("maxmemory-clients 1mb", "CLIENT NO-EVICT ON"),
@@ -159,7 +159,7 @@ fn no_evict_client_and_subscriber_receive_replies_larger_than_normal_clients_may
 }
 
 #[test]
-fn sort_by_same_large_value_for_all_elements_does_not_copy_it_for_each() {
+fn sort_does_not_copy_a_large_sort_key_that_all_elements_share() {
     let (mut rig, client) = server("");
     let sort = "SORT l BY * ALPHA LIMIT 0 1";
     let reply = assert_growth_below(MIB, sort, || rig.ask(client, sort));

@@ -215,7 +215,7 @@ fn bgsave_restarts_if_one_transaction_or_script_uses_too_much_copy_on_write_memo
 
 /// The limit applies to the copy-on-write memory of the snapshot.
 #[test]
-fn bgsave_is_aborted_only_once_when_several_transactions_exceed_its_memory_limit() {
+fn bgsave_that_repeatedly_exceeds_its_copy_on_write_limit_is_aborted_only_once() {
     let (mut rig, client) = server("");
     rig.ask(client, "BGSAVE");
     for _ in 0..3 {
@@ -264,8 +264,9 @@ fn expiry_and_eviction_pause_while_a_stalled_snapshot_holds_too_much_memory() {
     }
 }
 
+/// The snapshot still holds the flushed keys, so writes near `maxmemory` must wait.
 #[test]
-fn writes_near_maxmemory_wait_while_a_snapshot_still_holds_keys_removed_by_flushdb() {
+fn refilling_a_flushed_database_during_a_stalled_full_sync_uses_bounded_memory() {
     let (mut rig, client) = server("maxmemory 72mb\n");
     attach_replica(&mut rig);
     assert_eq!(rig.ask(client, "FLUSHDB ASYNC"), "+OK\r\n");
@@ -277,7 +278,7 @@ fn writes_near_maxmemory_wait_while_a_snapshot_still_holds_keys_removed_by_flush
 }
 
 #[test]
-fn replica_with_stalled_bgsave_pauses_replication_without_splitting_a_transaction() {
+fn replica_pauses_replication_between_transactions_while_its_bgsave_is_stalled() {
     let rigs = [1, 2].map(|seed| Rig::seeded(OPTIONS, seed));
     let mut net = Net::new(rigs.into());
     let client = net.rigs[0].client();

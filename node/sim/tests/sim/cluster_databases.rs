@@ -174,7 +174,7 @@ fn setslot_node_requires_slot_empty_in_all_databases() {
 }
 
 #[test]
-fn lost_slot_is_deleted_from_all_databases() {
+fn node_that_loses_a_slot_deletes_the_keys_of_that_slot_from_all_databases() {
     let mut world = cluster_with_keys();
     assert_eq!(counts(&mut world, E), [1, 2, 3, 4]);
     let target = world.client(TARGET);
@@ -204,7 +204,7 @@ fn promoted_replica_has_all_databases() {
 }
 
 #[test]
-fn replica_with_fewer_databases_logs_sync_error() {
+fn replica_logs_an_error_if_it_has_fewer_databases_than_its_primary_uses() {
     let mut world = cluster_with_keys();
     world.kill(E);
     world.append_conf(E, "cluster-databases 1\n");

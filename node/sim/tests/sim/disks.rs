@@ -47,7 +47,7 @@ fn checker_detects_disk_that_skips_fsync() {
 }
 
 #[test]
-fn checker_detects_partially_applied_transaction() {
+fn simulator_detects_injected_bug_that_persists_only_part_of_a_transaction() {
     let text = failure_message(Fsync::Everysec, InjectedBug::LogWithoutTransactions);
     assert!(text.contains("partial write"), "{text}");
 }

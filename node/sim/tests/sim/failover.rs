@@ -118,7 +118,7 @@ fn manual_failover_completes_within_30_ms() {
 /// After all nodes restart without persistence, the replicas are as empty as their primaries. The
 /// primaries must not wait for a replica with data to take over.
 #[test]
-fn cluster_without_persistence_recovers_quickly_from_full_restart() {
+fn cluster_without_persistence_recovers_quickly_after_all_nodes_restart() {
     for seed in 0..5 {
         let mut world = formed(seed, 6, 3, "");
         let hosts = world.hosts();
@@ -184,7 +184,7 @@ fn in_database(world: &mut World, host: HostId, db: u32, command: &str) -> Strin
 
 /// Fails over and back, to cover data from both a full resync and the replication stream.
 #[test]
-fn all_databases_fail_over_together() {
+fn failover_preserves_the_keys_in_all_databases() {
     for seed in 0..4 {
         let mut world = formed(seed, 6, 3, "cluster-databases 4\n");
         let first = world.owner_of(b"user:1").expect("the slot has an owner");

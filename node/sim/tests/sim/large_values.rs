@@ -88,7 +88,7 @@ fn migrate_sends_large_values_in_chunks() {
 }
 
 #[test]
-fn chunked_migrate_overwrites_only_with_replace() {
+fn migrate_of_a_large_value_overwrites_an_existing_key_only_with_the_replace_option() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     open_slot(&mut world);
@@ -134,7 +134,7 @@ fn migrate_sends_whole_value_if_target_refuses_chunks() {
 /// have expired and been recreated by later chunks, so `MIGRATE` must fail instead of accepting an
 /// incomplete value.
 #[test]
-fn migrate_in_chunks_fails_if_the_incomplete_key_on_target_loses_its_temporary_ttl() {
+fn migrate_of_a_large_value_fails_if_the_partial_copy_on_the_target_may_have_expired() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     open_slot(&mut world);

@@ -66,7 +66,7 @@ fn failover_preserves_migrating_state() {
 }
 
 #[test]
-fn target_becomes_slot_owner_even_if_setslot_node_is_sent_only_to_source() {
+fn migration_target_becomes_slot_owner_even_if_only_the_source_receives_setslot_node() {
     check(&regressions::UNOWNED_SLOT);
 }
 
@@ -96,7 +96,7 @@ fn nodes_with_swapped_addresses_rejoin() {
 }
 
 #[test]
-fn two_replicas_that_request_votes_in_the_same_epoch_are_both_promoted_quickly() {
+fn replicas_of_two_failed_primaries_are_promoted_quickly_even_if_elections_collide() {
     check(&regressions::SHARED_EPOCH);
 }
 
@@ -111,7 +111,7 @@ fn two_former_primaries_of_a_shard_rejoin_as_replicas_of_the_current_primary() {
 }
 
 #[test]
-fn forgotten_running_node_does_not_rejoin() {
+fn node_removed_with_cluster_forget_does_not_rejoin_even_if_it_keeps_running() {
     check(&regressions::FORGOTTEN_WHILE_RUNNING);
 }
 
@@ -126,7 +126,7 @@ fn replica_that_was_down_when_a_migration_was_aborted_clears_its_migrating_state
 }
 
 #[test]
-fn node_that_joins_after_a_primary_failed_sees_it_in_the_same_shard_as_its_replica() {
+fn new_node_puts_a_failed_primary_and_its_replica_in_the_same_shard() {
     check(&regressions::SHARD_OF_FAILED_PRIMARY);
 }
 
@@ -156,7 +156,7 @@ fn replica_restarted_from_rdb_of_another_shard_is_not_elected() {
 }
 
 #[test]
-fn stale_replica_is_elected_with_validity_factor_zero() {
+fn stale_replica_is_elected_if_the_replica_validity_factor_is_zero() {
     check(&regressions::STALE_REPLICA);
 }
 
@@ -181,11 +181,11 @@ fn migrate_can_be_retried_after_a_timeout_left_the_key_on_both_nodes() {
 }
 
 #[test]
-fn all_nodes_agree_on_new_owner_after_setslot_node_without_prior_setslot_importing() {
+fn all_nodes_agree_on_the_new_slot_owner_even_if_setslot_importing_was_skipped() {
     check(&regressions::SETSLOT_WITHOUT_IMPORTING);
 }
 
 #[test]
-fn primary_without_slots_keeps_role_if_replica_migration_is_off() {
+fn primary_that_loses_all_slots_stays_a_primary_if_replica_migration_is_disabled() {
     check(&regressions::EMPTIED_PRIMARY);
 }

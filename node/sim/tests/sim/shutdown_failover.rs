@@ -29,7 +29,7 @@ fn replica_is_promoted_with_all_writes_before_exit() {
 }
 
 #[test]
-fn first_caught_up_replica_is_promoted() {
+fn shutdown_failover_promotes_the_first_replica_that_catches_up() {
     let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
     world.suspend_data_plane(D);
     world.cmd(A, "SET la2 1");
@@ -73,7 +73,7 @@ fn concurrent_manual_failover_does_not_delay_shutdown() {
 }
 
 #[test]
-fn shutdown_abort_keeps_node_running_but_does_not_cancel_its_failover() {
+fn aborting_a_shutdown_keeps_the_node_running_but_lets_its_failover_finish() {
     let mut world = cluster(&[A]);
     let writer = world.client(A);
     world.cmd(A, "SHUTDOWN FAILOVER");

@@ -22,13 +22,13 @@ const fn period(nodes: u32) -> Duration {
 
 /// `cluster-rosters` is enabled by default.
 #[test]
-fn bus_traffic_matches_recorded_packet_and_byte_rates_by_default() {
+fn cluster_bus_sends_the_expected_number_of_packets_and_bytes_per_second() {
     compare("rosters", "hz 1\n");
 }
 
 /// Runs with `cluster-rosters no`.
 #[test]
-fn bus_traffic_matches_recorded_packet_and_byte_rates_with_redis_style_gossip() {
+fn redis_style_gossip_sends_the_expected_number_of_packets_and_bytes_per_second() {
     compare("redis", "hz 1\ncluster-rosters no\n");
 }
 

@@ -34,7 +34,7 @@ fn simulated_client_can_read_replies_sent_before_its_connection_closed() {
 }
 
 #[test]
-fn simulated_node_processes_pending_commands_and_replication_when_resumed() {
+fn suspended_node_catches_up_on_commands_and_replication_when_it_is_resumed() {
     let mut world = cluster(&[A]);
     let client = world.client(D);
     world.suspend_data_plane(D);

@@ -146,7 +146,7 @@ fn resumed_import_overwrites_existing_keys_only_with_replace_flag() {
 }
 
 #[test]
-fn second_import_fails_without_databases_flag_if_source_now_uses_several_databases() {
+fn import_requires_the_databases_flag_once_the_source_starts_using_a_second_database() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "0"]);
     succeeded(&setup.import(&[]));
@@ -221,7 +221,7 @@ fn import_fails_if_target_evicts_keys_and_succeeds_with_more_memory() {
 }
 
 #[test]
-fn import_fails_if_source_and_target_keep_differing_on_verification() {
+fn import_fails_if_keys_still_differ_after_repeated_verification() {
     // `--databases prefix` renames `key` of database 3 to `db3:key`, which also exists in database
     // 0. Each verification pass overwrites one with the other.
     let setup = Setup::new();
@@ -233,14 +233,14 @@ fn import_fails_if_source_and_target_keep_differing_on_verification() {
 }
 
 #[test]
-fn unsynced_replica_as_source_fails_import() {
+fn import_fails_if_the_source_is_a_replica_that_is_not_in_sync() {
     let setup = Setup::new();
     setup.run(&["REPLICAOF", "127.0.0.1", &free_port().to_string()]);
     assert_fails(&setup.import(&[]), "not in sync with its primary");
 }
 
 #[test]
-fn source_cluster_without_slots_or_with_migrating_slot_fails_import() {
+fn import_fails_if_the_source_cluster_has_no_slots_or_is_migrating_a_slot() {
     let setup = Setup::of(Server::start_node(&["--save", ""]), Cluster::start());
     assert_fails(&setup.import(&[]), "serves no slots");
 

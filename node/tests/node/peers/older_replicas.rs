@@ -342,7 +342,7 @@ fn restore_of_hash_with_field_ttls_replicates_correctly_to_redis_and_valkey() {
 }
 
 #[test]
-fn xreadgroup_propagates_entries_read_to_all_servers() {
+fn xreadgroup_replicates_the_entries_read_counter_to_redis_and_valkey() {
     let deployment = Deployment::start(false);
     let mut labels = cases(&[
         "{|XTRIM s MAXLEN 1|XDEL s 4}; XREADGROUP GROUP g other {|NOACK} {|COUNT 1} STREAMS s >",

@@ -41,8 +41,9 @@ fn new_node_keeps_node_and_shard_id_after_restart() {
     assert_eq!(plane.gossip().my_shard(), again.gossip().my_shard());
 }
 
+/// This holds even when the save is shared with `CLUSTER SAVECONFIG`, whose failure is not fatal.
 #[test]
-fn node_exits_if_saveconfig_fails_while_a_new_epoch_is_still_unsaved() {
+fn node_exits_if_it_cannot_save_a_new_epoch_to_nodes_conf() {
     // `BUMPEPOCH` and `SAVECONFIG` each request a save of nodes.conf. The second request arrives
     // before the first is polled, so both become one save.
     let mut plane = plane(NODES_CONF).expect("starts");
@@ -62,7 +63,7 @@ fn node_exits_if_saveconfig_fails_while_a_new_epoch_is_still_unsaved() {
 }
 
 #[test]
-fn corrupt_nodes_conf_never_yields_new_node_id() {
+fn corrupt_nodes_conf_never_makes_the_node_start_with_a_different_id() {
     let valid = NODES_CONF;
     let whole = plane(valid).expect("sound").my_id();
     for end in 1..valid.len() {

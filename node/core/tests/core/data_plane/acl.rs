@@ -146,7 +146,7 @@ fn commands_get_noperm_after_a_transaction_deletes_its_own_acl_user() {
 }
 
 #[test]
-fn script_keeps_caller_permissions_after_caller_disconnects() {
+fn acl_rules_still_apply_to_a_running_script_after_its_caller_disconnects() {
     let (mut rig, admin, alice) = with_alice("+eval +set +sort ~a*");
     rig.ask(admin, "RPUSH a2 1");
     let script = "for _ = 1, 30000000 do end redis.pcall('set', 'a1', 1) redis.pcall('set', 'b1', 1) \
@@ -247,7 +247,7 @@ fn setting_requirepass_affects_only_new_connections() {
 }
 
 #[test]
-fn sort_by_and_get_require_read_access_to_all_keys() {
+fn by_and_get_options_of_sort_require_permission_to_read_all_keys() {
     let (mut rig, _, alice) = with_alice("+@all ~list %R~w_*");
     rig.ask(alice, "LPUSH list 1 2");
     let denied = "-ERR BY option of SORT denied due to insufficient ACL permissions.\r\n";

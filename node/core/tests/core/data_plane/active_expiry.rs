@@ -45,8 +45,9 @@ fn active_expiry_quickly_deletes_a_few_expired_keys_among_many_without_ttl() {
     }
 }
 
+/// Active expiry must reach every database within two cron ticks.
 #[test]
-fn active_expiry_reaches_each_of_16_databases_within_two_ticks() {
+fn expired_keys_are_deleted_promptly_in_each_of_16_databases() {
     let (mut rig, [client]) = Rig::standalone(OPTIONS).with_clients();
     for db in 0..16 {
         rig.ask(client, &format!("SELECT {db}"));

@@ -167,7 +167,7 @@ fn writes_during_fsync_share_next_fsync() {
 }
 
 #[test]
-fn appendfsync_always_does_not_starve_continuously_writing_client() {
+fn client_that_writes_nonstop_still_gets_replies_with_appendfsync_always() {
     let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     rig.disk_stalls = true;
     let mut answers = 0;
@@ -217,8 +217,9 @@ fn appendfsync_everysec_syncs_once_per_second() {
     assert!(text(&rig, "1.incr.aof").ends_with("$2\r\n49\r\n"));
 }
 
+/// With `appendfsync no` and `everysec`, the reply does not wait for an fsync.
 #[test]
-fn write_reaches_aof_before_reply_without_fsync() {
+fn write_is_appended_to_the_aof_before_the_client_gets_its_reply() {
     for policy in ["no", "everysec"] {
         let (mut rig, [client]) = fresh(&format!("appendfsync {policy}")).with_clients();
         rig.disk_stalls = true;
@@ -483,8 +484,9 @@ fn disk_error_during_first_start_does_not_prevent_next_start() {
     assert!(steps > 10, "{steps}");
 }
 
+/// Applies to `appendfsync always`.
 #[test]
-fn appendfsync_always_withholds_pubsub_message_about_write_until_fsync() {
+fn pubsub_message_about_a_write_is_not_delivered_until_the_write_is_fsynced() {
     let script = "EVAL redis.call('SET','k',1);redis.call('PUBLISH','c','k') 0";
     for commands in [
         &["CONFIG SET notify-keyspace-events E$", "SET k 1"][..],
@@ -503,8 +505,9 @@ fn appendfsync_always_withholds_pubsub_message_about_write_until_fsync() {
     }
 }
 
+/// The client disconnects while a script in its transaction is running.
 #[test]
-fn aof_writes_continue_after_client_disconnects_while_its_transaction_runs_a_script() {
+fn aof_keeps_working_after_a_client_disconnects_in_the_middle_of_exec() {
     let (mut rig, [gone, writer]) = fresh("appendfsync always").with_clients();
     for command in ["MULTI", "SET a 1", "EVAL for\ti=1,3e6\tdo\tend 0", "EXEC"] {
         rig.ask(gone, command);

@@ -97,7 +97,7 @@ fn clients_get_loading_error_while_a_slow_script_in_the_aof_is_replayed() {
 }
 
 #[test]
-fn evalsha_in_aof_finds_its_script_even_after_600_other_scripts_were_loaded() {
+fn evalsha_in_the_aof_works_even_if_600_other_scripts_were_loaded_in_between() {
     const INCR: &str = "return redis.call('incr', 'n')";
     let sha = String::from_utf8_lossy(&shoal_script::sha1_hex(INCR.as_bytes())).into_owned();
     let others: Vec<String> = (0..600).map(|n| format!("return {n}")).collect();
@@ -110,7 +110,7 @@ fn evalsha_in_aof_finds_its_script_even_after_600_other_scripts_were_loaded() {
 }
 
 #[test]
-fn eval_rejected_while_aof_is_loading_does_not_affect_replay_of_scripts_in_the_aof() {
+fn script_in_the_aof_replays_correctly_even_if_a_client_sends_eval_during_loading() {
     let mut rig = Rig::standalone("");
     rig.plane = DataPlane::from_disk(config("appendonly yes"), 2, rig.now);
     rig.disk = disk_with_aof(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);

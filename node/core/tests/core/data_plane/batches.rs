@@ -209,7 +209,7 @@ proptest! {
 }
 
 #[test]
-fn flushall_received_on_io_thread_is_deferred_to_data_thread_with_later_commands() {
+fn io_thread_leaves_flushall_and_all_later_commands_to_the_data_thread() {
     let (mut rig, [client]) = Rig::standalone("save 1 1").with_clients();
     let requests = ["SET a 1", "FLUSHALL", "EVAL return{1} 0", "GET a"].map(encode);
     for bytes in &requests {
@@ -226,7 +226,7 @@ fn flushall_received_on_io_thread_is_deferred_to_data_thread_with_later_commands
 }
 
 #[test]
-fn blocked_client_is_served_before_command_pipelined_after_rpush_on_io_thread() {
+fn rpush_on_an_io_thread_serves_a_blocked_client_before_the_next_command_runs() {
     let (mut rig, [worker, client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
     assert!(rig.plane.can_execute_inline());
@@ -288,7 +288,7 @@ fn commands_run_in_arrival_order_when_io_thread_hands_work_to_data_thread() {
 
 /// Before `AUTH`, the command would exceed the argument limit for unauthenticated clients.
 #[test]
-fn long_command_is_accepted_when_pipelined_right_after_auth() {
+fn command_with_many_arguments_is_accepted_when_pipelined_right_after_auth() {
     let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     let long = format!("MGET{}", " a".repeat(20));
     let pipeline = [encode("PING"), encode("AUTH secret"), encode(&long)].concat();
@@ -300,7 +300,7 @@ fn long_command_is_accepted_when_pipelined_right_after_auth() {
 }
 
 #[test]
-fn long_command_is_rejected_as_unauthenticated_when_pipelined_right_after_reset() {
+fn command_with_many_arguments_is_rejected_once_reset_has_logged_the_client_out() {
     let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     rig.ask(client, "AUTH secret");
     let long = format!("MGET{}", " a".repeat(20));

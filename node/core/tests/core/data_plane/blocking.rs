@@ -391,7 +391,7 @@ fn write_pause_delays_serving_blocked_client() {
 }
 
 #[test]
-fn client_still_blocked_after_write_pause_keeps_original_timeout() {
+fn client_pause_does_not_extend_the_timeout_of_a_blocked_client() {
     let (mut rig, [a, b, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.block(b, "BLPOP k 5");
@@ -548,6 +548,6 @@ fn client_stays_blocked_when_swapdb_brings_in_a_list_that_has_expired() {
 }
 
 #[test]
-fn swapdb_deletes_expired_list_that_a_client_is_blocked_on_when_emulating_redis_7_0() {
+fn swapdb_deletes_an_expired_list_that_has_blocked_clients_when_emulating_redis_7_0() {
     assert_eq!(dbsize_after_swapping_in_expired_key("7.0"), ":0\r\n");
 }

@@ -148,7 +148,7 @@ fn tracking_prefixes_count_toward_client_memory() {
 }
 
 #[test]
-fn client_over_maxmemory_clients_is_evicted_before_any_other_command_runs() {
+fn client_that_exceeds_maxmemory_clients_is_evicted_before_the_next_command_runs() {
     let (mut rig, client) = rig("maxmemory-clients 250kb");
     let greedy = rig.client();
     let mut buffer = b"*2\r\n$300000\r\nx".to_vec();

@@ -184,7 +184,7 @@ fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
 /// In a manual failover, the replica waits until it reaches the offset at which the primary paused
 /// writes. If that offset were 0, a replica without any data would appear to have caught up.
 #[test]
-fn primary_paused_for_manual_failover_never_reports_replication_offset_zero() {
+fn primary_reports_a_nonzero_replication_offset_when_it_pauses_for_manual_failover() {
     for with_replica in [false, true] {
         let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         rig.ask(client, "SET foo 1");
@@ -236,7 +236,7 @@ fn losing_slots_deletes_only_the_keys_in_those_slots() {
 
 /// One heartbeat is sent per cron tick, and one status per second.
 #[test]
-fn idle_data_plane_keeps_sending_heartbeats_and_replication_status_to_control_plane() {
+fn idle_data_plane_keeps_reporting_to_the_control_plane() {
     let mut rig = Rig::cluster(whole_cluster(), "");
     rig.advance_ms(100);
     rig.messages();
@@ -266,7 +266,7 @@ fn idle_data_plane_keeps_sending_heartbeats_and_replication_status_to_control_pl
 }
 
 #[test]
-fn config_set_passes_only_cluster_options_to_the_cluster_control_plane() {
+fn config_set_forwards_an_option_to_the_control_plane_only_if_it_is_a_cluster_option() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     assert_eq!(

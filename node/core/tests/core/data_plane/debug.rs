@@ -193,7 +193,7 @@ fn debug_protocol_returns_each_reply_type_in_resp2_and_resp3() {
 }
 
 #[test]
-fn debug_set_active_expire_and_pause_cron_stop_expiry() {
+fn active_expiry_stops_while_a_debug_command_disables_it_or_pauses_cron() {
     let (mut rig, [client]) = open().with_clients();
     assert_eq!(rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0"), "+OK\r\n");
     rig.ask(client, "SET key v PX 100");

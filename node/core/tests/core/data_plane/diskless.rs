@@ -85,7 +85,7 @@ fn replica_serves_old_data_during_async_diskless_load_if_replication_id_is_uncha
 }
 
 #[test]
-fn config_set_during_async_diskless_load_applies_to_the_loaded_dataset() {
+fn option_changed_during_a_diskless_load_is_still_in_effect_afterward() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);
     assert_eq!(net.info(1, "async_loading"), "1");
@@ -127,8 +127,9 @@ fn replica_returns_loading_error_during_diskless_load_if_replication_id_has_chan
     assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
 }
 
+/// Runs with `repl-diskless-load on-empty-db`.
 #[test]
-fn interrupted_diskless_load_in_on_empty_db_mode_leaves_keyspace_empty() {
+fn replica_that_was_empty_stays_empty_if_its_diskless_load_is_interrupted() {
     let mut net = servers("on-empty-db");
     net.ask(0, "DEBUG POPULATE 50 key 70000");
     slow_down(&mut net);
@@ -157,7 +158,7 @@ fn rdb_write_error_on_replica_keeps_old_data_until_retry() {
 }
 
 #[test]
-fn replica_can_partially_resync_with_old_primary_after_unfinished_sync_with_another() {
+fn replica_that_abandons_a_full_sync_can_partially_resync_with_its_previous_primary() {
     let mut net = servers("disabled");
     net.ask(0, "SET a 1");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");

@@ -131,7 +131,7 @@ fn shutdown_abort_returns_error_to_shutdown_caller() {
 }
 
 #[test]
-fn debug_sleep_requests_a_sleep_from_the_io_layer_and_replies_ok() {
+fn debug_sleep_asks_the_io_layer_to_sleep_for_the_given_time() {
     let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
     let answer = rig.send(
         client,
@@ -242,7 +242,7 @@ fn client_slowly_reading_a_reply_is_not_disconnected_as_idle() {
 }
 
 #[test]
-fn recent_max_buffer_sizes_in_info_clients_drop_to_zero_after_inactivity() {
+fn peak_client_buffer_sizes_in_info_drop_to_zero_after_ten_idle_seconds() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let largest = |rig: &mut Rig| -> Vec<u64> {
         let info = rig.ask(client, "INFO clients");

@@ -134,7 +134,7 @@ fn failover_in_progress_rejects_role_changes_until_aborted() {
 }
 
 #[test]
-fn failover_timeout_promotes_lagging_replica_only_with_force() {
+fn failover_that_times_out_promotes_the_lagging_replica_only_if_force_was_given() {
     for (force, expected) in [
         ("", "master no-failover"),
         (" FORCE", "slave failover-in-progress"),
@@ -159,7 +159,7 @@ fn failover_timeout_promotes_lagging_replica_only_with_force() {
 }
 
 #[test]
-fn write_paused_during_failover_fails_with_readonly_afterward() {
+fn write_sent_during_a_failover_gets_a_readonly_error_once_the_primary_is_demoted() {
     let mut net = servers(2);
     net.ask_locally(0, "SET more 1");
     net.ask_locally(0, "FAILOVER");

@@ -20,7 +20,7 @@ fn number(reply: &str, name: &str) -> u64 {
 }
 
 #[test]
-fn hotkeys_get_reports_most_accessed_keys_of_last_window() {
+fn hotkeys_get_reports_the_most_accessed_keys_of_the_previous_time_window() {
     let options = "hotkey-top-k 2\nhotkey-window-seconds 2\nhotkey-sampling-percentage";
     for (percent, tolerance) in [(100, 0), (10, 500)] {
         let (mut rig, [client]) = Rig::standalone(&format!("{options} {percent}\n")).with_clients();
@@ -45,7 +45,7 @@ fn hotkeys_get_reports_most_accessed_keys_of_last_window() {
 }
 
 #[test]
-fn hotkeys_session_reports_top_keys_until_duration_ends() {
+fn hotkeys_start_tracks_the_hottest_keys_for_the_given_duration() {
     let mut rig = Rig::standalone("");
     let mut time = 0;
     rig.plane.set_stopwatch(Box::new(move || {
@@ -88,7 +88,7 @@ fn hotkeys_session_reports_top_keys_until_duration_ends() {
 }
 
 #[test]
-fn hotkeys_session_with_slots_samples_only_those_slots() {
+fn hotkeys_start_with_the_slots_option_tracks_only_keys_in_those_slots() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     // `a` is in slot 15495, and `b` in slot 3300.
     rig.ask(

@@ -48,7 +48,7 @@ fn oversized_input_before_auth_disconnects_client() {
 }
 
 #[test]
-fn auth_in_pipeline_lifts_limits_for_following_requests() {
+fn argument_limit_for_unauthenticated_clients_ends_right_after_a_pipelined_auth() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     let keys = ["x"; 20].join(" ");
     let pipeline = [encode("AUTH secret"), encode(&format!("DEL {keys}"))].concat();
@@ -87,7 +87,7 @@ fn pipeline_stops_executing_soon_after_client_exceeds_output_buffer_limit() {
 
 /// Checking the limit only after each batch would let a few large replies exhaust memory.
 #[test]
-fn pipeline_of_large_gets_stops_as_soon_as_replies_exceed_client_memory_limits() {
+fn pipeline_stops_executing_as_soon_as_its_replies_exceed_a_client_memory_limit() {
     let limits = [
         "client-output-buffer-limit normal 1000000 0 0",
         "maxmemory-clients 1000000",
@@ -408,7 +408,7 @@ fn large_arguments_received_in_pieces_are_stored_intact_even_during_client_pause
 }
 
 #[test]
-fn reply_over_output_buffer_limit_does_not_get_other_clients_evicted() {
+fn other_clients_are_not_evicted_when_one_client_exceeds_its_output_buffer_limit() {
     let limits = "maxmemory-clients 3mb\nclient-output-buffer-limit normal 500000 0 0";
     let (mut rig, [greedy, large]) = Rig::standalone(limits).with_clients();
     rig.ask(greedy, "SETRANGE big 600000 x");

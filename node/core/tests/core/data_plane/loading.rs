@@ -210,7 +210,7 @@ fn shutdown_before_cluster_topology_is_known_does_not_overwrite_rdb() {
 /// The node finds that its data file is missing before it learns from the cluster topology that it
 /// has a replica. It must still report the data loss to the control plane.
 #[test]
-fn primary_that_starts_without_its_data_file_reports_data_loss_if_it_has_a_replica() {
+fn primary_with_a_replica_reports_data_loss_if_its_data_file_is_missing_at_startup() {
     for appendonly in ["no", "yes"] {
         let text = format!("cluster-enabled yes\nappendonly {appendonly}");
         let mut rig = Rig::boot(&text, MemoryDisk::default());

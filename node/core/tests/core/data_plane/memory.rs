@@ -17,8 +17,9 @@ fn allocated(bytes: u64) -> MemoryStats {
     }
 }
 
+/// The value is estimated between two readings of the allocator's statistics.
 #[test]
-fn used_memory_tracks_writes_and_deletes_between_reads_of_allocator_stats() {
+fn used_memory_rises_and_falls_immediately_when_a_key_is_set_and_deleted() {
     let (mut rig, [client]) = Rig::standalone("latency-tracking no").with_clients();
     rig.plane.set_memory_stats(allocated(10_000_000));
     assert_eq!(rig.stat(client, "used_memory"), 10_000_000);
@@ -135,7 +136,7 @@ fn keys_are_evicted_before_command_when_over_maxmemory() {
 }
 
 #[test]
-fn eviction_over_time_budget_continues_in_background() {
+fn eviction_continues_in_the_background_if_it_takes_too_long() {
     let mut rig = Rig::standalone("maxmemory-policy allkeys-random\nmaxmemory-eviction-tenacity 1");
     let client = rig.client();
     for n in 0..2000 {
@@ -235,7 +236,7 @@ fn invalidation_of_evicted_key_precedes_command_reply() {
 }
 
 #[test]
-fn client_no_touch_preserves_idle_time_except_for_touch() {
+fn only_the_touch_command_resets_the_idle_time_of_a_key_when_client_no_touch_is_on() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET a 1");
     rig.ask(client, "CLIENT NO-TOUCH on");

@@ -94,7 +94,7 @@ fn migrate_to_target_rejecting(versions: &[u16], keys: &str) -> (String, Pair) {
 }
 
 #[test]
-fn migrate_of_hash_field_ttls_falls_back_to_format_of_target() {
+fn migrate_sends_hash_field_ttls_in_an_rdb_format_that_the_target_accepts() {
     // Each target rejects the listed RDB versions: Valkey rejects 12, Redis rejects 80, and a
     // server without hash field TTLs rejects both.
     for versions in [&[12][..], &[80], &[12, 80]] {
@@ -381,7 +381,7 @@ fn transaction_waits_before_writing_a_key_that_another_client_is_migrating() {
 
 /// Access to an undeclared key that `MIGRATE` is moving fails with `TRYAGAIN`.
 #[test]
-fn script_waits_for_key_being_migrated_only_if_the_key_is_declared() {
+fn script_that_declares_a_key_waits_while_migrate_is_moving_that_key() {
     let mut pair = pair();
     pair.ask("SET k v");
     let migrate = "EVAL return(redis.call('migrate','h','7000','k',0,1000)) 0";

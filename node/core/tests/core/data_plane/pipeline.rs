@@ -310,7 +310,7 @@ fn config_get_returns_value_and_config_set_takes_effect() {
 }
 
 #[test]
-fn errorstats_count_each_error_once_with_or_without_client_pause() {
+fn errorstats_count_each_error_exactly_once_even_while_writes_are_paused() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET k text");
     rig.ask(client, "INCR k");

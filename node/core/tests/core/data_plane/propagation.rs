@@ -250,7 +250,7 @@ fn lazy_expiry_propagates_del_before_command() {
 }
 
 #[test]
-fn transaction_propagates_multi_only_for_several_writes() {
+fn transaction_is_replicated_with_multi_and_exec_only_if_it_has_several_writes() {
     let (mut rig, client, replica) = server();
     let mut stream = |requests: &[&str]| {
         for command in requests {

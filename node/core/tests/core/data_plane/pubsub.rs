@@ -157,7 +157,7 @@ fn keyspace_notifications_follow_configured_event_classes() {
 }
 
 #[test]
-fn cluster_messages_are_sent_to_and_received_from_bus() {
+fn pubsub_messages_are_sent_and_received_over_the_cluster_bus() {
     let (mut rig, [subscriber, publisher]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(subscriber, "SUBSCRIBE a");
     rig.ask(subscriber, "SSUBSCRIBE a");

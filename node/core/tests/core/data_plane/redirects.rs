@@ -323,8 +323,9 @@ fn new_cluster_node_without_slots_rejects_key_commands_with_clusterdown() {
     }
 }
 
+/// The option is `cluster-outside-host`. Local clients still get the node's own address.
 #[test]
-fn moved_reply_uses_cluster_outside_host_option_only_for_clients_on_other_networks() {
+fn clients_on_other_networks_are_redirected_to_the_configured_external_hostname() {
     let (mut rig, near) = rig(A, ViewOptions::default());
     let far = PeerInfo {
         addr: "127.0.0.1:50000".into(),

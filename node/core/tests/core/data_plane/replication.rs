@@ -41,7 +41,7 @@ fn replica_loads_full_resync_then_applies_stream() {
 }
 
 #[test]
-fn full_resync_with_field_ttls_uses_rdb_format_of_replica_version() {
+fn full_resync_sends_hash_field_ttls_in_an_rdb_format_that_the_replica_can_read() {
     for diskless in ["yes", "no"] {
         let mut rig = Rig::standalone(&format!(
             "repl-diskless-sync-delay 0\nrepl-diskless-sync {diskless}"
@@ -172,7 +172,7 @@ fn promoted_replica_accepts_partial_resync_from_old_primary_and_sibling() {
 }
 
 #[test]
-fn chained_replica_has_replid_and_offset_of_top_primary() {
+fn replica_of_a_replica_has_the_same_replication_id_and_offset_as_the_primary() {
     let mut net = Net::start(3, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -267,7 +267,7 @@ fn replica_applies_writes_to_selected_database() {
 }
 
 #[test]
-fn selected_database_survives_replicaof_and_partial_resync() {
+fn replica_keeps_applying_writes_to_the_right_database_after_a_partial_resync() {
     let mut net = Net::start(3, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -344,7 +344,7 @@ fn repl_disable_tcp_nodelay_requests_write_coalescing_on_replica_socket() {
 }
 
 #[test]
-fn replica_serve_stale_data_no_returns_masterdown() {
+fn disconnected_replica_returns_masterdown_if_serving_stale_data_is_disabled() {
     let mut net = Net::start(2, "replica-serve-stale-data no");
     net.unreachable.push(0);
     net.ask(1, "REPLICAOF 127.0.0.1 7000");

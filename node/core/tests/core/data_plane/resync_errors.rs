@@ -149,7 +149,7 @@ fn replica_keeps_its_data_when_full_resync_delivers_a_corrupt_rdb() {
 
 /// A primary closes the link if the replica's RDB version cannot represent one of its values.
 #[test]
-fn link_closed_before_rdb_is_reported_in_link_down_reason() {
+fn replica_reports_in_info_that_its_link_was_closed_during_a_full_resync() {
     let (mut rig, _) = replica("");
     begin_full_resync(&mut rig, 100);
     let closed = PrimaryLinkInput::Closed;
@@ -219,7 +219,7 @@ fn unknown_command() -> Vec<u8> {
 }
 
 #[test]
-fn failed_replicated_command_closes_link_and_forces_full_resync() {
+fn replica_disconnects_and_fully_resyncs_when_a_replicated_command_fails() {
     let (mut rig, client) = replica("");
     full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
@@ -261,7 +261,7 @@ fn replica_accepts_syncslots_commands_from_primary() {
 }
 
 #[test]
-fn propagation_error_behavior_ignore_keeps_link_up() {
+fn replica_stays_connected_if_it_is_configured_to_ignore_errors_in_replicated_commands() {
     let (mut rig, client) = replica("propagation-error-behavior ignore");
     full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
@@ -272,7 +272,7 @@ fn propagation_error_behavior_ignore_keeps_link_up() {
 
 /// Local writes on a writable replica may conflict with the stream, so errors are expected.
 #[test]
-fn replica_stays_connected_after_a_replicated_command_fails_only_if_it_is_writable() {
+fn failing_replicated_command_disconnects_a_read_only_replica_but_not_a_writable_one() {
     for (text, up) in [
         ("replica-read-only yes", "down"),
         ("replica-read-only no", "up"),
@@ -366,8 +366,9 @@ fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
     assert!(has_no_data, "{last:?}");
 }
 
+/// Runs with `repl-diskless-load flush-before-load`.
 #[test]
-fn replica_in_flush_before_load_mode_returns_loading_until_rdb_is_complete() {
+fn replica_returns_loading_error_until_it_has_received_the_whole_rdb() {
     let (mut rig, client) = replica("repl-diskless-load flush-before-load");
     let payload = snapshot(&[("key", b"value"), ("long", &noise(2 << 20))]);
     let (most, rest) = payload.split_at(payload.len() - 9);

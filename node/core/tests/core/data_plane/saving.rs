@@ -338,7 +338,7 @@ fn shutdown_before_rdb_is_loaded_does_not_overwrite_it() {
 
 /// `SHUTDOWN ABORT` cancels the pending shutdown in the meantime.
 #[test]
-fn shutdown_signal_takes_no_effect_until_debug_pause_cron_is_turned_off() {
+fn shutdown_by_signal_is_postponed_while_cron_is_paused() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "DEBUG PAUSE-CRON 1");
     let signal = |rig: &mut Rig| {
@@ -455,8 +455,9 @@ fn write_to_huge_value_waits_until_snapshot_has_saved_it() {
     }
 }
 
+/// The key is in the database that a queued `SELECT` switches to.
 #[test]
-fn transaction_waits_for_bgsave_to_save_a_huge_key_that_it_writes_after_select() {
+fn transaction_that_writes_to_a_huge_key_waits_until_bgsave_has_saved_that_key() {
     let mut rig = rig("rdbcompression no");
     add_hash(&mut rig, "huge", 20_000);
     let (saver, writer) = (rig.client(), rig.client());

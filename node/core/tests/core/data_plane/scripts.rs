@@ -211,7 +211,7 @@ fn script_kill_after_write_returns_unkillable() {
 
 /// The clock is frozen during a script for consistency, but some scripts poll `TIME` in a loop.
 #[test]
-fn time_in_script_advances_only_if_script_runs_long() {
+fn time_command_in_a_script_returns_a_frozen_time_unless_the_script_is_slow() {
     let (mut rig, [client]) = Rig::standalone("busy-reply-threshold 10").with_clients();
     let now = "local function now() local t = redis.call('time') return t[1] * 1000000 + t[2] end ";
     let still = format!("{now} local start = now() for _ = 1, 1000 do end return now() - start");
@@ -262,7 +262,7 @@ fn other_clients_wait_while_a_script_runs_a_cluster_command() {
 }
 
 #[test]
-fn transaction_continues_only_after_its_script_finishes_a_cluster_command() {
+fn transaction_waits_for_a_script_that_calls_cluster_info_before_it_continues() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "MULTI");
     call(
@@ -364,7 +364,7 @@ fn server_is_alias_of_redis_in_scripts_and_functions() {
 }
 
 #[test]
-fn lua_os_clock_returns_time_from_the_clock_passed_to_set_stopwatch() {
+fn os_clock_in_a_lua_script_uses_the_clock_that_the_application_provides() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut nanos = 0;
     rig.plane.set_stopwatch(Box::new(move || {

@@ -5,7 +5,7 @@ use crate::support::{Rig, node, whole_cluster};
 /// A replica reports `master_link_status:up` before its primary receives its first `REPLCONF ACK`.
 /// A `SHUTDOWN FAILOVER` in that interval must wait for the replica, not report that there is none.
 #[test]
-fn shutdown_failover_waits_for_replica_that_has_not_yet_acknowledged_its_sync() {
+fn shutdown_failover_waits_for_a_replica_that_is_just_finishing_its_full_sync() {
     let mut rig = Rig::cluster(whole_cluster(), "repl-diskless-sync-delay 0\nsave \"\"");
     let (admin, replica) = (rig.client(), rig.client());
     rig.ask(replica, "REPLCONF capa eof capa psync2");

@@ -43,8 +43,9 @@ fn writes_pause_until_lagging_replica_catches_up() {
     assert_eq!(net.info(0, "sync_full"), "1");
 }
 
+/// The timeout is `repl-lag-patience`.
 #[test]
-fn silent_replica_is_disconnected_after_repl_lag_patience_timeout() {
+fn primary_disconnects_an_unresponsive_replica_after_a_timeout_and_resumes_writes() {
     let mut net = servers("5000");
     net.hold(1, true);
     let answered = write(&mut net, 100);

@@ -73,8 +73,9 @@ fn slowlog_records_blocked_command_once_on_completion() {
     assert_eq!(rig.ask(client, "SLOWLOG GET").matches("BLPOP").count(), 1);
 }
 
+/// Fast commands are timed as a batch, not individually.
 #[test]
-fn commandstats_divide_the_run_time_of_a_pipeline_equally_among_its_fast_commands() {
+fn commandstats_attribute_an_equal_share_of_time_to_each_command_in_a_pipeline() {
     let (mut rig, client, _) = with_stopwatch_step(8_000, "");
     let pipeline = ["SET a 1", "GET a", "GET a", "GET a"].map(encode).concat();
     rig.send(client, &pipeline);
@@ -98,7 +99,7 @@ fn commandstats_divide_the_run_time_of_a_pipeline_equally_among_its_fast_command
 
 /// Fast commands are timed as a batch, and individually only for a while after a slow batch.
 #[test]
-fn slowlog_misses_first_slow_get_but_records_the_next_one() {
+fn slowlog_records_a_normally_fast_command_only_from_the_second_time_it_is_slow() {
     let (mut rig, client, step) =
         with_stopwatch_step(20_000_000, "slowlog-log-slower-than 10000\n");
     rig.ask(client, "GET a");

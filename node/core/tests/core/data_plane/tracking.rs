@@ -182,7 +182,7 @@ fn lowering_tracking_table_max_keys_invalidates_excess_keys() {
 }
 
 #[test]
-fn full_tracking_table_invalidates_unmodified_key() {
+fn oldest_tracked_key_is_invalidated_when_the_tracking_table_is_full() {
     let mut rig = Rig::standalone("tracking-table-max-keys 2");
     let reader = resp3_client(&mut rig);
     rig.ask(reader, "CLIENT TRACKING on");
@@ -196,8 +196,9 @@ fn full_tracking_table_invalidates_unmodified_key() {
     assert!(info.contains("tracking_total_keys:2\r\n"), "{info}");
 }
 
+/// The empty prefix, which matches every key, is added to them.
 #[test]
-fn client_tracking_bcast_without_prefix_adds_the_empty_prefix_to_earlier_prefixes() {
+fn enabling_bcast_tracking_again_without_a_prefix_keeps_the_earlier_prefixes() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "CLIENT TRACKING ON BCAST PREFIX foo");
     rig.ask(client, "CLIENT TRACKING ON BCAST");

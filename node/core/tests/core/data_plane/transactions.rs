@@ -214,7 +214,7 @@ fn write_pause_defers_exec_only_if_transaction_may_write() {
 }
 
 #[test]
-fn write_pause_allows_transaction_with_no_writes_script() {
+fn transaction_with_a_read_only_script_runs_while_writes_are_paused() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "CLIENT PAUSE 1000 WRITE");
     rig.ask(client, "MULTI");
@@ -319,7 +319,7 @@ fn client_reply_inside_multi_aborts_transaction() {
 }
 
 #[test]
-fn queued_command_after_select_is_authorized_for_selected_database() {
+fn acl_checks_in_a_transaction_use_the_database_chosen_by_a_queued_select() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let rules = "(db=0 +@all -@read ~*) (db=2 +@all -@write ~*)";
     rig.ask(client, &format!("ACL SETUSER app on nopass {rules}"));

@@ -93,7 +93,7 @@ fn waitaof_counts_replica_only_after_its_fsync() {
 }
 
 #[test]
-fn waitaof_succeeds_even_if_pings_advanced_replication_offset_after_last_write() {
+fn waitaof_succeeds_when_only_pings_were_replicated_since_the_last_write() {
     let mut net = servers(["everysec", "everysec"]);
     net.ask(0, "CONFIG SET repl-ping-replica-period 1");
     replicate(&mut net);
@@ -133,7 +133,7 @@ fn waitaof_local_fails_when_aof_is_disabled() {
 }
 
 #[test]
-fn waitaof_on_replica_reports_invalid_arguments_before_the_replica_error() {
+fn waitaof_validates_its_arguments_before_refusing_to_run_on_a_replica() {
     let mut net = servers(["no", "no"]);
     replicate(&mut net);
     for (command, error) in [

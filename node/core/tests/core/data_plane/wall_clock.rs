@@ -54,7 +54,7 @@ fn failed_save_is_retried_after_clock_steps_back() {
 }
 
 #[test]
-fn key_stays_recently_used_after_clock_steps_back() {
+fn idle_time_and_access_frequency_of_a_key_are_unaffected_when_the_clock_steps_back() {
     for (policy, command, expected) in [
         ("allkeys-lru", "OBJECT IDLETIME a", ":0\r\n"),
         ("allkeys-lfu", "OBJECT FREQ a", ":5\r\n"),

@@ -43,7 +43,7 @@ fn replica_never_synced_since_start_is_not_promoted() {
 /// with its new primary. A late status report about the link to the old primary must not clear that
 /// flag.
 #[test]
-fn replica_assigned_to_new_primary_ignores_late_link_status_about_old_primary() {
+fn replica_does_not_count_as_synced_until_its_link_to_the_new_primary_is_up() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(1000);
@@ -102,7 +102,7 @@ fn failover_promotes_one_replica_and_other_follows() {
 }
 
 #[test]
-fn denied_vote_is_not_recorded() {
+fn primary_that_denies_a_vote_request_can_still_grant_the_next_one() {
     let mut world = cluster_with(&[A], "cluster-replica-no-failover yes\n");
     // The primary is alive, so all voters deny a request that is not forced.
     world.advance_ms(2000);
@@ -175,7 +175,7 @@ fn forced_failover_needs_votes_but_not_primary() {
 }
 
 #[test]
-fn takeover_requests_no_votes() {
+fn cluster_failover_takeover_promotes_the_replica_without_an_election() {
     let mut world = cluster(&[A]);
     world.kill(A);
     world.kill(B);
@@ -365,7 +365,7 @@ fn replicas_do_not_move_to_orphaned_primary_when_replica_migration_is_disabled()
 }
 
 #[test]
-fn candidate_with_stale_epoch_gets_update_and_wins_retry() {
+fn replica_with_an_outdated_config_epoch_is_elected_after_it_learns_the_current_one() {
     // The primary bumped its epoch and crashed. Only the other primaries know the new epoch.
     let mut texts = nodes_confs(&[A]);
     for text in texts.iter_mut().take(3).skip(1).flatten() {

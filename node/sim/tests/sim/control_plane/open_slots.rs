@@ -226,7 +226,7 @@ fn full_resync_transfers_importing_state_to_replica() {
 /// The replica learns the slot's new owner from the replicated `SETSLOT`, so the owner's later
 /// claim on the cluster bus is no change for it. It must still switch to the new owner.
 #[test]
-fn primary_losing_last_slot_follows_new_owner_with_its_replicas() {
+fn primary_that_loses_its_last_slot_and_its_replica_both_replicate_the_new_owner() {
     let mut world = cluster(&[A]);
     for (n, command) in [
         (SOURCE, "CLUSTER DELSLOTSRANGE 1 5460"),
@@ -272,7 +272,7 @@ fn first_ask_redirect_waits_until_migrating_state_is_fsynced_to_nodes_conf() {
 }
 
 #[test]
-fn setslot_on_uninvolved_primary_does_not_wait_for_replicas() {
+fn setslot_does_not_wait_for_replicas_on_a_node_that_is_neither_source_nor_target() {
     let mut world = cluster(&[C]);
     world.suspend_data_plane(D);
     let command = format!("CLUSTER SETSLOT 0 NODE {}", id(TARGET));
@@ -282,7 +282,7 @@ fn setslot_on_uninvolved_primary_does_not_wait_for_replicas() {
 /// Resharding tools send `SETSLOT NODE` to every primary. Most primaries already know the new owner
 /// from the cluster bus, and need not save nodes.conf before they reply.
 #[test]
-fn setslot_node_does_not_wait_for_nodes_conf_save_if_new_owner_is_already_known() {
+fn setslot_node_replies_without_saving_nodes_conf_if_the_slot_owner_is_unchanged() {
     const BYSTANDER: HostId = C;
     let saves = |world: &World| {
         world.count_steps(BYSTANDER, "save") + world.count_steps(BYSTANDER, "save with fsync")

@@ -48,7 +48,7 @@ fn delslots_updates_data_plane_slot_map_before_reply() {
 }
 
 #[test]
-fn bumpepoch_reply_and_bus_packets_wait_until_nodes_conf_is_saved() {
+fn node_does_not_announce_a_bumped_epoch_until_nodes_conf_is_saved() {
     let mut world = cluster(&[]);
     world.suspend_disk(A);
     let client = world.client(A);
@@ -199,8 +199,9 @@ fn write_paused_by_manual_failover_gets_moved_redirect_to_the_new_primary() {
     );
 }
 
+/// The data is flushed exactly once, before the reply.
 #[test]
-fn cluster_reset_makes_replica_a_primary_and_flushes_it_once() {
+fn cluster_reset_turns_a_replica_into_an_empty_primary() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(500);

@@ -388,7 +388,7 @@ fn scripts_get_same_cluster_replies_as_clients() {
 }
 
 #[test]
-fn loaded_keys_in_unowned_slots_are_logged() {
+fn node_logs_a_message_if_it_loads_keys_of_slots_that_it_does_not_own() {
     let found = |world: &mut World, n: HostId| {
         let slots = Box::new("5-6".parse().expect("slots"));
         let message = ToControl::Loaded { slots };

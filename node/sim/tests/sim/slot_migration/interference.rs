@@ -127,7 +127,7 @@ fn target_deletes_imported_keys_at_once_when_connection_breaks() {
 
 /// A key deleted on the source after the cancellation must not reappear on the target.
 #[test]
-fn migrate_after_canceled_atomic_migration_leaves_only_the_moved_key_on_target() {
+fn keys_from_a_canceled_atomic_migration_do_not_reappear_in_a_later_manual_migration() {
     let mut world = cluster_during_import();
     assert_eq!(world.cmd(SOURCE, "CLUSTER CANCELSLOTMIGRATIONS"), OK);
     world.advance_ms(20);
@@ -276,7 +276,7 @@ fn setslot_during_migration_is_refused_on_both_ends() {
 }
 
 #[test]
-fn migration_during_pending_setslot_is_refused() {
+fn atomic_migration_is_refused_while_a_setslot_command_is_waiting_for_replicas() {
     let mut world = cluster(&[SOURCE]);
     let client = world.client(SOURCE);
     let command = format!("CLUSTER SETSLOT {SLOT} MIGRATING {}", id(THIRD));
@@ -349,7 +349,7 @@ fn clients_cannot_access_imported_keys_before_commit() {
 }
 
 #[test]
-fn atomic_migration_is_refused_while_target_has_the_slot_marked_as_importing() {
+fn atomic_migration_is_refused_if_the_target_is_already_importing_the_slot() {
     let mut world = cluster_with_keys();
     open_slot(&mut world);
     assert_eq!(setslot(&mut world, SOURCE, "STABLE"), OK);
@@ -377,8 +377,9 @@ fn atomic_migration_is_refused_if_target_already_has_keys_of_the_slot() {
     }
 }
 
+/// The new target is the promoted replica of the old one, and holds partly imported keys.
 #[test]
-fn migration_retry_after_target_failover_succeeds_after_flushslot() {
+fn failed_migration_can_be_retried_after_flushing_the_slot_on_the_new_target() {
     let mut world = cluster_during_import();
     world.suspend_data_plane(SOURCE);
     world.advance_ms(5);

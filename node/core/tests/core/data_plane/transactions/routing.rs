@@ -74,7 +74,7 @@ fn assert_exec(rig: &mut Rig, asking: bool, cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn transaction_in_migrating_slot_gets_ask_if_key_is_missing_from_selected_database() {
+fn exec_on_migration_source_returns_ask_if_the_key_is_not_in_the_selected_database() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     let cases = [
@@ -112,7 +112,7 @@ fn exec_on_migration_target_looks_for_keys_in_selected_database() {
 }
 
 #[test]
-fn transaction_is_redirected_based_on_its_last_valid_select_during_migration() {
+fn invalid_select_in_a_transaction_does_not_affect_ask_redirection() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     for index in ["4", "-1", "x", "00", "4294967296"] {
@@ -143,8 +143,9 @@ fn exec_after_slot_starts_migrating_returns_ask_or_tryagain() {
     }
 }
 
+/// An ACL change makes the queued `SELECT` fail, so the write runs in a database without the key.
 #[test]
-fn transaction_does_not_recreate_migrated_key_when_acl_denies_its_queued_select() {
+fn transaction_cannot_recreate_a_migrated_key_on_the_source_node() {
     let mut rig = with_keys();
     set_relation(&mut rig, Relation::Source);
     let (admin, client) = (rig.client(), rig.client());
