@@ -70,7 +70,7 @@ fn bus_observer_prints_captured_packets() {
 }
 
 #[test]
-fn failover_in_a_box_elects_primary_deterministically() {
+fn failover_example_elects_a_new_primary_and_prints_the_same_output_on_every_run() {
     let program = env!("CARGO_BIN_EXE_failover_in_a_box");
     let text = output(program, &["3"]);
     assert!(text.contains("Failover election won"), "{text}");

@@ -172,8 +172,9 @@ mod tests {
         }
     }
 
+    /// The prefix is computed from the first four characters.
     #[test]
-    fn integer_made_from_the_first_four_characters_of_a_node_id_preserves_id_order() {
+    fn sorting_node_ids_by_their_numeric_prefix_agrees_with_sorting_them_as_text() {
         let digits = b"09afgz";
         let prefixes = (0..digits.len().pow(4)).map(|number| {
             let mut text = [b'0'; 40];

@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn gossiped_last_seen_time_is_ignored_if_the_sender_disagrees_on_that_nodes_state() {
+    fn last_seen_time_from_a_peer_is_ignored_if_the_peer_has_a_different_view_of_that_node() {
         let (mut ours, mut theirs) = (table_of(b"abc"), table_of(b"abc"));
         for index in 0..3 {
             ours.revise(index, [1, 1]);
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn peer_not_seen_for_too_long_is_returned_for_checking_exactly_once() {
+    fn peer_that_has_been_silent_for_too_long_is_reported_as_overdue_only_once() {
         let mut table = table_of(b"ab");
         table.record(0, at(1000));
         table.record(1, at(1000));
@@ -339,8 +339,9 @@ mod tests {
         assert_eq!(table.wake(at(1452), max_age), []);
     }
 
+    /// The check also refreshes the cached oldest last-seen time.
     #[test]
-    fn oldest_last_seen_time_is_refreshed_before_a_peer_would_wrongly_appear_overdue() {
+    fn peer_is_not_reported_as_overdue_if_it_was_seen_again_before_its_deadline() {
         let mut table = table_of(b"a");
         table.record(0, at(1000));
         table.set_idle(0);

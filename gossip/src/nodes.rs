@@ -514,7 +514,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peers_are_rechecked_when_they_or_this_node_start_following_a_new_primary() {
+    fn peer_is_queued_for_a_health_check_when_it_or_this_node_changes_its_primary() {
         let peer = |letter: u8| {
             let id = NodeId::parse(&[letter; 40]).unwrap();
             let shard = shoal_slots::ShardId::parse(&[letter; 40]).unwrap();

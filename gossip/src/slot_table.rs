@@ -620,8 +620,9 @@ mod tests {
         NodeTable::new(me)
     }
 
+    /// An owner that has no slots left is removed from the table.
     #[test]
-    fn slot_has_one_owner_and_owner_without_slots_is_removed() {
+    fn reassigning_or_unassigning_a_slot_updates_the_slot_count_of_each_owner() {
         let mut table = SlotTable::new();
         let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         table.give(nodes, slot(1), &a);

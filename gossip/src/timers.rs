@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn ticker_computes_when_the_next_multiple_of_ten_ticks_is_due() {
+    fn ticker_predicts_the_time_of_every_tenth_tick() {
         let period = Duration::from_millis(100);
         let mut ticker = Ticker::new(Instant::ORIGIN, 0);
         for _ in 0..3 {

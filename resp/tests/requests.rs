@@ -158,7 +158,7 @@ fn unauthenticated_request_is_limited_to_10_arguments_of_16384_bytes() {
 }
 
 #[test]
-fn query_buffer_over_limit_fails_without_reply() {
+fn request_over_the_query_buffer_limit_is_rejected_without_sending_an_error_reply() {
     let mut limits = Limits::default();
     limits.query_buffer_max = 64;
     let parsed = parse_all_ways(

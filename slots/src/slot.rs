@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn glob_pattern_has_slot_only_if_literal_or_hash_tag_precedes_wildcards() {
+    fn glob_pattern_maps_to_one_slot_only_if_it_has_no_wildcard_or_a_hash_tag_comes_first() {
         for (pattern, key) in [
             ("x", Some("x")),
             ("{a}*", Some("a")),

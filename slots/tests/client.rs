@@ -330,7 +330,7 @@ mod replies {
     }
 
     #[test]
-    fn ranges_with_same_primary_merge_into_one_shard() {
+    fn slot_ranges_with_the_same_primary_in_cluster_slots_are_merged_into_one_shard() {
         let node = "*3\r\n$1\r\nh\r\n:1\r\n$40\r\naaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n";
         let text = format!("*2\r\n*3\r\n:0\r\n:5\r\n{node}*3\r\n:8\r\n:9\r\n{node}");
         let topology = parse_slots(&decode(text.as_bytes())).unwrap();

@@ -35,17 +35,17 @@ fn assert_holds(scenario: Scenario) {
 }
 
 #[test]
-fn election_has_one_winner() {
+fn only_one_replica_wins_the_election_after_a_primary_crashes() {
     assert_holds_exhaustively(Scenario::election(1));
 }
 
 #[test]
-fn two_elections_have_one_winner_per_epoch() {
+fn each_epoch_has_at_most_one_winner_when_replicas_retry_an_election() {
     assert_holds(Scenario::election(2));
 }
 
 #[test]
-fn partitioned_primary_yields_to_elected_replica() {
+fn partitioned_primary_gives_up_its_slots_once_its_replica_is_elected() {
     assert_holds(Scenario::partition(1));
 }
 
@@ -69,7 +69,7 @@ fn manual_failover_has_one_winner_per_epoch_in_any_event_order() {
 }
 
 #[test]
-fn epoch_collision_leaves_one_primary() {
+fn shard_ends_up_with_one_primary_when_two_replicas_force_a_takeover_at_once() {
     assert_holds(Scenario::epoch_collision());
 }
 
@@ -80,13 +80,13 @@ fn slot_migration_completes_despite_crashes() {
 }
 
 #[test]
-fn slot_migration_completes_when_source_fails() {
+fn slot_can_be_moved_to_another_primary_even_if_its_owner_fails() {
     assert_holds(Scenario::reassign_failed_primary_slot(1));
     assert_holds(Scenario::slot_migration_with_failure(1));
 }
 
 #[test]
-fn migrated_slot_survives_concurrent_epoch_bumps() {
+fn slot_migration_is_not_undone_by_a_concurrent_failover_or_another_migration() {
     assert_holds(Scenario::slot_migration_with_failover());
     assert_holds(Scenario::two_slot_migrations());
 }

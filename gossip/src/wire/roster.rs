@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn last_seen_ages_use_the_finest_time_unit_that_fits_them_in_one_byte() {
+    fn time_since_a_node_was_seen_is_encoded_in_the_smallest_unit_that_fits_in_a_byte() {
         for (longest, unit) in [
             (0, 0),
             (254, 0),

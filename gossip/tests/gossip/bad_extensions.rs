@@ -149,7 +149,7 @@ fn extensions_without_ext_data_flag_are_rejected() {
 }
 
 #[test]
-fn forgotten_node_extensions_with_own_or_duplicate_id_round_trip() {
+fn packet_that_lists_its_sender_or_a_duplicate_id_as_a_forgotten_node_round_trips() {
     let forgotten = |node| Extension::ForgottenNode {
         node,
         ttl_secs: u64::MAX,

@@ -80,8 +80,9 @@ fn module_message_with_a_payload_length_beyond_the_packet_is_rejected() {
     }
 }
 
+/// Valkey calls this the light header. The Redis dialects reject it for every packet type.
 #[test]
-fn valkey_light_header_is_accepted_only_for_pubsub_messages_from_valkey() {
+fn short_packet_header_of_valkey_is_accepted_only_for_pubsub_messages() {
     for kind in (0..12).chain([0x7fff]) {
         for total in (LIGHT_HEADER_LEN..HEADER_LEN).step_by(8) {
             let mut bytes = vec![0; total];

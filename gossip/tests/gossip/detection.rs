@@ -51,8 +51,9 @@ fn five_percent_packet_loss_causes_no_false_failures() {
     }
 }
 
+/// This is the behavior with the default configuration.
 #[test]
-fn killed_node_is_flagged_fail_only_after_node_timeout_by_default() {
+fn killed_node_is_flagged_fail_only_after_the_node_timeout_has_passed() {
     let mut cluster = Cluster::of_primaries(5, 4, Faults::default());
     cluster.kill(0);
     let took = cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));
@@ -161,7 +162,7 @@ fn failure_reports_are_counted_and_expire() {
 /// with the milliseconds recorded in `time_to_fail.txt`. Users would notice a change in these
 /// times, so review any difference before updating the file.
 #[test]
-fn time_to_detect_a_failed_node_equals_the_times_recorded_in_the_golden_file() {
+fn time_to_detect_a_failed_node_matches_the_expected_time_for_each_cluster_size() {
     let mut table = String::new();
     for size in [3, 5, 10] {
         for loss in [0, 5, 20] {

@@ -38,7 +38,7 @@ fn config_epoch_collisions_resolve_and_node_with_greatest_id_keeps_its_epoch() {
 }
 
 #[test]
-fn bumpepoch_takes_new_epoch_unless_already_greatest() {
+fn bumpepoch_increments_the_epoch_unless_the_node_already_has_the_greatest_one() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     assert_eq!(
         cluster.call(0, |g, _| g.bump_epoch()),

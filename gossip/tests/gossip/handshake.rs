@@ -301,7 +301,7 @@ fn dial_self(config: Config, copy: bool, known: bool) -> Vec<Event> {
 }
 
 #[test]
-fn node_distinguishes_connecting_to_itself_from_meeting_a_peer_with_its_id() {
+fn node_can_tell_a_connection_to_itself_from_another_node_that_uses_the_same_id() {
     let mut with_auth = config();
     with_auth.auth.mode = ClusterAuth::Require;
     with_auth.auth.secrets = vec![b"sixteen letters.".to_vec()];

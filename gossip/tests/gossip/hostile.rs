@@ -338,7 +338,7 @@ fn address_with_bus_port_zero_is_ignored() {
 }
 
 #[test]
-fn gossip_entry_with_contradictory_flags_adds_node_as_failed_replica() {
+fn unknown_node_gossiped_with_contradictory_flags_is_added_as_a_failed_replica() {
     let mut cluster = three_primaries(1);
     let entry = GossipEntry {
         node: unknown_id(),
@@ -420,7 +420,7 @@ fn large_packets_are_accepted_only_on_connections_opened_by_cluster_members() {
 }
 
 #[test]
-fn heartbeat_claiming_slot_16383_with_greater_epoch_takes_the_slot() {
+fn last_slot_moves_to_a_node_that_claims_it_with_a_greater_epoch() {
     let mut cluster = three_primaries(1);
     let last = Slot::new(16383).unwrap();
     let mut claim = header(&cluster, 1);
@@ -457,7 +457,7 @@ fn vote_request_with_stale_config_epoch_is_answered_with_update_message() {
 }
 
 #[test]
-fn failover_request_from_a_replica_updates_which_primary_it_is_known_to_follow() {
+fn node_learns_the_new_primary_of_a_replica_from_that_replicas_failover_request() {
     // The replica has just switched to another primary, and node 0 does not know that yet.
     for request in [Body::AuthRequest, Body::MfStart] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());

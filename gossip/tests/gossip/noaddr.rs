@@ -61,7 +61,7 @@ fn old_id_of_hard_reset_node_is_flagged_fail_after_node_timeout() {
 /// Redis nodes never report a NOADDR node as failing. The test imitates them by giving all
 /// remaining nodes but one a very long node timeout.
 #[test]
-fn noaddr_primary_is_flagged_fail_without_failure_reports() {
+fn primary_with_no_known_address_is_flagged_fail_even_if_no_other_node_reports_it() {
     for seed in 0..10 {
         let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
         for n in [1, 2, 4, 5] {
@@ -85,7 +85,7 @@ fn dead_member_without_address_in_nodes_conf_is_flagged_fail() {
 }
 
 #[test]
-fn noaddr_member_that_other_nodes_can_reach_is_not_flagged_fail() {
+fn node_with_no_known_address_is_not_flagged_fail_while_other_nodes_can_reach_it() {
     for seed in 0..10 {
         let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
         let (lost, observer) = (cluster.nodes[0].host, cluster.nodes[1].host);

@@ -232,7 +232,7 @@ fn invalid_vars_line_is_rejected() {
 }
 
 #[test]
-fn foreign_data_flag_in_nodes_conf_is_parsed_and_written_back() {
+fn nodes_conf_preserves_the_flag_that_a_replica_still_holds_data_of_its_old_shard() {
     let node = format!("{A} :0@0 myself,master - 0 0 0 connected\n");
     let text = format!("{node}vars currentEpoch 7 lastVoteEpoch 6 foreignData 1\n");
     let conf = NodesConf::parse(&text).unwrap();

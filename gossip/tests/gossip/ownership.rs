@@ -76,7 +76,7 @@ fn all_nodes_learn_new_owner_of_migrated_slot() {
 /// The importing state is saved without fsync, so a power loss can erase it before SETSLOT NODE
 /// arrives. The target must still win the slot. The model checker found this case.
 #[test]
-fn setslot_node_takes_slot_without_importing_state() {
+fn setslot_node_gives_a_slot_to_the_target_even_if_the_target_was_not_importing_it() {
     let mut cluster = Cluster::of_primaries(3, 3, Faults::default());
     // Choose the node with the greatest config epoch as the source. Unless the target takes a new
     // epoch, the source wins the slot back and the migrated keys are lost.
@@ -122,7 +122,7 @@ fn slot_removed_with_delslots_can_be_claimed_with_setslot_node() {
 /// The old owner of a migrated slot imports another slot, and so takes a new epoch, before it
 /// learns of the first migration. It must not win the slot back. The model checker found this case.
 #[test]
-fn node_that_gains_one_slot_does_not_win_back_another_that_it_just_lost() {
+fn importing_a_slot_does_not_make_a_node_win_back_a_slot_that_it_just_gave_away() {
     for (from, over, to) in [
         (0, 1, 2),
         (0, 2, 1),
@@ -196,7 +196,7 @@ fn slot_migration_completes_even_if_setslot_node_is_sent_only_to_the_source() {
 /// the source has failed over, and its successor does not claim the slot. The slot then has no
 /// owner in the target's table, and the target must take it.
 #[test]
-fn migration_target_claims_a_slot_left_without_an_owner_after_the_source_fails_over() {
+fn restarted_migration_target_claims_the_slot_if_a_failover_left_it_without_an_owner() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(3));
         open_slot(&mut cluster, 0, 0, 1);
@@ -366,7 +366,7 @@ fn replica_keeps_its_primary_when_another_node_forgets_that_primary() {
 }
 
 #[test]
-fn peers_flag_old_node_id_noaddr_after_hard_reset() {
+fn after_a_hard_reset_of_a_node_its_peers_mark_its_old_id_as_having_no_address() {
     let mut cluster = Cluster::of_primaries(2, 4, Faults::default());
     let old = cluster.id(3);
     cluster.call(3, |g, now| g.reset(now, true, false)).unwrap();
@@ -409,7 +409,7 @@ fn soft_reset_keeps_id_and_epoch() {
 }
 
 #[test]
-fn all_nodes_see_replica_in_new_shard_after_its_soft_reset() {
+fn all_nodes_agree_that_a_replica_has_left_its_shard_after_cluster_reset_soft() {
     // A node configured for the Redis 7.0 protocol sends no shard ID extension.
     for sends_shard_id in [true, false] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());

@@ -25,13 +25,13 @@ fn traffic(seed: u64, size: u32, rosters: bool) -> u64 {
 }
 
 #[test]
-fn gossiping_last_seen_times_cuts_idle_bus_packets_to_under_a_third() {
+fn idle_cluster_sends_under_a_third_as_many_packets_when_nodes_share_last_seen_times() {
     let (usual, less) = (traffic(1, 24, false), traffic(1, 24, true));
     assert!(less * 3 < usual, "{less} packets instead of {usual}");
 }
 
 #[test]
-fn idle_node_timer_fires_only_once_per_second_to_send_a_ping() {
+fn node_in_an_idle_cluster_wakes_up_only_once_per_second_to_send_a_ping() {
     let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
     let timeout = Duration::from_secs(15);
     for node in &mut cluster.nodes {

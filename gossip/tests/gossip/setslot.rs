@@ -41,7 +41,7 @@ fn setslot_migrating_requests_fsync_of_nodes_conf() {
 /// Resharding moves thousands of slots, so the source must not fsync nodes.conf each time that it
 /// loses one to the planned target.
 #[test]
-fn losing_a_slot_fsyncs_nodes_conf_unless_slot_was_migrating_to_new_owner() {
+fn node_fsyncs_nodes_conf_when_it_loses_a_slot_other_than_by_a_planned_migration() {
     for (migrating_to, is_synced) in [(Some(1), false), (Some(2), true), (None, true)] {
         let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
         // Let the target take its new config epoch beforehand. Learning of a new epoch always

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn command_rule_replaces_earlier_rules_for_same_name_or_its_subcommands() {
+    fn acl_rule_for_a_command_replaces_earlier_rules_for_that_command_and_its_subcommands() {
         let mut allowed = AllowedCommands::new(false);
         for (name, allow) in [
             ("config|get", true),

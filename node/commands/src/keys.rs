@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn key_range_with_negative_last_counts_from_end_of_request() {
+    fn negative_last_key_index_in_a_key_spec_counts_from_the_end_of_the_request() {
         const ALL_BUT_LAST: &[KeySpec] = &[KeySpec::range(1, -2, 1, KeyFlags::RO)];
         assert_eq!(positions(ALL_BUT_LAST, "blpop a b 0"), [1, 2]);
         assert_eq!(positions(ALL_BUT_LAST, "blpop a"), []);
@@ -459,8 +459,9 @@ mod tests {
         }
     }
 
+    /// For example, a key or consumer group can be named `store` or `streams`.
     #[test]
-    fn key_or_group_named_store_or_streams_is_not_mistaken_for_a_keyword() {
+    fn argument_that_is_spelled_like_a_keyword_does_not_confuse_key_extraction() {
         for (line, expected) in [
             ("pfmerge a", &[1][..]),
             ("pfmerge a b c", &[1, 2, 3]),

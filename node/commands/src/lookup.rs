@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn lookup_finds_over_90_percent_of_commands_in_first_hash_bucket() {
+    fn fewer_than_10_percent_of_command_names_collide_in_the_lookup_table() {
         let direct = TABLE.commands().filter(|spec| {
             let first = &TABLE.names().0[PackedName::new(spec.name.as_bytes()).hash() % SIZE];
             first

@@ -709,7 +709,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn deprecated_option_enum_still_has_218_variants_that_each_name_their_option() {
+    fn deprecated_option_id_enum_keeps_its_218_variants_and_each_matches_an_option_name() {
         // `TABLE` contains every variant: it is generated from the same list as the exhaustive
         // `match` in `From<OptionId> for Id`.
         assert_eq!(TABLE.len(), 218, "OptionId is frozen");

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn config_get_lists_aliases_and_keeps_spelling_of_exact_name() {
+    fn config_get_returns_an_option_under_the_alias_or_letter_case_that_was_requested() {
         let config = Config::new();
         assert_eq!(config.get(&[b"slave-priority", b"*-priority"]).len(), 2);
         assert_eq!(

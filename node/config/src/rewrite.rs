@@ -219,8 +219,9 @@ mod tests {
         );
     }
 
+    /// Rewriting the result again changes nothing.
     #[test]
-    fn rewrite_of_misencoded_file_is_loadable_and_stable() {
+    fn config_rewrite_turns_a_file_with_a_broken_text_encoding_into_one_that_loads() {
         let files: [&[u8]; 6] = [
             b"\x14\0\x05\0\0\0\r,.b c\nc\n",
             b"\xff\xfe\0\0a\rb\r\n\xef\xbb\xbf# c",
@@ -260,7 +261,7 @@ mod tests {
 
     /// The option has no variant in the deprecated `OptionId` enum.
     #[test]
-    fn newly_added_option_can_be_loaded_read_set_and_rewritten() {
+    fn option_added_to_the_table_works_with_config_files_and_config_get_set_and_rewrite() {
         let key = options::A_TEST_PERIOD;
         assert_eq!(load(b"a-test-period 3"), None);
         let mut config = load(b"a-test-alias 4").unwrap();

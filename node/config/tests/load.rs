@@ -189,7 +189,7 @@ fn include_cycles_are_rejected() {
 }
 
 #[test]
-fn exponentially_growing_includes_fail_after_1000_reads() {
+fn loading_config_files_that_each_include_the_next_one_twice_stops_after_1000_reads() {
     let names: Vec<String> = (0..30).map(|index| format!("{index}.conf")).collect();
     let texts: Vec<String> = (1..=30)
         .map(|next| format!("include {next}.conf\ninclude {next}.conf"))
@@ -450,8 +450,9 @@ fn redis_8_and_valkey_9_values_load_as_closest_supported_value_with_warning() {
     }
 }
 
+/// An ignored option can also cause a warning.
 #[test]
-fn unsupported_options_are_ignored_warned_or_rejected() {
+fn unsupported_option_is_ignored_if_harmless_and_rejected_otherwise() {
     for quiet in [
         "mptcp yes",
         "availability-zone \"\"",

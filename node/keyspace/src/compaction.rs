@@ -118,8 +118,9 @@ mod tests {
             .sum()
     }
 
+    /// The reported memory usage does not change either.
     #[test]
-    fn compacting_hash_tables_changes_neither_key_positions_nor_memory_usage() {
+    fn compacting_hash_tables_keeps_every_key_at_the_same_position() {
         let hasher = KeyHasher::new(7);
         for tables in [1, 1000] {
             let mut database = Database::new(tables);

@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn key_counts_locate_the_group_of_hash_tables_that_holds_the_nth_key() {
+    fn per_table_key_counts_find_which_range_of_tables_contains_the_nth_key() {
         let keys = [
             (3, 2, 1),
             (7, 1, 0),

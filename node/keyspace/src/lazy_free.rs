@@ -438,8 +438,9 @@ mod tests {
         assert_eq!(lazy_free_queue.pending_bytes(), 0);
     }
 
+    /// Taking them from the queue does not change the count.
     #[test]
-    fn objects_taken_from_the_lazy_free_queue_count_as_pending_until_they_are_dropped() {
+    fn lazily_freed_objects_count_as_pending_until_they_are_actually_dropped() {
         let mut lazy_free_queue = LazyFreeQueue::default();
         lazy_free_queue.lazy_free_table(table(300));
         let taken = lazy_free_queue.take();

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keyspace_section_lists_databases() {
+    fn key_count_of_each_database_is_parsed_from_the_keyspace_section_of_info() {
         let info = Info::new("# Keyspace\r\ndb0:keys=12,expires=1\r\ndb13:keys=1\r\ndbx:keys=9");
         assert_eq!(Vec::from_iter(info.databases()), [(0, 12), (13, 1)]);
         assert_eq!(Info::new("# Keyspace").databases().count(), 0);

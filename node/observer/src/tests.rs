@@ -235,8 +235,9 @@ fn idle_nodes_are_polled_once_per_second() {
     assert!((120..500).contains(&asked), "{asked}");
 }
 
+/// The stages are outage, PFAIL, FAIL, promotion and recovery.
 #[test]
-fn primary_failure_emits_outage_pfail_fail_promotion_and_recovery_in_order() {
+fn observer_reports_each_stage_of_a_failover_in_order() {
     let mut servers = MockCluster::new(&VALKEY_9);
     let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
     // Discover the cluster through a primary that stays up, so that the observer follows the
@@ -498,7 +499,7 @@ fn replica_on_same_host_as_primary_is_reported() {
 }
 
 #[test]
-fn clock_skew_failed_saves_and_nearly_reached_memory_or_client_limits_are_reported() {
+fn observer_reports_clock_skew_failed_saves_and_high_memory_or_client_usage() {
     let mut servers = MockCluster::new(&REDIS_7);
     let node = servers.at(" 5461-10922");
     let late = clock(REDIS_7.primary) - 90_000_000;

@@ -65,7 +65,7 @@ fn setfenv_cannot_change_environment_of_built_in_functions() {
 /// Regression test: the functions that call a script had the real globals as their environment,
 /// which exposed `loadfile` and a `loadstring` that accepts bytecode.
 #[test]
-fn getfenv_on_callers_does_not_escape_sandbox() {
+fn script_cannot_escape_the_sandbox_by_calling_getfenv_on_outer_stack_frames() {
     let probe = "local function look() \
              for level = 1, 20 do \
                  local ok, found = pcall(getfenv, level) \
@@ -111,7 +111,7 @@ fn reading_undefined_or_removed_global_returns_error() {
 }
 
 #[test]
-fn iteration_does_not_expose_tables_behind_read_only_proxies() {
+fn script_cannot_modify_a_read_only_table_through_the_values_that_pairs_returns() {
     assert_eq!(
         run(
             "for k, v in pairs(_G) do if k == 'redis' then return rawget(v, 'call') ~= nil end end"
@@ -264,7 +264,7 @@ fn function_libraries_can_register_20000_functions_in_total() {
 /// A full resync can flush the scripts, and with them the Lua state, while an `Execution` from the
 /// old state still exists.
 #[test]
-fn script_runs_correctly_after_a_coroutine_from_before_script_flush_is_recycled() {
+fn script_still_runs_after_the_script_cache_was_flushed_during_an_earlier_run() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let text = "return redis.call('GET', 'a key')";
     let sha = sha1_hex(text.as_bytes());
@@ -313,7 +313,7 @@ fn redis_call_accepts_thousands_of_arguments() {
 }
 
 #[test]
-fn redis_call_saved_by_an_earlier_function_invocation_fails_in_a_new_coroutine() {
+fn function_cannot_use_a_reference_to_redis_call_that_it_saved_in_an_earlier_run() {
     let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
     let library = "#!lua name=l\nlocal kept\n\
                    redis.register_function('f', function() kept = kept or redis.call return kept('ping') end)";
@@ -337,7 +337,7 @@ fn redis_call_saved_by_an_earlier_function_invocation_fails_in_a_new_coroutine()
 }
 
 #[test]
-fn os_library_has_only_read_only_clock() {
+fn lua_os_library_is_read_only_and_contains_only_the_clock_function() {
     let names = "local t = {} for name in pairs(os) do t[#t + 1] = name end return t";
     assert_eq!(run(names), "*1|$5|clock|");
     assert_eq!(run("return os.clock()"), ":0|");
@@ -347,7 +347,7 @@ fn os_library_has_only_read_only_clock() {
 }
 
 #[test]
-fn raising_table_without_err_string_replies_unknown_error() {
+fn script_that_raises_a_table_with_no_error_message_fails_with_unknown_error() {
     for text in ["error({})", "error({1, 2})", "error({err = {}})"] {
         fails(text, "-ERR unknown error script: ");
     }

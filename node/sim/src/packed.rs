@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pack_and_unpack_round_trip() {
+    fn compressed_bus_packet_decompresses_to_the_original_bytes() {
         let last = SLOTS.end - 1;
         for set in [&[][..], &[80], &[last], &[143, 144], &[80, last], &[900]] {
             let mut packet = vec![b'R'; 2300];

@@ -132,7 +132,7 @@ fn timestamp_annotations_written_by_redis_are_parsed() {
 }
 
 #[test]
-fn base_without_rdb_preamble_parses_as_commands() {
+fn aof_base_file_without_an_rdb_preamble_is_parsed_as_commands() {
     for directory in directories() {
         if !directory.ends_with("05-no-rdb-preamble") {
             continue;

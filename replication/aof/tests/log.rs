@@ -202,7 +202,7 @@ fn nested_multi_and_stray_exec_are_reported() {
 }
 
 #[test]
-fn reader_started_after_rdb_preamble_reports_offsets_from_file_start() {
+fn aof_offsets_are_counted_from_the_start_of_the_file_including_the_rdb_preamble() {
     let mut reader = AofReader::starting_at(89, AofLimits::default());
     reader.feed(&encoded(&[b"PING"]));
     let item = reader.next().unwrap();

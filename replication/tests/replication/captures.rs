@@ -285,8 +285,9 @@ fn replica_completes_partial_resyncs_captured_from_redis_and_valkey() {
     }
 }
 
+/// Covers the NOAUTH, WRONGPASS, LOADING and NOMASTERLINK errors.
 #[test]
-fn replica_disconnects_on_auth_loading_and_nomasterlink_errors() {
+fn replica_disconnects_if_the_primary_refuses_authentication_or_is_not_ready_to_sync() {
     let assert_disconnected = |outcome: &Outcome, with: &[u8]| {
         let last = outcome.events.last();
         let Some(ReplicaEvent::Disconnect(

@@ -531,7 +531,7 @@ fn each_election_epoch_has_at_most_one_winner_despite_packet_loss_and_restarts()
 }
 
 #[test]
-fn median_election_takes_under_60_ms_with_shoal_timing_and_over_500_ms_with_redis() {
+fn median_election_takes_under_60_ms_compared_with_over_500_ms_using_redis_delays() {
     let redis = recovery_times(200, settings(Timing::redis(NODE_TIMEOUT)));
     let shoal = recovery_times(200, settings(Timing::shoal(NODE_TIMEOUT)));
     let median = |recovery_times: &[Duration]| recovery_times[recovery_times.len() / 2];
@@ -553,7 +553,7 @@ fn median_election_takes_under_60_ms_with_shoal_timing_and_over_500_ms_with_redi
 }
 
 #[test]
-fn replica_with_highest_offset_wins() {
+fn replica_with_the_highest_replication_offset_wins_the_election() {
     for timing in [Timing::redis(NODE_TIMEOUT), Timing::shoal(NODE_TIMEOUT)] {
         for seed in 0..300 {
             let mut settings = settings(timing);
@@ -573,7 +573,7 @@ fn replica_with_highest_offset_wins() {
 }
 
 #[test]
-fn simultaneous_failure_of_63_of_128_primaries_is_failed_over_within_4_seconds() {
+fn all_shards_fail_over_within_4_seconds_when_63_of_128_primaries_die_at_once() {
     let mut settings = settings(Timing::shoal(Duration::from_secs(5)));
     (settings.shards, settings.replicas, settings.killed) = (128, 1, 63);
     for seed in 0..5 {

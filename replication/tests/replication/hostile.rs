@@ -267,7 +267,7 @@ fn malformed_command_stream_makes_replica_discard_replid_and_offset() {
 }
 
 #[test]
-fn continue_reply_to_full_resync_request_disconnects_replica() {
+fn replica_disconnects_if_it_asks_for_a_full_resync_and_is_offered_a_partial_one() {
     let mut replica = Replica::new(ReplicaConfig::new(7000), None, at(0));
     replica.handle_connected(at(0));
     feed(&mut replica, b"+PONG\r\n+OK\r\n+OK\r\n");
@@ -340,7 +340,7 @@ fn replica_stops_reading_when_buffer_fills_during_snapshot_load() {
 }
 
 #[test]
-fn large_command_buffer_is_freed_after_apply() {
+fn replica_frees_the_buffer_of_a_large_command_after_applying_the_command() {
     const LEN: usize = 4 << 20;
     let command = [
         format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${LEN}\r\n").as_bytes(),
@@ -364,7 +364,7 @@ fn large_command_buffer_is_freed_after_apply() {
 }
 
 #[test]
-fn command_that_replica_cannot_apply_forces_full_resync_with_backoff() {
+fn replica_that_fails_to_apply_a_command_does_a_full_resync_after_a_growing_delay() {
     let mut replica = streaming();
     let mut pause = Duration::from_secs(1);
     for attempt in 0..4 {

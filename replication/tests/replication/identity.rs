@@ -85,8 +85,9 @@ fn replica_verifies_node_id_of_primary_again_after_reconnect() {
     assert_eq!(replica.unconfirmed_primary(), Some(id(PRIMARY)));
 }
 
+/// After a NOPERM reply to `CLUSTER MYID`, the replica sends `PSYNC` only on `confirm_primary`.
 #[test]
-fn replica_denied_cluster_myid_delays_psync_until_primary_identity_is_confirmed() {
+fn replica_waits_to_sync_if_acl_rules_stop_it_from_checking_the_node_id_of_its_primary() {
     let mut replica = awaiting_id();
     feed(&mut replica, NOPERM);
     assert_eq!(sent(&mut replica), "");
@@ -96,7 +97,7 @@ fn replica_denied_cluster_myid_delays_psync_until_primary_identity_is_confirmed(
 
 /// With `masteruser` set, the replica sends no `CLUSTER MYID` and waits for `confirm_primary`.
 #[test]
-fn replica_with_masteruser_disconnects_if_identity_of_primary_is_never_confirmed() {
+fn replica_disconnects_if_it_times_out_waiting_to_verify_the_node_id_of_its_primary() {
     let mut config = ReplicaConfig::new(7000);
     config.credentials = Some(Credentials {
         user: Some(b"repl".to_vec()),

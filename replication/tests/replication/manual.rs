@@ -292,7 +292,7 @@ fn second_manual_failover_after_timeout_requests_votes_immediately() {
 }
 
 #[test]
-fn ineligible_replica_reports_refusal_reason() {
+fn replica_that_may_not_start_an_election_reports_the_reason() {
     let timing = Timing::redis(T);
     let down = |millis| PrimaryLink::Down {
         since: at(millis).instant,
@@ -598,7 +598,7 @@ fn repeated_vote_request_in_same_epoch_is_granted_only_to_original_candidate() {
 }
 
 #[test]
-fn reelected_primary_can_be_failed_over_again_without_the_usual_voting_delay() {
+fn voter_does_not_delay_a_new_failover_if_the_primary_was_reelected_since_its_last_vote() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let mut ask = |millis, epoch, config_epoch| {
         let (mut request, mut context) = vote_request('r', epoch);

@@ -152,7 +152,7 @@ fn sub_replica_receives_identical_stream() {
 }
 
 #[test]
-fn promotion_allows_partial_resync_for_all_nodes() {
+fn old_primary_and_other_replicas_need_only_a_partial_resync_after_a_promotion() {
     for mut world in worlds(4) {
         for node in 1..4 {
             world.follow(node, 0);

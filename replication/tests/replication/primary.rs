@@ -175,7 +175,7 @@ fn second_replica_shares_disk_snapshot_that_is_still_being_written() {
 }
 
 #[test]
-fn primary_reports_failed_abandoned_and_still_needed_snapshots_as_events() {
+fn primary_emits_events_when_it_needs_a_snapshot_and_when_one_fails_or_is_abandoned() {
     let mut primary = primary(false);
     attach(&mut primary, at(0), A, None);
     primary.full_sync_started(at(0)).unwrap();

@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_nodes_conf_save_is_a_client_error_only_if_saveconfig_alone_requested_it() {
+    fn saveconfig_client_gets_the_result_of_a_save_only_if_nothing_else_needed_that_save() {
         let mut barrier = Barrier::default();
         for ticket in [1, 2] {
             barrier.request_save_for_client(Ticket(ticket), Version::Resp2);

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn large_cluster_delays_routing_updates_unless_they_affect_this_nodes_shard() {
+    fn large_cluster_applies_routing_changes_at_once_only_if_they_affect_the_local_shard() {
         let now = Instant::ORIGIN;
         for (nodes, slots, waits) in [(64, "0-9", true), (64, "0-8", false), (63, "0-9", false)] {
             let (mut pacer, before) = (ViewPacer::default(), cluster(nodes, "0-9"));

@@ -98,7 +98,7 @@ mod tests {
 
     /// The fallback for a command without a `NodeCommand` variant is `Handler::Container`.
     #[test]
-    fn command_unknown_to_the_deprecated_enum_gets_a_fallback_handler() {
+    fn command_that_is_missing_from_the_deprecated_enum_maps_to_a_placeholder_handler() {
         let ping = find_by_full_name(b"ping").map(|spec| spec.handler);
         assert!(matches!(ping, Some(Handler::Node(NodeCommand::Ping))));
         for (kind, name) in [("node", "New"), ("cluster", "Ping"), ("new", "Help")] {

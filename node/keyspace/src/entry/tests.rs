@@ -65,8 +65,9 @@ fn entry_round_trips_key_value_and_metadata() {
     }
 }
 
+/// Covers every combination of old and new value size.
 #[test]
-fn replacing_value_with_any_size_keeps_key_and_metadata() {
+fn replacing_the_value_of_an_entry_preserves_its_key_and_metadata() {
     for key in keys() {
         for (_, old) in payloads() {
             for (_, new) in payloads() {

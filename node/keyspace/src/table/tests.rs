@@ -58,7 +58,7 @@ fn check_scan_filtered(table: &Table) {
 }
 
 #[test]
-fn scan_for_entries_with_ttl_is_complete_after_edits_growth_and_shrinking() {
+fn scan_finds_every_entry_that_has_a_ttl_after_the_table_is_edited_or_resized() {
     let size = if cfg!(miri) { 600 } else { 30_000 };
     for presized in [0, size] {
         let (hasher, mut table) = (KeyHasher::new(11), Table::default());

@@ -83,7 +83,7 @@ const GROUP_COUNTERS: &[&str] = &[
 ];
 
 #[test]
-fn group_entries_read_and_lag_match_redis_8() {
+fn consumer_group_lag_and_entries_read_counters_match_redis_8() {
     let family = Family {
         templates: GROUP_COUNTERS,
         same: |_, _, _| None,
@@ -95,7 +95,7 @@ fn group_entries_read_and_lag_match_redis_8() {
 /// Compares only `entries-read`, not `lag`, because Valkey includes trimmed entries in the lag
 /// until the group's next read.
 #[test]
-fn group_entries_read_matches_valkey_9() {
+fn entries_read_counter_of_a_consumer_group_matches_valkey_9() {
     fn without_lag(reply: &[u8]) -> Vec<&[u8]> {
         let lines: Vec<&[u8]> = reply.split(|byte| *byte == b'\n').collect();
         let kept = lines.windows(2).filter(|pair| pair[0] != b"lag\r");

@@ -151,7 +151,7 @@ fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
 /// holds only integers or only strings, so that its encoding does not depend on which members
 /// remain.
 #[test]
-fn spop_count_and_remaining_encoding_match_redis() {
+fn spop_removes_as_many_members_as_in_redis_and_leaves_the_same_set_encoding() {
     let Some(mut redis) = Redis::start(&[]) else {
         return;
     };

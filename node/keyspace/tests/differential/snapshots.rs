@@ -46,7 +46,7 @@ fn commands_of(node: &mut Node) -> Vec<u8> {
 }
 
 #[test]
-fn command_snapshot_replayed_on_redis_yields_same_data() {
+fn dataset_written_as_commands_recreates_the_same_data_when_replayed_on_redis() {
     let Some(mut redis) = Redis::start(FAMILY.options) else {
         return;
     };

@@ -55,8 +55,9 @@ fn policy() -> impl Strategy<Value = EvictionPolicy> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
+    /// The `volatile-*` policies stop above the limit once no key with a TTL remains.
     #[test]
-    fn eviction_reaches_limit_and_volatile_policies_spare_persistent_keys(
+    fn eviction_frees_memory_down_to_the_limit_using_only_keys_that_the_policy_allows(
         policy in policy(),
         cluster in any::<bool>(),
         seed in any::<u64>(),
@@ -101,7 +102,7 @@ proptest! {
 }
 
 #[test]
-fn eviction_without_policy_or_candidates_evicts_nothing() {
+fn nothing_is_evicted_if_the_policy_is_noeviction_or_no_key_is_eligible() {
     let mut node = node(EvictionPolicy::NoEviction, true, 1);
     node.send("SET a 1", NOW);
     assert_eq!(

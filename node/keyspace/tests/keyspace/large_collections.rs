@@ -71,12 +71,12 @@ fn scan_while_it_changes(scan: &str, add: &str, value: &str, remove: &str, width
 }
 
 #[test]
-fn sscan_during_resize_returns_every_stable_member() {
+fn sscan_returns_every_member_that_stays_in_the_set_while_the_set_is_resized() {
     scan_while_it_changes("SSCAN", "SADD", "", "SREM", 1);
 }
 
 #[test]
-fn hscan_during_resize_returns_every_stable_field() {
+fn hscan_returns_every_field_that_stays_in_the_hash_while_the_hash_is_resized() {
     scan_while_it_changes("HSCAN", "HSET", " v", "HDEL", 2);
 }
 

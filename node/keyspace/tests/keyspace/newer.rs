@@ -100,7 +100,7 @@ fn replies(cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn increx_applies_bounds_and_expiry() {
+fn increx_increments_a_number_within_the_given_bounds_and_updates_its_ttl() {
     replies(&[
         ("INCREX n", "*2 :1 :1"),
         ("INCREX n BYINT 5 UBOUND 10 EX 100", "*2 :6 :5"),
@@ -154,7 +154,7 @@ fn increx_applies_bounds_and_expiry() {
 }
 
 #[test]
-fn stream_trim_honors_acked_and_delref() {
+fn trimming_a_stream_skips_pending_entries_with_acked_and_removes_them_with_delref() {
     replies(&[
         ("XADD s 1-1 a 1", "$3 1-1"),
         ("XADD s 2-1 a 1", "$3 2-1"),

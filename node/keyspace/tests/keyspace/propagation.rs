@@ -229,7 +229,7 @@ fn bit_and_hll_commands_propagate_only_if_bytes_change() {
 
 /// Nothing is recorded for replicas or the AOF.
 #[test]
-fn write_counts_as_a_change_even_if_propagation_is_disabled() {
+fn write_increments_the_dirty_counter_even_if_it_is_not_sent_to_replicas_or_the_aof() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.effects.enabled = false;
     node.send("SET a 1 PXAT 1", NOW);

@@ -176,7 +176,7 @@ proptest! {
 }
 
 #[test]
-fn unwatched_or_unchanged_keys_are_not_signaled() {
+fn key_is_reported_as_modified_only_if_it_is_watched_and_a_command_changed_it() {
     let mut node = standalone();
     assert!(!node.keyspace.has_interests());
     node.send("SET a 1", NOW);

@@ -66,7 +66,7 @@ fn read_lag(node: &mut Node) -> (String, String) {
 }
 
 #[test]
-fn group_lag_is_known_unless_unread_range_has_deletions() {
+fn consumer_group_lag_is_null_if_an_entry_was_deleted_before_the_group_read_it() {
     let mut node = node();
     for command in [
         "XGROUP CREATE s g $ MKSTREAM",
@@ -128,7 +128,7 @@ fn group_lag_reaches_zero_even_if_unread_entries_were_deleted() {
 }
 
 #[test]
-fn group_entries_read_becomes_null_when_it_overflows_i64() {
+fn entries_read_counter_of_a_consumer_group_becomes_null_when_it_overflows() {
     let mut node = node();
     node.send("XADD s 1 f v", NOW);
     node.send("XADD s 2 f v", NOW);

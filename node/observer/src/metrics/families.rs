@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_groups_samples_by_name_and_escapes_labels() {
+    fn prometheus_output_groups_samples_by_metric_name_and_escapes_label_values() {
         let mut families = Families::default();
         families.add(Kind::Gauge, "keys", &[("db", "db0")], 3);
         families.add(Kind::Counter, "hits", &[], 7);

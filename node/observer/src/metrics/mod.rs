@@ -375,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn metrics_page_without_replies_contains_only_redis_up_0() {
+    fn metrics_page_reports_only_that_the_server_is_down_if_the_server_did_not_reply() {
         assert_eq!(page(0, &[]), "# TYPE redis_up gauge\nredis_up 0\n");
     }
 }

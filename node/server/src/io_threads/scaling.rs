@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn active_io_threads_drop_to_one_after_a_minute_without_load_reports() {
+    fn only_one_io_thread_stays_active_after_a_minute_of_inactivity() {
         let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
         active.scale_with_load(3, 8);
         assert_eq!(sizes(&mut active, &mut now, 300)[4], 3);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_count_limits_active_io_threads_unless_always_active() {
+    fn number_of_active_io_threads_is_limited_by_the_cpu_count_unless_all_are_forced_on() {
         for (workers, cpus, size) in [(3, 1, 1), (3, 2, 1), (3, 3, 2), (3, 9, 3), (0, 9, 0)] {
             let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
             active.scale_with_load(workers, cpus);

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn usage_of_a_running_process_is_plausible() {
+    fn process_reports_nonzero_cpu_time_and_a_plausible_resident_memory_size() {
         let cpu = CpuTime::of_process().unwrap();
         assert!(cpu.user + cpu.system > Duration::ZERO);
         let resident = resident_memory().unwrap();

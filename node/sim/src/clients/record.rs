@@ -142,8 +142,9 @@ mod tests {
         record
     }
 
+    /// Only writes acknowledged by the given time are required to survive.
     #[test]
-    fn checker_requires_writes_acknowledged_before_a_given_time_to_survive() {
+    fn durability_checker_accepts_only_states_that_include_every_acknowledged_write() {
         let record = three_writes();
         let allowed = record.allowed(at(2), &[]);
         assert_eq!(

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strip_removes_only_multi_and_exec() {
+    fn stripping_transactions_from_an_aof_removes_multi_and_exec_but_keeps_the_commands() {
         let text = b"*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n*1\r\n$4\r\nEXEC\r\n";
         assert_eq!(strip(text), "*2\r\n$4\r\nINCR\r\n$1\r\na\r\n");
     }

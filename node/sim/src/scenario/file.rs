@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn example_in_manual_passes() {
+    fn example_scenario_in_the_manual_parses_and_runs_successfully() {
         let page = include_str!("../../../docs/simulation.md");
         let blocks = page.split("```");
         let example = blocks.filter_map(|block| block.strip_prefix("text\nnodes "));

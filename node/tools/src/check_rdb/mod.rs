@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn check_returns_rdb_length_and_rejects_truncated_file() {
+    fn rdb_check_returns_the_length_of_a_valid_file_and_rejects_a_truncated_one() {
         let mut writer = Writer::new(WriterConfig::default());
         writer.select_db(0);
         writer.string(&Default::default(), b"key", b"value");

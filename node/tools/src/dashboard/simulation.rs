@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn builtin_scenarios_use_the_node_and_shard_counts_of_the_observed_cluster() {
+    fn built_in_simulations_have_as_many_nodes_and_shards_as_the_monitored_cluster() {
         let node = |number: u16| Node {
             slots: Vec::from_iter((number < 4).then_some((number, number))),
             ..Node::new(number.to_string(), "10.0.0.1:7000")

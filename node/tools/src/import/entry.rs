@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn imported_key_gets_its_database_number_as_a_prefix_only_in_prefix_mode() {
+    fn imported_key_is_prefixed_with_its_database_number_only_if_that_was_requested() {
         let entry = |database| Entry {
             database,
             key: "a".into(),
@@ -82,8 +82,9 @@ mod tests {
         }
     }
 
+    /// The TTL is zero for a persistent key and `None` for an expired key.
     #[test]
-    fn restore_ttl_is_zero_for_a_persistent_key_and_none_for_an_expired_key() {
+    fn import_computes_the_remaining_ttl_of_a_key_to_pass_to_restore() {
         let entry = |expires| Entry {
             database: 0,
             key: Bytes::new(),

@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn only_redis_versions_below_7_are_treated_as_lacking_functions() {
+    fn server_is_assumed_to_support_functions_unless_its_version_is_below_7() {
         let predates = |line| predates_functions(&info(&[line]));
         assert!(predates("redis_version:6.2.14"));
         assert!(!predates("redis_version:7.0.0") && !predates("redis_version:10.0.0"));

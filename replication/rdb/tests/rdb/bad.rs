@@ -98,7 +98,7 @@ fn rdb_with_any_bit_flipped_never_passes_checksum_verification() {
 }
 
 #[test]
-fn hash_payload_with_any_byte_changed_is_valid_or_rejected() {
+fn hash_payload_with_one_corrupted_byte_is_rejected_or_loads_as_a_valid_value() {
     let list = listpack(&[&b"field"[..], b"1", b"2", b"-4097", b"x", &[b'z'; 70]]);
     let payload = dump::hash_listpack(&list, 11, false);
     let body = dump::strip_footer(&payload).unwrap().to_vec();

@@ -37,8 +37,9 @@ fn samples() -> Vec<Vec<u8>> {
     ]
 }
 
+/// A value counts as valid if it round-trips.
 #[test]
-fn collection_with_any_byte_changed_round_trips_or_is_rejected() {
+fn collection_payload_with_one_corrupted_byte_is_rejected_or_loads_as_a_valid_value() {
     for payload in samples() {
         let body = dump::strip_footer(&payload).unwrap();
         assert!(read_body(body).is_ok());
@@ -128,7 +129,7 @@ fn corrupt_ziplists_are_rejected_for_every_type() {
 }
 
 #[test]
-fn sorted_set_listpack_with_bad_score_order_or_duplicate_is_rejected() {
+fn sorted_set_listpack_is_rejected_if_it_is_unsorted_or_has_a_bad_score_or_duplicate() {
     let zset = |texts: &[&str]| read_body(&blob(17, &listpack(texts)));
     assert!(zset(&["b", "-inf", "a", "1", "b2", "1", "c", "1.5", "d", "inf"]).is_ok());
     for score in ["nan", "-nan", "NaN", "", "x", "1x", " 1", "1 "] {

@@ -100,8 +100,9 @@ fn valid_stream_round_trips_in_versions_10_and_11() {
     );
 }
 
+/// A value counts as valid if it round-trips.
 #[test]
-fn stream_with_any_byte_changed_round_trips_or_is_rejected() {
+fn stream_payload_with_one_corrupted_byte_is_rejected_or_loads_as_a_valid_value() {
     let payload = write(&valid_stream(), 11);
     let body = dump::strip_footer(&payload).unwrap();
     for index in 0..body.len() {
@@ -166,7 +167,7 @@ fn stream_node_with_invalid_count_flag_or_id_is_rejected() {
 }
 
 #[test]
-fn unordered_stream_nodes_are_rejected_and_wrong_length_or_last_id_is_corrected() {
+fn stream_is_rejected_if_its_nodes_are_out_of_order_but_repaired_if_its_length_is_wrong() {
     assert!(read_after(|_| ()).is_ok());
     let unordered = || refused(StreamError::NodesUnordered);
     assert_eq!(read_after(|stream| stream.nodes.swap(0, 1)), unordered());
@@ -274,7 +275,7 @@ fn stream_node_with_only_deleted_entries_is_dropped_on_load() {
 
 /// Early Redis 5.0 releases did not update the length on XDEL.
 #[test]
-fn stale_stream_length_is_recounted_and_reported() {
+fn wrong_stream_length_in_an_rdb_file_is_corrected_and_reported() {
     let file = b"REDIS0010\xfe\0\x13\x01s\x01\x10\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\x1d\
         \x1d\0\0\0\x0a\0\x01\x01\0\x01\x01\x01\x81a\x02\0\x01\x02\x01\0\x01\0\x01\x81b\x02\x04\x01\xff\
         \x02\x01\x01\x01\x01\0\0\x01\0\xff\0\0\0\0\0\0\0\0";

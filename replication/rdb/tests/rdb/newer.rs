@@ -272,7 +272,7 @@ fn listpack(elements: &[&[u8]]) -> Vec<u8> {
 
 /// The RDB format calls such a list a template.
 #[test]
-fn hash_that_refers_to_a_shared_list_of_field_names_loads_with_those_names() {
+fn hash_whose_field_names_are_stored_separately_in_the_rdb_file_loads_correctly() {
     let unpacked: &[u8] = b"\x20\x03row\x07\x01x\xc0\x05";
     let packed = [b"\x1e\x06packed", &listpack(&[b"7", b"x", b"5"])[..]].concat();
     let names = b"\xf2\x07\x02\x01a\x02bb\xfe\x00";
@@ -300,8 +300,9 @@ fn hash_that_refers_to_a_shared_list_of_field_names_loads_with_those_names() {
     }
 }
 
+/// Covers module metadata, pending entries released with XNACK, and slot imports.
 #[test]
-fn files_with_module_metadata_xnack_entries_or_slot_imports_are_read() {
+fn rdb_files_with_extra_records_from_newer_redis_and_valkey_versions_still_load() {
     let stream: &[u8] = b"\x1b\x01s\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0\0\0\0\x40\x64\x40\x64\0\0\0";
     let metadata: &[u8] = b"\xf3\x01abcd\x02\x05\x05\x02xy\x00";
     let string: &[u8] = b"\0\x01k\x01v";

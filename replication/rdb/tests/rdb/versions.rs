@@ -61,7 +61,7 @@ fn writing_hash_with_field_ttls_raises_rdb_version_to_at_least_12() {
 }
 
 #[test]
-fn merging_separately_buffered_hash_with_field_ttls_raises_rdb_version_to_12() {
+fn rdb_version_is_raised_to_12_when_an_appended_buffer_contains_hash_field_ttls() {
     let mut writer = writer(10);
     let mut side = writer.side_buffer();
     write_hash_with_ttls(&mut side);
@@ -81,7 +81,7 @@ fn enabling_hash_field_ttls_before_the_header_is_written_selects_rdb_version_12(
 
 /// Shoal can still read the file.
 #[test]
-fn writer_reports_a_version_error_for_field_ttls_written_after_an_rdb_10_header() {
+fn writer_reports_an_error_if_field_ttls_are_added_to_a_file_started_as_rdb_version_10() {
     let mut writer = writer(10);
     let start = writer.take();
     assert!(writer.allow_field_ttls().is_err());

@@ -137,7 +137,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn id_of_a_removed_session_does_not_find_the_new_session_at_the_same_index() {
+    fn id_of_a_removed_session_stays_invalid_after_a_new_session_reuses_its_storage() {
         let mut sessions = Sessions::default();
         let user = Arc::new(User::default_user(Policy::default()));
         let make = |id| Session::new(id, 1, PeerInfo::default(), &user, Now::default());

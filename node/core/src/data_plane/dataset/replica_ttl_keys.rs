@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn iteration_over_tracked_keys_restarts_after_the_last_key() {
+    fn scan_of_keys_given_a_ttl_on_a_writable_replica_restarts_after_the_last_key() {
         let mut tracked = ReplicaTtlKeys::default();
         for key in [b"a", b"b"] {
             tracked.keys.insert((0, key.to_vec()));

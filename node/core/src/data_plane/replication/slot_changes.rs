@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn migrating_and_importing_slots_in_valkey_rdb_become_setslot_arguments() {
+    fn slot_migration_state_in_a_valkey_rdb_file_is_converted_to_setslot_arguments() {
         let args = |text: &[u8]| open_slot(text).map(|args| args.join(&b' '));
         assert_eq!(args(b"7<abc").as_deref(), Some(&b"7 IMPORTING abc"[..]));
         assert_eq!(args(b"7>abc").as_deref(), Some(&b"7 MIGRATING abc"[..]));

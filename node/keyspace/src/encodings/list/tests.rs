@@ -197,8 +197,9 @@ fn numbers(count: usize, limits: &Limits) -> List {
     list
 }
 
+/// A list becomes a quicklist as soon as it exceeds the limit.
 #[test]
-fn list_becomes_quicklist_above_limit_and_listpack_at_half() {
+fn list_converts_back_to_a_listpack_only_after_shrinking_to_half_the_size_limit() {
     let options = Options {
         list_max_listpack_size: 4,
         ..Options::default()

@@ -155,7 +155,7 @@ fn set_changes_encoding_at_same_thresholds_as_redis() {
 }
 
 #[test]
-fn adding_many_members_at_once_selects_encoding_by_argument_count() {
+fn set_encoding_is_chosen_in_advance_from_the_number_of_members_being_added() {
     let (hasher, options) = (KeyHasher::new(1), options(false));
     let context = EditContext {
         hasher: &hasher,

@@ -157,8 +157,9 @@ mod tests {
         StreamId { ms, seq }
     }
 
+    /// The maximum ID has no next ID, and the minimum ID has no previous ID.
     #[test]
-    fn next_and_previous_id_carry_into_milliseconds_and_return_none_at_limits() {
+    fn incrementing_or_decrementing_a_stream_id_carries_over_into_its_milliseconds() {
         assert_eq!(next(id(1, 2)), Some(id(1, 3)));
         assert_eq!(next(id(1, u64::MAX)), Some(id(2, 0)));
         assert_eq!(next(MAX), None);

@@ -240,7 +240,7 @@ fn group_op() -> impl Strategy<Value = GroupOp> {
 
 proptest! {
     #[test]
-    fn pending_entry_always_has_exactly_one_owner(ops in proptest::collection::vec(group_op(), 1..200)) {
+    fn each_pending_stream_entry_belongs_to_exactly_one_consumer_after_random_operations(ops in proptest::collection::vec(group_op(), 1..200)) {
         let mut group = Group::new(id::MIN, None);
         let mut model: BTreeMap<u64, u8> = BTreeMap::new();
         for op in ops {

@@ -82,7 +82,7 @@ mod tests {
 
     /// This memory is excluded from `maxmemory`.
     #[test]
-    fn output_buffer_memory_used_by_eviction_notifications_is_tracked_until_freed() {
+    fn memory_used_to_notify_clients_of_evicted_keys_is_counted_until_it_is_freed() {
         let mut eviction_output = EvictionOutput::default();
         assert_eq!(eviction_output.update(CLIENT, 1000, 1000), 0);
         assert_eq!(

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn group_commit_waits_for_as_many_clients_as_the_previous_fsync_served() {
+    fn fsync_is_delayed_until_as_many_clients_are_waiting_as_for_the_previous_fsync() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         complete_sync(&mut group, &mut now, 50);
         assert!(group.is_waiting(now, 30));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn group_commit_backs_off_when_delays_time_out() {
+    fn group_commit_rarely_delays_an_fsync_if_earlier_delays_gathered_no_more_writes() {
         let (mut group, mut now) = (GroupCommit::default(), Instant::default());
         let mut waits = 0;
         for _ in 0..1000 {

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn fsynced_replication_offset_advances_over_pings_that_are_not_written_to_aof() {
+    fn ping_from_the_primary_advances_the_fsynced_offset_without_an_aof_write() {
         let mut marks = SyncedOffsetTracker::default();
         marks.note(10, ReplOffset(100), None);
         marks.advance(10);

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_batch_size_does_not_shrink_if_no_data_was_written_in_the_measured_time() {
+    fn snapshot_batch_size_stays_the_same_after_a_slow_batch_that_wrote_no_data() {
         let mut step_size = StepSize::default();
         step_size.took(Duration::from_secs(1));
         assert_eq!(step_size.take(), StepSize::default().bytes);

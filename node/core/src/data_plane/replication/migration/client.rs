@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn large_restore_payload_is_split_into_writes_that_form_the_same_command() {
+    fn large_restore_command_is_sent_in_several_writes_without_changing_its_bytes() {
         for len in [
             0,
             10,

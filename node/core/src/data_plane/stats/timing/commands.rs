@@ -198,8 +198,9 @@ impl CommandStats {
 mod tests {
     use super::*;
 
+    /// A command that was timed individually keeps its own duration.
     #[test]
-    fn total_time_is_divided_equally_among_commands_that_were_not_timed_individually() {
+    fn duration_of_a_batch_is_split_equally_among_its_commands_in_the_command_stats() {
         let mut stats = CommandStats::default();
         let [get, set] = ["get", "set"]
             .map(|name| shoal_keyspace::command::lookup(name.as_bytes()).expect("a command"));

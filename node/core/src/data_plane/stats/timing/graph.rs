@@ -78,7 +78,7 @@ mod tests {
     use crate::data_plane::stats::timing::events::{Sample, Series};
 
     #[test]
-    fn graph_scales_spikes_and_labels_their_ages() {
+    fn latency_graph_draws_each_sample_to_scale_and_labels_it_with_its_age() {
         let mut series = Series::default();
         for (unix_seconds, millis) in [(0, 100), (50, 400), (55, 250)] {
             series.samples.push_back(Sample {

@@ -83,8 +83,9 @@ fn reply_is_sent_once_its_own_write_is_fsynced_even_if_later_writes_are_not() {
     assert_eq!(it.read(9), b"d");
 }
 
+/// The change turns off the requirement that replies wait for an fsync.
 #[test]
-fn replies_waiting_for_fsync_keep_waiting_after_the_fsync_requirement_is_turned_off() {
+fn reply_that_is_waiting_for_an_fsync_is_not_released_early_by_a_config_change() {
     let mut it = Fixture::new();
     it.step(b"a", [1, 1, 0]);
     it.clients.enable_barrier(false);
