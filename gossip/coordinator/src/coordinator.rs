@@ -225,9 +225,9 @@ impl Coordinator {
                 }
                 Some(shoal_gossip::Output::Event(event)) => event.dispatch(&mut Handler(self)),
                 None => {
-                    // If this node has just been demoted, start replicating before running the
-                    // failover actions. One of them may resume the writes that a manual failover
-                    // paused, and this node must not accept those writes as a primary.
+                    // If this node has just been demoted, start replicating before any failover
+                    // action runs. An action may resume paused writes, and this node must already
+                    // be a replica by then so that it does not accept them.
                     self.follow_primary();
                     if self.outputs.is_empty() && !self.dispatch_action() {
                         return None;
@@ -282,22 +282,22 @@ impl Coordinator {
     fn is_stuck(&self) -> bool {
         let mut timeout = self.gossip.config().node_timeout;
         if self.manual.awaits_pause() {
-            // Shorten the timeout while a manual failover waits for this primary to pause writes,
-            // so that an unresponsive data plane is detected sooner.
+            // A manual failover is waiting for this primary to pause writes. Detect an unresponsive
+            // data plane sooner in that case.
             timeout /= 4;
         }
-        // The timeout is at least three times `data_turn`, the interval at which the data plane
-        // reports that it is responsive. Otherwise a very short node timeout would make a healthy
-        // data plane appear stuck.
+        // The data plane reports that it is responsive once per `data_turn`. Wait for at least
+        // three such intervals, so that a very short node timeout does not make a healthy data
+        // plane appear stuck.
         let timeout = timeout.max(3 * self.options.data_turn);
         self.loading || self.now.instant - self.data_alive_at > timeout
     }
 
     fn handle_data_status(&mut self, status: DataStatus) {
         self.data = status;
-        // Just after this replica switches primaries, `status` may still describe the link to the
-        // previous one. Only a link to the current primary shows that the old shard's data has been
-        // replaced.
+        // After moving to another shard, this replica holds the old shard's data until it has
+        // synced with its new primary. Check which primary `status` describes, because just after
+        // the move it may still be the old one.
         let is_current = status.primary.is_some() && status.primary == self.gossip.myself().primary;
         if is_current && matches!(status.link, PrimaryLink::Up { .. }) {
             self.gossip.clear_foreign_data();
@@ -318,8 +318,10 @@ impl Coordinator {
     }
 
     /// Passes this replica's replication offset to the manual failover state machine, which waits
-    /// for the offset to reach the primary's. Does nothing if the replica has never synced: its
-    /// offset of zero could equal the primary's, although it has none of the data.
+    /// for the replica to catch up with its primary.
+    ///
+    /// Does nothing if the replica has never synced. Such a replica has none of the data, but would
+    /// appear caught up if both offsets are zero.
     fn report_progress(&mut self) {
         if !matches!(self.data.link, PrimaryLink::Never) {
             self.manual.processed(self.data.offset);
@@ -368,9 +370,9 @@ impl Coordinator {
 
     /// Emits [`Output::StopReplicating`] if this node was replicating.
     ///
-    /// On promotion, this output must precede the [`Output::View`] that routes writes to this node.
-    /// In the opposite order, clients would get READONLY errors. For the same reason, a demoted
-    /// primary updates its routing first, and then starts replicating.
+    /// A node must not be replicating while client writes are routed to it, or the clients get
+    /// READONLY errors. On promotion, this output must therefore precede the routing table update
+    /// ([`Output::View`]). On demotion, the routing table is updated before replication starts.
     fn stop_replicating(&mut self) {
         if self.replicated.take().is_some() {
             self.outputs.push_back(Output::StopReplicating);
@@ -383,9 +385,9 @@ impl Coordinator {
             action.dispatch(&mut Handler(self));
         } else if let Some(action) = self.voter.poll_action() {
             match action {
-                // The voter state machine asks for its vote to be saved before it is sent. Confirm
-                // that immediately, without saving: `send_vote` itself queues an fsync of
-                // nodes.conf ahead of the vote packet.
+                // The voter state machine waits until its vote is reported as saved. Report that
+                // immediately. This is safe because `send_vote` queues an fsync of nodes.conf ahead
+                // of the vote packet.
                 VoterAction::Persist { epoch } => self.voter.persisted(epoch),
                 VoterAction::SendVote { to, epoch } => {
                     self.notify(Notice::Voted { to, epoch });
@@ -550,8 +552,8 @@ impl EventHandler for Handler<'_> {
             config_epoch: request.config_epoch,
             force: request.force,
         };
-        // Vote requests are broadcast to all nodes. Do not log a denied vote if the only reason is
-        // that this node is not a primary with slots.
+        // Log a denied vote, unless this node simply has no vote because it is not a primary with
+        // slots. That case is normal, because vote requests are broadcast to all nodes.
         let considered = node.voter.handle_request(node.now, &asked, &context);
         let refusal = considered.err();
         if let Some(why) = refusal.filter(|why| *why != VoteError::NotVoting) {
@@ -653,9 +655,9 @@ impl ManualHandler for Handler<'_> {
         self.0.outputs.push_back(Output::PauseWrites { until });
     }
 
-    /// Starts sending this primary's final replication offset to the replica that requested a
-    /// manual failover. Only the first call has an effect. From then on, `Gossip` itself pings that
-    /// replica on every tick.
+    /// Starts pinging the replica that requested a manual failover. The pings carry this primary's
+    /// final replication offset. `Gossip` repeats them on every tick, so only the first call has an
+    /// effect.
     fn ping_replica(&mut self, _: NodeId) {
         if !self.0.gossip.is_paused() {
             self.0.gossip.set_paused(true);

@@ -12,8 +12,8 @@ use shoal_slots::{ClusterState, NodeId, ReplOffset};
 /// Collects the cluster state that a replica's election depends on. `manual` is whether a manual
 /// failover may start.
 ///
-/// Leaves `failed_primaries` empty. That list can be long, so the caller fills it in only if this
-/// replica's primary has failed.
+/// The `failed_primaries` field of the result is empty. That list can be long, so the caller builds
+/// it only if this replica's primary has failed.
 pub(crate) fn election(
     gossip: &Gossip,
     link: PrimaryLink,
@@ -93,7 +93,8 @@ pub(crate) fn pause(gossip: &Gossip, from: &NodeId) -> PauseContext {
     }
 }
 
-/// Builds the inputs of replica migration. `barrier` is `cluster-migration-barrier`.
+/// Collects the cluster state that determines whether this replica should migrate to a primary
+/// without working replicas. `barrier` is `cluster-migration-barrier`.
 pub(crate) fn migration(gossip: &Gossip, link: PrimaryLink, barrier: usize) -> MigrationContext {
     let replica = |id: &NodeId| {
         let replica = gossip.node(id)?;

@@ -83,9 +83,10 @@ pub enum Input<'a> {
     Options(Box<Config>, Options),
     /// The replication offset or the state of the replication link changed.
     Data(DataStatus),
-    /// A liveness report: the data plane, which executes client commands, was responsive at this
-    /// time. If no report arrives for a node timeout, the node stops sending on the cluster bus.
-    /// The cluster then fails it over like a hung Redis server.
+    /// The data plane, which executes client commands, was responsive at this time.
+    ///
+    /// If this input does not arrive for a node timeout, the node stops sending on the cluster bus.
+    /// The cluster then fails the node over, as it would a hung Redis server.
     DataTurned(Instant),
     /// The dataset is loading at startup. The node sends no packets until [`Input::Loaded`].
     Loading,
@@ -107,8 +108,8 @@ pub enum Input<'a> {
         /// The `CLUSTER SETSLOT` subcommand, such as `MIGRATING <id>`, as the primary received it.
         action: SetSlot<'a>,
     },
-    /// A full resync replaced this replica's dataset. The replica discards its migrating and
-    /// importing slots, which the primary then sends again.
+    /// A full resync replaced this replica's dataset. The replica clears the migrating and
+    /// importing state of all slots. The primary then sends its current migration state again.
     Copied,
     /// A client of this node published a message.
     Publish {
