@@ -15,7 +15,8 @@ const ROUNDS_MAX: usize = 30;
 
 type Members = [MemberId; SIZE];
 
-/// The cluster states from which all nodes are already known to reach agreement on the slot owners.
+/// A cache of the cluster states that have passed the convergence check. Starting from any of them,
+/// all nodes eventually agree on the slot owners.
 #[derive(Default)]
 pub(crate) struct Convergent(HashSet<Members, FixedState>);
 

@@ -25,8 +25,8 @@ pub(crate) struct Summary {
     /// A hash of this node's slot map.
     table: u64,
     covered: bool,
-    /// The error to report if the cluster stops changing while this node is in its current state.
-    /// `None` if the state is also valid as a final state.
+    /// An error message if this node's state is acceptable only temporarily, for example because
+    /// its shard owns no slots. The error is reported if the cluster stops changing in this state.
     final_violation: Option<String>,
     /// This node's slot map as text.
     pub(crate) owners: String,
@@ -73,8 +73,8 @@ impl Summary {
 /// Checks that no two nodes were elected in the same epoch.
 ///
 /// If `unique_epochs` is set, also checks that no two nodes serve the same slot with the same
-/// config epoch. Set it only if all epochs come from elections. Without an election, two nodes can
-/// legitimately take the same epoch.
+/// config epoch. That second check is valid only if all epochs come from elections. Without an
+/// election, two nodes can legitimately take the same epoch.
 pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Result<(), String> {
     for (index, one) in members.iter().enumerate() {
         for other in members.iter().skip(index + 1) {
@@ -108,12 +108,11 @@ pub(crate) fn ranges(slots: &SlotSet) -> String {
     slots.ranges().map(text).collect::<Vec<_>>().join(" ")
 }
 
-/// Checks a node after the cluster has stopped changing, and returns an error message unless all of
-/// these hold:
+/// Checks a node after the cluster has stopped changing. Returns an error message in these cases:
 ///
-/// - The node's shard owns slots.
-/// - The node owns the slots that were migrated to it.
-/// - No slot that the node won in an election now belongs to an owner with an older epoch.
+/// - The node's shard owns no slots.
+/// - The node has lost a slot that was migrated to it.
+/// - A slot that the node won in an election now belongs to an owner with an older epoch.
 fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<String> {
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);

@@ -75,8 +75,8 @@ pub(crate) struct Process {
 }
 
 fn timing() -> Timing {
-    // Use a node timeout of zero. Voters normally wait two node timeouts between votes for the same
-    // shard. Without that wait, the search checks that epochs alone prevent double voting.
+    // Voters normally wait two node timeouts between votes for the same shard. A node timeout of
+    // zero removes that wait. The search then shows that epochs alone prevent double voting.
     let mut timing = Timing::redis(Duration::ZERO);
     timing.election_delay = NEVER;
     timing.election_jitter = Duration::ZERO;

@@ -110,8 +110,8 @@ fn line(node: NodeName, myself: bool) -> NodeLine {
     };
     line.flags.set(NodeFlags::MYSELF, myself);
     line.primary = primary.map(NodeName::id);
-    // Give primary A the highest config epoch. A node that takes one of A's slots must then obtain
-    // a new epoch, or A's claim would win the slot back.
+    // Give primary A the highest config epoch. A node that takes a slot from A then cannot keep the
+    // slot without obtaining a new epoch.
     line.config_epoch = Epoch(u64::from(3 - head.0));
     if primary.is_none() {
         let third = |slot: &Slot| slot.index() * 3 / 16384 == node.index();

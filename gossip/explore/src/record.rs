@@ -90,8 +90,8 @@ pub(crate) struct Record {
     pub(crate) elected: BTreeSet<Epoch>,
     /// The epoch and slots of the last election that this node won.
     pub(crate) won: Option<(Epoch, SlotSet)>,
-    /// Whether this node is a primary without slots because of `CLUSTER FAILOVER TAKEOVER`. A
-    /// takeover yields no slots if this node's slot map showed none for its former primary.
+    /// Whether `CLUSTER FAILOVER TAKEOVER` made this node a primary without slots. This happens if
+    /// the node knew of no slots owned by its former primary.
     pub(crate) empty: bool,
     /// The slots that an operator migrated to this node, including their keys.
     pub(crate) moved_here: BTreeSet<Slot>,

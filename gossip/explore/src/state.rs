@@ -160,11 +160,11 @@ impl State {
         (self != before).then_some((self, violation))
     }
 
-    /// Sends every reply that does not change the replying node's state, such as an UPDATE that
-    /// answers a stale slot claim.
+    /// Immediately sends every reply that does not change the replying node's state. An example is
+    /// an UPDATE that answers a stale slot claim.
     ///
-    /// Sending these replies eagerly shrinks the search and loses no behavior. The search already
-    /// covers the case that a sent packet never arrives, which is equivalent to not sending it.
+    /// The search then has fewer states, because it need not also explore leaving such a reply
+    /// unsent. No behavior is lost: a sent packet may never arrive, which has the same effect.
     fn send_responses(&mut self, world: &mut World, changed: NodeName) -> Result<(), String> {
         let mut due = Vec::new();
         for other in world.living(&self.members) {

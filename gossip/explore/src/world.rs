@@ -29,8 +29,8 @@ type Map<K, V> = HashMap<K, V, FixedState>;
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) enum Key {
     Packet(PacketId),
-    /// The node receives a heartbeat. The ID identifies the sender's state, which determines the
-    /// heartbeat's contents.
+    /// The node receives a heartbeat. The `MemberId` identifies the sender's state, from which the
+    /// heartbeat is built.
     Heartbeat(MemberId),
     PeerTimeout(NodeName),
     Delay,
@@ -272,8 +272,8 @@ mod tests {
         world
     }
 
-    /// The transition cache treats node states with equal hashes as one state. That is correct only
-    /// if the hash covers everything that affects a node's behavior.
+    /// The model checker treats node states with equal hashes as one state. That is correct only if
+    /// the hash covers everything that affects a node's behavior.
     #[test]
     fn node_states_with_the_same_hash_react_identically_to_the_same_event() {
         for scenario in [
