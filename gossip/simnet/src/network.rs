@@ -463,7 +463,7 @@ impl<P> Network<P> {
             return None;
         }
         let side = entry.side(to);
-        // Notify this end if it is open. Also notify a dialer that is still waiting for the
+        // Report the close if this end is open, or if it is a dialer that is still waiting for the
         // response to its connection request.
         let notify = side.open || (to == End::Dialer && !side.closed);
         let host = side.host;
