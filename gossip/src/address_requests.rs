@@ -1,10 +1,10 @@
 //! Address discovery for NOADDR members. A member is flagged NOADDR when a different node ID
 //! answers at its address.
 //!
-//! Redis learns the new address of such a member from random gossip entries. Shoal's roster
-//! extension replaces those entries, so two members that lost each other's address would never
-//! reconnect. Each heartbeat with a roster therefore explicitly requests the address of one NOADDR
-//! member.
+//! Redis learns the new address of such a member from random gossip entries. Shoal usually replaces
+//! those entries with a roster, an extension that lists last-seen times but no addresses. Two
+//! members that lost each other's address would then never reconnect. To prevent that, each
+//! heartbeat with a roster requests the address of one NOADDR member.
 
 use alloc::collections::VecDeque;
 
@@ -25,8 +25,8 @@ impl AddressRequests {
         }
     }
 
-    /// Returns the NOADDR member whose address the next heartbeat requests. Drops members that have
-    /// an address again or were removed from the node table.
+    /// Returns the next node without a known address (NOADDR), so that a heartbeat can request that
+    /// address. Drops queued nodes that have an address again or are no longer in the node table.
     pub(crate) fn next<'a>(&mut self, nodes: &'a NodeTable) -> Option<&'a Peer> {
         let mut waiting = core::iter::from_fn(|| self.0.pop_front());
         let peer = waiting.find_map(|id| nodes.get(&id).filter(|peer| is_lost(peer)))?;

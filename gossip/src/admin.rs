@@ -230,8 +230,8 @@ impl Gossip {
                 return Err(SlotsError::Repeated(slot));
             }
         }
-        // Do the replica check last. Redis has no such check and reports a busy or repeated slot
-        // even on a replica, so this order keeps the error messages the same as in Redis.
+        // Report busy or repeated slots before rejecting a replica. Redis reports those errors even
+        // on a replica, so this order keeps the error messages the same as in Redis.
         if !nodes.me().is_primary() {
             return Err(SlotsError::OnReplica);
         }
@@ -311,19 +311,19 @@ impl Gossip {
         match change {
             Change::Migrating(target) => {
                 slots.open.migrate_to(slot, target);
-                // Fsync the migrating state before any key moves. A node that restarts without that
-                // state would report the moved keys as missing instead of replying ASK. With
-                // `late_marks`, the driver does this fsync later.
+                // The migrating state must be on disk before any key moves. A node that restarted
+                // without it would report the moved keys as missing instead of replying ASK. The
+                // `late_marks` option leaves this fsync to the driver, which batches it.
                 if !cx.config.late_marks {
                     cx.out.save_durably();
                 }
             }
             Change::Importing(source) => {
                 slots.open.import_from(slot, source);
-                // Send the source a heartbeat now, before this node claims the slot. The slot may
-                // be moving back after a recent migration from this node to the source. The source
-                // then rejects this node's claims as stale until it gets a heartbeat without the
-                // slot.
+                // Send the source a heartbeat now, while this node does not list the slot. This
+                // matters if the slot is moving back to this node after a recent migration. Without
+                // that heartbeat, the source would mistake this node's new claim to the slot for a
+                // stale one from before that migration.
                 self.sender
                     .heartbeat_to(&mut self.cluster, kind::PONG, &source);
             }
@@ -368,17 +368,17 @@ impl Gossip {
             }
             return;
         }
-        // This node takes the slot. Record a completed import, so that stale claims to the slot are
-        // rejected. Do so even if the slot has no importing state or known owner, because a power
-        // loss can erase both from nodes.conf.
+        // This node is the new owner. Record the import, so that the previous owner's stale claims
+        // to the slot are rejected. The slot need not be importing or have a known owner, because a
+        // power loss can erase both facts from nodes.conf.
         if slots.open.end_import(slot) || !mine {
             let now = cx.now.instant;
             match before {
                 Some(_) if mine => {}
                 Some(source) => slots.open.record_import(nodes, now, slot, source),
-                // The previous owner is unknown. It could be any node that seems to have no slots,
-                // because this node may have missed the election that gave it the slot. Expect a
-                // stale claim from each such node.
+                // The slot's previous owner is unknown. It may be a node that was promoted in an
+                // election that this node missed. Such a node has no slots in the local slot table,
+                // so expect a stale claim from every node without slots.
                 None => {
                     let ids = nodes.iter().map(|peer| peer.id);
                     let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
@@ -417,11 +417,12 @@ impl Gossip {
             }
             SetSlot::Stable => slots.open.close(slot),
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
-                // The new owner is this replica's primary, whose heartbeats do not claim the slot
-                // yet. Leave the slot table unchanged, but remember the slot, so that this replica
-                // takes it if it is promoted first.
+                // The slot goes to this replica's primary, which has not announced it yet. Only
+                // remember the slot for now. If this replica is promoted before the announcement,
+                // it takes the slot itself.
                 Some((owner, _)) if owner == primary => slots.open.add_pending(slot),
-                // The new owner is another primary. A replica cannot own a slot.
+                // The slot goes to another shard's primary. A command that names a replica is
+                // ignored, because replicas cannot own slots.
                 Some((owner, true)) => {
                     slots.open.close(slot);
                     slots.give(nodes, slot, &owner);
@@ -433,8 +434,8 @@ impl Gossip {
         self.end();
     }
 
-    /// Clears a replica's migrating and importing slots after a full resync. The primary then sends
-    /// the current ones again.
+    /// Clears the migrating and importing state of all slots on a replica after a full resync. The
+    /// primary then sends its current migration state again.
     pub fn clear_open_slots(&mut self, now: Now) {
         let Cluster {
             cx, nodes, slots, ..
@@ -449,12 +450,14 @@ impl Gossip {
         self.end();
     }
 
-    /// Makes the keys loaded at startup reachable even if this node does not own their slots.
-    /// `loaded` is the set of slots that have keys. Call this once on a primary, before serving
-    /// clients.
+    /// Makes loaded keys reachable if they are in slots that this node does not own. `loaded` is
+    /// the set of slots that have keys. For each slot in that set:
     ///
-    /// This node takes each such slot that is unassigned. A slot of another node is set to
-    /// importing, so that the operator can move the keys.
+    /// - If the slot is unassigned, this node takes it.
+    /// - If another node owns the slot, it is set to importing, so that the operator can move the
+    ///   keys.
+    ///
+    /// Call this once on a primary at startup, before serving clients.
     pub fn adopt_loaded_slots(&mut self, now: Now, loaded: &SlotSet) {
         let Cluster {
             cx, nodes, slots, ..
@@ -504,9 +507,10 @@ impl Gossip {
             table.open.begin_atomic_import(slot, *source);
         }
         cx.out.view();
-        // Send the source a heartbeat now, before this node claims the slots. They may be moving
-        // back after a recent migration from this node to the source. The source then rejects this
-        // node's claims as stale until it gets a heartbeat without those slots.
+        // Send the source a heartbeat now, while this node does not list the slots. This matters if
+        // the slots are moving back to this node after a recent migration. Without that heartbeat,
+        // the source would mistake this node's new claim to the slots for a stale one from before
+        // that migration.
         self.sender
             .heartbeat_to(&mut self.cluster, kind::PONG, source);
         self.end();
@@ -523,8 +527,10 @@ impl Gossip {
         self.end();
     }
 
-    /// Completes an atomic import by taking ownership of all `slots`. Returns this node's config
-    /// epoch, which exceeds the source's and is synced to disk before it is announced.
+    /// Completes an atomic slot migration to this node by taking ownership of all `slots`.
+    ///
+    /// Returns this node's config epoch, which is now greater than that of `source`. The epoch is
+    /// synced to disk before it is announced.
     ///
     /// # Errors
     /// Returns [`ImportError`], without changing any state, if the import is no longer valid.

@@ -55,11 +55,11 @@ pub(crate) struct LinkAuth {
     /// Whether the peer has proved that it has the secret, by sending a valid MAC that covers this
     /// node's nonce for the connection.
     authenticated: bool,
-    /// The peer's node ID, which the MAC of outgoing packets then covers. `None` until the peer
-    /// announces support for MACs that cover the receiver's ID.
+    /// The peer's node ID, which is included in the MAC of outgoing packets. `None` until the peer
+    /// announces that it supports this form of MAC.
     peer_id: Option<NodeId>,
-    /// Whether this node must send its first packet on the connection again. The peer did not apply
-    /// that packet, because its MAC was computed before the peer's nonce was known.
+    /// Whether this node must resend the first packet of the connection. That packet's MAC could
+    /// not include the peer's nonce yet, so the peer did not apply the packet.
     must_resend: bool,
 }
 
@@ -135,8 +135,8 @@ impl LinkAuth {
             from_initiator: link.is_inbound(),
             sender: theirs,
             receiver,
-            // If the MAC covers this node's nonce, it must also cover this node's ID. A peer that
-            // knows the nonce also knows the ID, because both arrive in the same packet.
+            // The peer learns this node's nonce and ID from the same packet. A MAC that includes
+            // the nonce must therefore include the ID too.
             receiver_id: (covers_id && receiver != 0).then_some(me),
             count: self.received,
         };

@@ -403,9 +403,9 @@ impl Cluster {
         self.slots.digest_of(id)
     }
 
-    /// Returns the slots that are still assigned to a node, although that node's heartbeats no
-    /// longer list them. Any node may take these slots, and they never cause a failover vote to be
-    /// denied.
+    /// Returns the slots that their owner has stopped listing in its heartbeats, but that are still
+    /// assigned to it. Any node may take these slots. A failover candidate that claims one is not
+    /// denied a vote for that reason.
     #[must_use]
     pub const fn unclaimed_slots(&self) -> &SlotSet {
         self.slots.unclaimed()

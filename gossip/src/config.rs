@@ -39,7 +39,7 @@ pub struct Config {
     /// `cluster-allow-replica-migration`: whether a primary that lost its last slot, or a spare
     /// replica, may move to another shard automatically.
     pub allow_replica_migration: bool,
-    /// `cluster-replica-no-failover`: whether this node never starts an automatic election.
+    /// `cluster-replica-no-failover`: if `true`, this node never starts an automatic election.
     pub replica_no_failover: bool,
     /// The options that affect the routing of client commands. This crate does not act on them; it
     /// only passes them on through [`Cluster::view`](crate::Cluster::view).

@@ -19,8 +19,8 @@ impl DirtyFlags {
         self.0.clear();
     }
 
-    /// Returns the indices of changed nodes, or `None` if all changed. Resets the flags for a table
-    /// of `nodes` entries.
+    /// Returns the indices of the changed nodes, or `None` if all changed. Then clears all dirty
+    /// flags. `nodes` is the current number of nodes.
     pub(crate) fn take(&mut self, nodes: usize) -> Option<Vec<usize>> {
         let flags = core::mem::replace(&mut self.0, vec![false; nodes]);
         let indices = flags

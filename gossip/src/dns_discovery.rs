@@ -23,8 +23,8 @@ use crate::peer::Address;
 pub(crate) struct LookupSchedule {
     /// The time of the next DNS lookup.
     next: Instant,
-    /// How long to wait after the lookup at `next`. The delay doubles after each lookup, because
-    /// the node may never return.
+    /// The delay between the next DNS lookup and the one after it. It doubles after each lookup,
+    /// because the unreachable node may never return.
     delay: Duration,
 }
 
@@ -42,8 +42,9 @@ pub(crate) struct SeedLookups {
 }
 
 impl SeedLookups {
-    /// Requests DNS lookups to find node `id` once it has been unreachable for `search_delay`. The
-    /// names looked up are the node's announced hostname and those in `cluster-seeds`.
+    /// Requests DNS lookups to find the new address of node `id`. The lookups start once the node
+    /// has been unreachable for `search_delay`. They resolve the node's announced hostname and the
+    /// names in `cluster-seeds`.
     pub(crate) fn request_lookups(
         &mut self,
         nodes: &mut NodeTable,

@@ -1,4 +1,5 @@
-//! Epochs, the cluster's logical clock: bumps without an election and collision resolution.
+//! Epochs, the cluster's logical clock. This module takes new config epochs without an election,
+//! and resolves collisions between them.
 //!
 //! Epochs only increase. A packet whose epoch is implausibly far ahead is ignored, because a peer
 //! could otherwise exhaust the counter and prevent all future elections.
@@ -13,12 +14,13 @@ use crate::outbox::Outbox;
 use crate::slot_table::SlotTable;
 use crate::wire::{Header, MessageFlags};
 
-/// The greatest epoch that is always accepted from a peer. Reaching it would take 9,000 years at
-/// 1,000 elections per second.
+/// Epochs up to this value are always accepted from a peer. Greater ones may be rejected as
+/// implausible. Reaching this value would take 9,000 years at 1,000 elections per second.
 const PLAUSIBLE_MAX: u64 = 1 << 48;
 
-/// How far ahead of currentEpoch a peer's epoch may be once it exceeds [`PLAUSIBLE_MAX`]. Without
-/// this allowance, a cluster that has reached that limit could hold no more elections.
+/// A peer's epoch above [`PLAUSIBLE_MAX`] is accepted only if it is at most this far ahead of
+/// currentEpoch. Rejecting all such epochs would prevent elections in a cluster that has reached
+/// that limit.
 const LEAD_MAX: u64 = 1 << 32;
 
 /// currentEpoch and lastVoteEpoch. Config epochs are stored per node.
@@ -77,10 +79,9 @@ impl Epochs {
     /// Stores the epochs and the replication offset from the packet header of a known sender.
     /// Returns `false` if the packet must be ignored.
     ///
-    /// Only heartbeats update the sender's slots in the slot table. Any other packet therefore
-    /// updates the sender's configEpoch only if its header lists the slots already stored. Without
-    /// this check, this node could pair a new epoch with old slots, and spread that pair in UPDATE
-    /// messages.
+    /// The sender's stored configEpoch and slots must stay consistent, because UPDATE messages
+    /// spread them together. Only heartbeats update the slots. Other packets therefore update the
+    /// configEpoch only if their header lists the slots that are already stored.
     pub(crate) fn apply_header(
         &mut self,
         nodes: &mut NodeTable,
@@ -105,15 +106,15 @@ impl Epochs {
         };
         peer.repl_offset = header.offset;
         peer.repl_offset_at = Some(cx.now.instant);
-        // If the packet is not a heartbeat, accept its configEpoch only from a primary whose slots
-        // match the slot table. A primary that has since become a replica sends the configEpoch of
-        // its successor, not its own.
+        // A packet other than a heartbeat may update the sender's configEpoch only if the sender is
+        // a primary and its slots match the slot table. A replica's header carries the configEpoch
+        // of its primary, not its own.
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
         if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
             peer.epoch_raised_at = Some(cx.now.instant);
-            // Save nodes.conf only if the sender is a primary. The file does not store a replica's
-            // own configEpoch, so a change to that epoch needs no save.
+            // The sender's configEpoch changed. Save it only if the sender is a primary, because
+            // nodes.conf does not store a replica's own configEpoch.
             if peer.primary.is_none() {
                 cx.out.save_durably();
             }
@@ -148,7 +149,7 @@ impl Epochs {
     }
 
     /// Raises this node's configEpoch above `theirs`, the epoch of a competing slot claim. Returns
-    /// the resulting configEpoch, which is also the greatest one that this node knows.
+    /// the resulting configEpoch. No known node has a greater one.
     pub(crate) fn outbid(
         &mut self,
         nodes: &mut NodeTable,
@@ -169,7 +170,8 @@ impl Epochs {
     }
 
     /// Resolves a configEpoch collision between two primaries: the one with the smaller ID takes a
-    /// new epoch. This terminates because the node with the greatest ID never changes its epoch.
+    /// new epoch. Collisions cannot repeat forever, because the node with the greatest ID always
+    /// keeps its epoch.
     pub(crate) fn resolve_collision(
         &mut self,
         nodes: &mut NodeTable,
@@ -188,18 +190,17 @@ impl Epochs {
     }
 }
 
-/// Returns whether `header` was sent before a packet from the same sender that is already applied.
-/// This can happen because two nodes share two connections. The heartbeat that announces an
-/// election win can overtake earlier packets on the other connection.
+/// Returns whether `header` is outdated, because a newer packet from its sender has already been
+/// applied. Packets can overtake each other because each pair of nodes has two connections.
 ///
 /// A header is outdated in two cases:
 ///
 /// - Its currentEpoch and configEpoch are both below the sender's known configEpoch.
 /// - The sender was a candidate when it sent the header, but has since won and owns slots.
 ///
-/// Always returns `false` once a node timeout has passed since the sender's promotion or epoch
-/// change, because no older packet is in flight by then. A later header with old values is
-/// accepted: the sender may really be a replica again, or the stored epoch may have been forged.
+/// The check applies only for one node timeout after the sender's promotion or epoch change. No
+/// older packet is in flight after that. Old values then mean that the sender is a replica again,
+/// or that the stored epoch was forged.
 pub(crate) fn is_outdated(
     nodes: &NodeTable,
     slots: &SlotTable,

@@ -13,9 +13,11 @@ use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, SlotSet, UnresolvedAd
 
 use crate::notice::Notice;
 
-/// Identifies one TCP connection of the bus. The state machine assigns outbound IDs in
-/// [`Event::Connect`]. The driver assigns inbound IDs, with [`LinkId::INBOUND`] set, when it
-/// reports [`LinkChange::Accepted`]. IDs are never reused.
+/// Identifies one TCP connection of the cluster bus. IDs are never reused.
+///
+/// The state machine assigns the IDs of outbound connections ([`Event::Connect`]). The driver
+/// assigns those of inbound connections ([`LinkChange::Accepted`]), and must set the
+/// [`LinkId::INBOUND`] bit in them.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct LinkId(pub u64);
 

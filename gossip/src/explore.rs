@@ -1,9 +1,12 @@
-//! The state digest for the model checker (feature `explore`).
+//! The state digest (hash) that the model checker uses to compare nodes. Requires the `explore`
+//! feature.
 //!
-//! Two nodes with equal digests behave identically while time is frozen. The digest omits
-//! timestamps, statistics, link IDs and the RNG, which
-//! [`Gossip::reset_rng`](crate::Gossip::reset_rng) resets. Structs are destructured
-//! exhaustively, so that adding a field forces a decision on whether to hash it.
+//! Two nodes with equal digests behave identically as long as the clock does not advance. The
+//! digest omits timestamps, statistics and link IDs. It also omits the RNG, which
+//! [`Gossip::reset_rng`](crate::Gossip::reset_rng) resets.
+//!
+//! Structs are destructured exhaustively, so that adding a field forces a decision on whether to
+//! hash it.
 
 use core::hash::{Hash, Hasher};
 
@@ -40,8 +43,8 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
     slots.unclaimed().hash(state);
     slots.open.digest(state);
     (epochs.current(), epochs.last_vote()).hash(state);
-    // `has_foreign_data` is not hashed, because it matters only to a replica that runs for
-    // election.
+    // `has_foreign_data` (whether a replica still holds a previous shard's data) is not hashed. It
+    // matters only to a replica that runs for election.
     (health.is_failing(), roles.is_paused(), roles.requester()).hash(state);
     detector.has_suspected().hash(state);
 }

@@ -169,9 +169,11 @@ impl Gossip {
 
     /// Sets whether clients are paused for a manual failover.
     ///
-    /// While they are paused, every packet carries the PAUSED flag, and the replica that requested
-    /// the failover is pinged immediately and then on every tick. Call this only after writes have
-    /// stopped and the final replication offset was passed to [`Self::set_offset`].
+    /// Pass `true` only after writes have stopped and the final replication offset was passed to
+    /// [`Self::set_offset`].
+    ///
+    /// During the pause, every packet carries the PAUSED flag. The replica that requested the
+    /// failover is pinged immediately and then on every tick.
     pub fn set_paused(&mut self, paused: bool) {
         self.cluster.roles.set_paused(paused);
         let requester = self.cluster.roles.requester();

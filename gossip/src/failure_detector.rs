@@ -82,7 +82,8 @@ impl FailureDetector {
         links.take(REPORT_FANOUT).collect()
     }
 
-    /// Returns whether other nodes may still hold an unexpired failure report from this node.
+    /// Returns whether this node has a peer flagged PFAIL, or flagged one so recently that other
+    /// nodes may still count the failure report.
     pub(crate) fn has_suspected_recently(&self, nodes: &NodeTable, cx: &Context) -> bool {
         let validity = cx.config.report_validity();
         let counts = |at| cx.since(at) <= validity;
@@ -123,9 +124,12 @@ pub(crate) fn handle_report(
     failing && fail_if_agreed(nodes, slots, cx, &entry.node)
 }
 
-/// Returns whether the sender of `entry` has missed a FAIL message. This is assumed if the sender
-/// still reports a peer as PFAIL, although this node has flagged that peer FAIL and the peer is
-/// still unresponsive.
+/// Returns whether the sender of the gossip `entry` appears to have missed a FAIL message. All of
+/// these must hold:
+///
+/// - The entry reports a peer as PFAIL.
+/// - This node has already flagged that peer FAIL.
+/// - That peer is still unresponsive.
 pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEntry) -> bool {
     let is_silent = |peer: &Peer| {
         let silence = peer.silence(cx.now.instant);
@@ -153,11 +157,11 @@ pub(crate) fn count_reports(
     reporters.filter(|voter| slots.has_slots(voter)).count()
 }
 
-/// Changes a node's PFAIL flag to FAIL if a majority of the voters report the failure, and returns
-/// whether it did. Replicas run this check too.
+/// Changes a node's PFAIL flag to FAIL if a majority of the voters (primaries with slots) report
+/// the failure. Returns whether the flag changed. Replicas run this check too.
 ///
-/// Does nothing while this node is in a minority partition, because the stored reports may come
-/// from nodes that were cut off as well.
+/// Does nothing while this node is in a minority partition. The stored reports may then come from
+/// nodes that were cut off from the majority too.
 fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id: &NodeId) -> bool {
     if !nodes.get(id).is_some_and(Peer::is_suspected) {
         return false;
@@ -186,13 +190,13 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
     true
 }
 
-/// Flags a PFAIL node as FAIL if its address is unknown (NOADDR) to this node and to a majority of
-/// the voters. Returns whether it did.
+/// Changes a node's PFAIL flag to FAIL if neither this node nor a majority of the voters knows its
+/// address (NOADDR). Returns whether the flag changed.
 ///
-/// Redis nodes never report a NOADDR node as failing, so failure reports alone may never reach the
-/// quorum. This function infers each voter's opinion instead. A voter that could reach the missing
-/// node would gossip its address within half a node timeout. A voter that is still in contact after
-/// that time, but has supplied no address, counts as agreeing.
+/// Failure reports may never reach the quorum in this case, because Redis nodes do not report
+/// NOADDR nodes as failing. This function therefore counts the voters that are in contact but have
+/// not supplied the address within half a node timeout. A voter that could reach the missing node
+/// would have gossiped the address by then.
 pub(crate) fn fail_if_noaddr(
     nodes: &mut NodeTable,
     slots: &SlotTable,

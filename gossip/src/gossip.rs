@@ -323,8 +323,9 @@ impl Gossip {
         }
     }
 
-    /// Processes a packet in the same order as Redis: counters, reply, identity, address, liveness,
-    /// role, slots, epochs, gossip.
+    /// Processes one packet. The steps run in the same order as in Redis: count the packet, reply,
+    /// check the sender's identity, update its address, liveness, role, slots and epochs, and apply
+    /// its gossip entries.
     fn process_packet(&mut self, link: LinkId, bytes: &[u8]) -> Result<(), PacketError> {
         let Cluster {
             cx,
@@ -347,8 +348,8 @@ impl Gossip {
         }
         match links.verify(nodes, cx, link, bytes) {
             AuthResult::Trusted => {}
-            // The MAC does not cover this node's nonce, so the packet may be a replay. Do not apply
-            // it, but reply with a PONG. The PONG carries the nonce that the peer needs to
+            // The packet may be a replay, because its MAC does not include this node's nonce. Do
+            // not apply it. Reply with a PONG that carries the nonce, so that the peer can
             // authenticate itself.
             AuthResult::ReplyOnly if matches!(kind, kind::PING | kind::MEET) => {
                 self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
@@ -365,8 +366,8 @@ impl Gossip {
                 }
             }
             Message::Light(message) => {
-                // A light message (Valkey's short Pub/Sub format) has no sender field, so accept it
-                // only on a link that already belongs to a known node.
+                // A light message (Valkey's short Pub/Sub format) has no sender field, so only the
+                // link identifies the sender. Close the link if it belongs to no known node.
                 let owner = links.peer_of(link);
                 let Some(sender) = owner.filter(|id| nodes.known(id).is_some()) else {
                     links.close(nodes, cx, link);
@@ -420,9 +421,9 @@ impl Gossip {
             && !epochs::is_outdated(nodes, slots, cx, header)
             && !slots.has_slots(&sender)
         {
-            // Update the sender's role from this header before handling its failover request. The
-            // sender may have just become a replica of another primary, and no heartbeat has
-            // announced that yet.
+            // The sender of this failover request may have just switched primaries, without
+            // announcing that in a heartbeat yet. Take its role and primary from this header before
+            // handling the request.
             roles.apply_role(nodes, slots, cx, header);
         }
         match body {
@@ -438,9 +439,9 @@ impl Gossip {
                     force: header.mflags.contains(MessageFlags::FORCE_ACK),
                 };
                 cx.out.event(Event::VoteRequested(Box::new(request)));
-                // Send the candidate an UPDATE if it missed its primary's latest configEpoch.
-                // Without the UPDATE, it would keep requesting votes with the old epoch and always
-                // be refused.
+                // If the candidate used an outdated configEpoch for its primary, send the current
+                // one in an UPDATE. Without it, the candidate would keep requesting votes with the
+                // old epoch and always be refused.
                 self.sender.send_update_if_stale(&mut self.cluster, header);
             }
             Body::AuthAck if slots.has_slots(&sender) => {
@@ -503,9 +504,9 @@ impl Gossip {
             if kind == kind::MEET && sender.is_none() {
                 handshake::meet_back(&mut self.cluster, link, header);
             }
-            // After CLUSTER RESET SOFT, this node has a new shard ID and knows no other node, but
-            // its former peers keep pinging it. Include all extensions in the PONG, because one of
-            // them carries the shard ID.
+            // If this node knows no other node but is being pinged, it has probably run CLUSTER
+            // RESET SOFT. Its former peers need to learn its new shard ID. An extension carries
+            // that ID, so include all extensions in the PONG.
             let is_reset = kind == kind::PING && self.cluster.nodes.len() == 1;
             let all_extensions = is_reset && accepts_all_extensions(header, heartbeat);
             self.sender
@@ -516,9 +517,9 @@ impl Gossip {
             return;
         };
         if !is_confirmed {
-            // Record again which extensions the peer supports, in case this packet has just
-            // completed a handshake. The same assignment above was then skipped, because the peer's
-            // real ID was not yet in the node table.
+            // Record which extensions the peer supports, in case this packet has just completed a
+            // handshake. That could not be done earlier, because the peer's real ID was not yet in
+            // the node table.
             peer.accepts_all_extensions = accepts_all_extensions(header, heartbeat);
             return;
         }
@@ -621,8 +622,8 @@ impl Gossip {
         } = &mut self.cluster;
         let outcome = slots.apply_claim(nodes, cx, claimant, epoch, claimed);
         if outcome.is_outdated {
-            // The claimant has not yet learned that one of its slots was migrated to this node.
-            // Take a greater configEpoch, so that all nodes keep the slot assigned to this node.
+            // The other node still claims a slot that was migrated to this node. Take a greater
+            // configEpoch, so that this node's claim to the slot wins on all nodes.
             epochs.outbid(nodes, &mut cx.out, epoch);
             cx.out.save_durably();
             self.sender.broadcast_pong(&mut self.cluster, false);
@@ -661,8 +662,8 @@ impl Gossip {
         if core::mem::take(&mut self.options_dirty) {
             due = nodes.ids();
         }
-        // Never ping or dial this node itself. Its ID can be in `due` after a hard reset, which
-        // reinserts this node into the node table under a new ID.
+        // Remove this node's own ID from the nodes to check, so that it never pings or dials
+        // itself. The ID can be listed after a hard reset, which adds this node to the table again.
         let me = nodes.me().id;
         due.retain(|id| *id != me);
         let ping_ticks = rosters.ping_ticks();

@@ -38,22 +38,21 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
         cx, nodes, slots, ..
     } = cluster;
     let peer = receiver.and_then(|id| nodes.get(&id));
-    // Send a roster (an extension with the last-seen times of all nodes) instead of random gossip
-    // entries, but only while all nodes know the same members. While their node tables differ,
-    // nodes need the random entries to discover each other.
+    // Random gossip entries let nodes discover each other. Once all nodes know the same members,
+    // send a roster instead. A roster is an extension that lists when each node was last seen.
     let uses_roster = cluster.rosters.tables_agree(cx)
         && peer.is_some_and(|peer| cx.config.rosters && peer.supports_rosters);
     let total = nodes.len();
     let mut candidates = total.saturating_sub(2);
-    // Send few or no random gossip entries until the peer has sent its first packet. The peer may
-    // turn out to support rosters, and then does not need them. This saves much traffic when a
+    // Send few or no random gossip entries to a peer that has not sent a packet yet. The peer may
+    // support the roster extension, which replaces those entries. This saves much traffic when a
     // large cluster starts and every node pings all others.
     let is_new = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
     let wanted = if uses_roster {
-        // Even with a roster, send a few random gossip entries in two cases:
+        // The roster extension normally replaces random gossip entries. Still send a few if:
         // - This node recently flagged a peer PFAIL. Only a gossip entry can withdraw that report.
-        // - The receiver is in this shard. Gossip about nodes without roster support must still
-        //   spread.
+        // - The receiver is in this shard. This keeps gossip flowing about nodes that do not
+        //   support rosters.
         let needs_entries = cluster.detector.has_suspected_recently(nodes, cx)
             || peer.is_some_and(|peer| nodes.is_in_my_shard(peer));
         if needs_entries { ENTRIES_MIN } else { 0 }
@@ -86,9 +85,9 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
             entries.push(entry_about(nodes, cx, peer));
         }
     }
-    // Ask the receiver for the address of one NOADDR node. The request is a gossip entry about that
-    // node. Older Shoal versions answer only the first NOADDR entry, so add the request before the
-    // PFAIL entries, which may also have that flag.
+    // Ask the receiver for the address of one NOADDR node, by sending a gossip entry about that
+    // node. This entry must precede the PFAIL entries, which may also have the NOADDR flag. Older
+    // Shoal versions answer only the first entry with that flag.
     let asked = uses_roster.then(|| cluster.lost.next(nodes)).flatten();
     entries.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
     add_suspected(nodes, cx, asked.map(|lost| lost.id), &mut entries);
@@ -171,9 +170,11 @@ pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossi
     }
 }
 
-/// Checks whether `sender` has an outdated IP address for the node in `entry`. That is the case if
-/// `entry` reports the node as failing, but the node is alive at a different address. The next
-/// heartbeat to `sender` then includes the current address.
+/// Schedules an address correction for `sender` if it has an outdated IP address for another node.
+/// The next heartbeat to `sender` then includes the current address.
+///
+/// The address is outdated if `entry` reports the node as failing, but the node is alive at a
+/// different IP address.
 pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: &GossipEntry) {
     if !entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL) {
         return;
@@ -197,9 +198,9 @@ pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossi
     let Some(peer) = nodes.get(&entry.node) else {
         return;
     };
-    // Ignore the gossiped pong time if the peer supports the roster extension, which carries more
-    // precise last-seen times. `pong_received` must then record only direct pongs, because the
-    // periodic random ping uses it to pick the peer with the oldest pong.
+    // Ignore the gossiped pong time if the roster extension already supplies a more precise
+    // last-seen time for this peer. `pong_received` must then count only direct pongs, because the
+    // periodic random ping picks the peer with the oldest one.
     if peer.supports_rosters && cx.config.rosters {
         return;
     }
@@ -209,8 +210,8 @@ pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossi
     }
 }
 
-/// Returns the new address of a node that has moved: this node cannot reach it, but `entry` reports
-/// it as alive at a different address. Returns `None` otherwise.
+/// Returns a node's new address if the gossip `entry` shows that the node has moved. A node has
+/// moved if this node cannot reach it, but `entry` reports it as alive at a different address.
 pub(crate) fn other_address(nodes: &NodeTable, entry: &GossipEntry) -> Option<Address> {
     let bad = NodeFlags::PFAIL | NodeFlags::FAIL | NodeFlags::NOADDR;
     let peer = nodes.get(&entry.node)?;
@@ -304,9 +305,9 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
             _ => {}
         }
     }
-    // A heartbeat without a shard ID updates only the hostname. Its sender is leaving out all other
-    // extensions, for example because it does not know yet which ones this node supports. Their
-    // absence therefore does not mean that the other names were cleared.
+    // Update only the hostname if the heartbeat has no shard ID. Such a sender omits all other
+    // extensions, for example because it does not know yet which ones this node supports. A missing
+    // name then does not mean that the name was cleared.
     let names = if announced.is_some() {
         &names
     } else {
@@ -341,8 +342,8 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
         nodes.mark_dirty(sender);
         cx.out.save();
     }
-    // Copy a replica's shard ID to its primary if the primary has not announced one. The primary
-    // may be down permanently and never do so. A later announcement from the primary replaces the
+    // If the sender's primary has not announced a shard ID, give it the sender's. That primary may
+    // be down permanently and never announce one. If it announces one later, that ID replaces the
     // copy.
     let primary = primary.filter(|_| announced.is_some() && (is_changed || !was_announced));
     let primary = primary.filter(|id| nodes.get(id).is_some_and(|peer| !peer.shard_announced));
@@ -358,13 +359,15 @@ fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensi
     }
 }
 
-/// Handles a FORGOTTEN_NODE extension by removing and blacklisting `node`.
+/// Handles a FORGOTTEN_NODE extension, which spreads a `CLUSTER FORGET`, by removing and
+/// blacklisting `node`.
 ///
-/// Does nothing in two cases:
+/// Does nothing in these cases:
 ///
-/// - `node` is unknown, or is the sender, this node or this node's primary.
-/// - `node` has rejoined through a handshake with this node since the `CLUSTER FORGET`. The
-///   other members rediscover it once their blacklist entries expire.
+/// - `node` is unknown.
+/// - `node` is the sender, this node or this node's primary.
+/// - `node` has rejoined through a handshake with this node since the `CLUSTER FORGET`. The other
+///   members rediscover it once their blacklist entries expire.
 fn handle_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_secs: u64) {
     let Cluster {
         cx,

@@ -71,8 +71,8 @@ pub(crate) fn start(
     nodes.insert(peer);
 }
 
-/// Starts a handshake with an unknown node that sent MEET. This node opens it with PING rather than
-/// with another MEET.
+/// Starts a handshake with an unknown node that sent MEET. This node's first packet is a PING
+/// rather than another MEET.
 pub(crate) fn meet_back(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let address = address_in(cluster, link, header);
     if address.is_dialable() {
@@ -189,9 +189,9 @@ fn finish(cluster: &mut Cluster, handshake: &NodeId, header: &Header) {
     cluster.cx.out.cluster_changed();
 }
 
-/// Handles a known sender that answered at the address of a different member, by updating the
-/// sender's address. Does nothing if this node is already connected to the sender. Nodes can swap
-/// IP addresses, for example when all their containers restart.
+/// Updates the address of a known node that answered when another member was dialed. This happens
+/// when nodes swap IP addresses, for example after all their containers restart. Does nothing if
+/// this node is already connected to the node that answered.
 fn update_moved_sender(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let found = cluster.nodes.known(&header.sender);
     if found.is_some_and(|found| cluster.links.connected_to(found).is_none()) {
@@ -246,12 +246,12 @@ pub(crate) fn update_address(cluster: &mut Cluster, link: LinkId, header: &Heade
     }
 }
 
-/// Returns the sender's address from `header`. If the header has no IP address, uses the
+/// Returns the sender's address from `header`. If the header has no IP address, falls back to the
 /// connection's remote address.
 ///
-/// Exception: with `cluster-auth require`, the remote address is never used for a sender that
-/// authenticates its packets. The MAC does not cover the remote address, which may belong to a
-/// relay, and such a sender always puts its IP address in the header.
+/// With `cluster-auth require`, there is no fallback for a sender that authenticates its packets.
+/// Such a sender always puts its IP address in the header, where the MAC protects it. The remote
+/// address is unprotected and may belong to a relay.
 fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
     let has_mac = header.abilities.contains(Capabilities::RECEIVER_ID_IN_MAC);
     let is_required = cluster.cx.config.auth.mode == ClusterAuth::Require;

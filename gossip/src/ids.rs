@@ -25,11 +25,11 @@ pub(crate) struct Ids {
 fn prefix(id: &NodeId) -> usize {
     let [first, second, third, fourth, ..] = *id.as_bytes();
     let text = u32::from_be_bytes([first, second, third, fourth]);
-    // Convert all four hex digits at once, without branches. For random IDs, a branch between
-    // digits and letters would often be mispredicted.
+    // Convert all four ASCII hex digits to their values at once, without branches. For random IDs,
+    // a branch between digits and letters would often be mispredicted.
     let values = (text & 0x0f0f_0f0f) + 9 * (text >> 6 & 0x0101_0101);
-    // Node IDs may also contain the letters `g` to `z`. Treat such a letter and all characters
-    // after it as `f`, so that the results still sort like the IDs.
+    // Node IDs may also contain the letters `g` to `z`, which are not hex digits. Treat such a
+    // letter and all characters after it as `f`. A greater ID then never gets a smaller number.
     let beyond = (text + 0x1919_1919) & 0x8080_8080;
     let values = values | u32::MAX.checked_shr(beyond.leading_zeros()).unwrap_or(0);
     let pairs = values & 0x0f0f_0f0f;
@@ -87,9 +87,9 @@ impl Ids {
     pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
         let range = self.candidates(id);
         let (start, bucket) = (range.start, &self.ids[range]);
-        // Fast path: most buckets hold one ID, so the first usually matches. The branch is
-        // predictable, so the CPU can start loading the node at index `start` before the comparison
-        // completes.
+        // Fast path: most buckets hold only one ID, so check the first one. This branch is
+        // predictable, so the CPU can start loading the node at index `start` during the
+        // comparison.
         if bucket.first().is_some_and(|first| same(first, id)) {
             return Ok(start);
         }

@@ -26,16 +26,17 @@ pub(crate) type Millis = u32;
 /// current time exceeds this limit, the origin is moved forward to prevent an overflow.
 const ORIGIN_AGE_MAX: Millis = Millis::MAX / 2;
 
-/// The age in milliseconds of [`LastSeen::origin`], the base of all stored times, just after it has
-/// been moved forward. Stored times before the new origin are clamped to it.
+/// Times are stored as millisecond offsets from [`LastSeen::origin`]. When the origin is moved
+/// forward, it is set to this many milliseconds before the current time. Older stored times are
+/// clamped to the new origin.
 const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 
-/// Sets how early `LastSeen::oldest_idle` is recomputed. That cached time determines when the timer
-/// next fires to check whether an idle peer needs a ping. It is recomputed on any tick in the last
-/// 1/7 of the ping interval before that deadline.
+/// Avoids needless timer wake-ups. A timer fires when a peer may have gone unseen for a whole ping
+/// interval. Any tick in the last 1/7 of that interval recomputes the deadline, which usually
+/// postpones it.
 ///
-/// With default settings, this window is longer than one second. It therefore always contains the
-/// once-per-second tick that sends the random ping, and no extra timer wake-up is needed.
+/// With default settings, that window is longer than one second. It therefore always contains a
+/// tick, because one runs every second to send the random ping.
 const EARLY_REFRESH_DIVISOR: Millis = 7;
 
 /// The last-seen time and related values of each node. Every vector has one element per node, in
@@ -170,9 +171,9 @@ impl LastSeen {
     pub(crate) fn wake(&mut self, now: Instant, max_age: Duration) -> Vec<usize> {
         let max_age = Millis::try_from(max_age.as_millis()).unwrap_or(Millis::MAX);
         let limit = self.millis(now).saturating_sub(max_age);
-        // `oldest_idle` caches the oldest last-seen time of the idle nodes. The timer fires when
-        // that time is older than `max_age`. Recompute it shortly before then: the node has usually
-        // been seen again in the meantime, so the wake-up would find nothing to do.
+        // Recompute the cached `oldest_idle` time shortly before it becomes older than `max_age`
+        // and triggers a timer. The node with that last-seen time has usually been seen again
+        // since, so recomputing avoids a needless wake-up.
         if self.oldest_idle < limit.saturating_add(max_age / EARLY_REFRESH_DIVISOR) {
             self.oldest_idle = self.find_oldest_idle();
         }
@@ -190,8 +191,8 @@ impl LastSeen {
         woken
     }
 
-    /// Returns the time from which the next check of the idle nodes (those that ticks skip) is
-    /// scheduled. This is a lower bound on their last-seen times, plus 1 ms.
+    /// Returns a lower bound on the last-seen times of the idle nodes (those that ticks skip), plus
+    /// 1 ms. The caller adds the ping interval to get the time of the next check.
     pub(crate) fn oldest_idle_time(&self) -> Option<Instant> {
         let since = (self.oldest_idle != Millis::MAX).then_some(self.oldest_idle)?;
         // Add 1 ms, because `wake` returns a node only when its last-seen time is strictly older
@@ -211,9 +212,9 @@ impl LastSeen {
         }
     }
 
-    /// Builds a [`Roster`] that reports how long ago each node was last seen. Each age is encoded
-    /// in one byte. The time unit is chosen to fit ages up to `longest`, because the receiver has
-    /// no use for greater ones.
+    /// Builds a [`Roster`], the heartbeat extension that reports how long ago each node was last
+    /// seen. Each age is encoded in one byte, in a time unit large enough for ages up to `longest`.
+    /// The receiver does not need greater ages.
     pub(crate) fn roster(&self, mine: Revision, now: Instant, longest: Duration) -> Roster {
         let longest = Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX);
         let unit = Unit::for_ages_up_to(longest);
@@ -227,27 +228,27 @@ impl LastSeen {
         Roster::new(self.members, mine, unit, ages, &self.revisions)
     }
 
-    /// Builds a [`Roster`] without last-seen times. It holds only the hash of the known node IDs
-    /// and this node's revision (state version).
+    /// Builds a [`Roster`] heartbeat extension without last-seen times. It holds only a hash of the
+    /// known node IDs and `mine`, the version number of this node's announced state.
     ///
-    /// An older Shoal release treats such a roster as a sign that the node tables differ, and
-    /// briefly sends more gossip entries.
+    /// An older Shoal release that receives it assumes that the two nodes know different members,
+    /// and briefly sends more gossip entries.
     pub(crate) fn bare_roster(&self, mine: Revision) -> Roster {
         Roster::new(self.members, mine, Unit::default(), [], &[])
     }
 
-    /// Returns whether `roster` carries no last-seen times and its sender knows the same set of
-    /// nodes as this node.
+    /// Returns whether both of these hold: `roster` carries no last-seen times, and its sender
+    /// knows the same set of nodes as this node.
     pub(crate) fn is_bare(&self, roster: &Roster) -> bool {
         roster.members == self.members && roster.ages().is_empty()
     }
 
-    /// Merges the last-seen times of a [`Roster`] that was sent at `sent`. Returns `false` if the
-    /// roster's sender knows a different set of nodes.
+    /// Merges the last-seen times from a peer's [`Roster`], which was sent at `sent`. Returns
+    /// `false` if that peer knows a different set of nodes.
     ///
-    /// A node's time is not merged if the roster has a different revision (state version) for it
-    /// than this table, because this node may have missed a state change. The last-seen time then
-    /// stops advancing, so the node is soon pinged directly and replies with its new state.
+    /// The roster also lists the version (revision) of each node's state. If it differs from the
+    /// local revision, this node may have missed a change, and skips that node's time. The skipped
+    /// node soon appears overdue and is pinged directly. Its reply carries its new state.
     pub(crate) fn merge(&mut self, roster: &Roster, sent: Instant) -> bool {
         if roster.members != self.members || roster.ages().len() != self.seen.len() {
             return false;
@@ -259,8 +260,8 @@ impl LastSeen {
         for ((seen, known), (age, revision)) in ours.zip(theirs) {
             let [revision, known, none] = [*revision, *known, NO_REVISION].map(u16::from_ne_bytes);
             let is_usable = (*age != TOO_OLD) & (revision == known) & (known != none);
-            // The roster's sender rounded the age down to whole time units. Add one unit, so that
-            // the merged last-seen time is never later than the true one.
+            // `age` is the time since the node was last seen, rounded down to whole units. Add one
+            // unit, so that the computed last-seen time is never later than the true one.
             let at = sent.wrapping_sub((i32::from(*age) + 1) << unit);
             let is_later = is_usable & (at > seen.cast_signed());
             *seen = if is_later { at.cast_unsigned() } else { *seen };
@@ -308,7 +309,8 @@ mod tests {
         assert_eq!(ours.seen(2), Some(at(128)));
     }
 
-    /// Covers `is_bare`, which recognizes a roster that carries no last-seen times.
+    /// A roster (the heartbeat extension with last-seen times) may carry only a hash of the known
+    /// node IDs. `is_bare` must accept only that form, and only with a matching hash.
     #[test]
     fn node_list_hash_from_a_peer_matches_only_if_the_peer_knows_the_same_nodes() {
         let ours = table_of(b"abc");
@@ -364,7 +366,8 @@ mod tests {
         }
     }
 
-    /// The table must rebase its stored times. Only recent times need to stay exact.
+    /// Times are stored as 32-bit millisecond offsets, so their origin moves forward after about 25
+    /// days. Only recent times need to stay exact.
     #[test]
     fn last_seen_times_stay_correct_after_26_days_of_uptime() {
         let day = 24 * 3600 * 1000;

@@ -83,7 +83,7 @@ struct Reported {
 enum FirstPacket {
     #[default]
     Unsent,
-    /// A hash of the packet.
+    /// The first packet was sent and is unanswered. Holds a hash of that packet.
     Sent(u64),
     Answered,
 }
@@ -331,8 +331,8 @@ impl LinkTable {
     /// Returns an empty string if there is none.
     pub(crate) fn own_ip(&self) -> String {
         let known = |link: &Link| link.peer.is_some() && !link.local_ip.is_empty();
-        // Inbound link IDs have the top bit set, so the greatest ID is the newest inbound link if
-        // there is one.
+        // Pick the link with the greatest ID. This prefers inbound links, whose IDs have the top
+        // bit set, and then newer links.
         let latest = self
             .links
             .iter()
@@ -387,11 +387,12 @@ impl LinkTable {
         }
     }
 
-    /// Returns whether to resend the link's first packet, this time with a MAC that covers the
-    /// peer's nonce.
+    /// Returns whether this node must resend the link's first packet, now with a MAC that includes
+    /// the peer's nonce.
     ///
-    /// Returns `false` if `sender` is not the node that was dialed. Without this check, a relay
-    /// could forward the authenticated packet to a different node.
+    /// Returns `false` if the reply's `sender` is not the node that was dialed. Without this check,
+    /// a man in the middle could forward the connection to another node and obtain a packet that is
+    /// valid there.
     pub(crate) fn take_resend(&mut self, id: LinkId, sender: NodeId) -> bool {
         let link = self.links.get_mut(&id);
         let link = link.filter(|link| link.peer == Some(sender));

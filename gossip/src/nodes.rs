@@ -194,8 +194,8 @@ impl NodeTable {
     /// returns the outbound link of the one with the oldest pong. Skips nodes that are in handshake
     /// or have a pending ping.
     pub(crate) fn draw_for_ping(&mut self, rng: &mut impl Rng, draws: u32) -> Option<LinkId> {
-        // Read the pong times from the compact `last_seen` vector instead of from each large
-        // `Peer`. Usually only the chosen `Peer` then has to be loaded from memory.
+        // Sort the sampled nodes by the pong times in `last_seen`, which is compact. This usually
+        // avoids loading any large `Peer` struct except that of the node to ping.
         let mut drawn: Vec<(Millis, usize)> = Vec::new();
         for _ in 0..draws {
             if let Some(index) = self.draw_index(rng) {
@@ -304,8 +304,8 @@ impl NodeTable {
         }
     }
 
-    /// Records that a node's slots changed: marks its nodes.conf line dirty, and updates whether it
-    /// is a voter (a node that owns slots).
+    /// Records that a node's slots changed. Its line in nodes.conf must then be formatted again.
+    /// The node counts as a voter if `has_slots` is set.
     pub(crate) fn note_slots(&mut self, id: &NodeId, has_slots: bool) {
         if let Some(index) = self.index_of(id) {
             self.statuses.set_voter(index, has_slots);
@@ -361,8 +361,9 @@ impl NodeTable {
         }
     }
 
-    /// Returns when `peer` was last known to be alive. This is the time of its last pong or, if the
-    /// peer is monitored through rosters, any later time at which some node saw it.
+    /// Returns when `peer` was last known to be alive. This is the time of its last pong, or a
+    /// later time at which some node saw it. Such last-seen times count only for peers that this
+    /// node monitors through the roster heartbeat extension.
     pub(crate) fn last_pong(&self, peer: &Peer, config: &Config) -> Option<Instant> {
         let index = self.index_of_ref(peer);
         let seen = index.filter(|_| self.is_covered_by_rosters(peer, config));
@@ -417,8 +418,10 @@ impl NodeTable {
         self.timers.next().into_iter().chain(idle).min()
     }
 
-    /// Returns the nodes that this tick must check, in ID order. These are the nodes whose timers
-    /// have expired, and the idle (normally skipped) nodes that no node has seen for `max_age`.
+    /// Returns the nodes that this tick must check, in ID order:
+    ///
+    /// - Nodes whose timers have expired.
+    /// - Idle nodes (those that ticks skip) that no node has seen for `max_age`.
     ///
     /// The caller must set a new timer for each returned node, or mark it idle again.
     pub(crate) fn take_due(&mut self, now: Instant, max_age: Duration) -> Vec<NodeId> {
@@ -460,9 +463,9 @@ impl NodeTable {
         self.schedule_after_shard_change(id, target);
     }
 
-    /// Schedules an immediate check of the nodes that may have joined this node's shard because
-    /// node `id` changed its primary. Ticks may have been skipping these nodes, but members of this
-    /// shard must be pinged directly.
+    /// Schedules an immediate check of possible new members of this node's shard, after node `id`
+    /// changed its primary. Shard members must be pinged directly, whereas ticks may skip nodes of
+    /// other shards.
     fn schedule_after_shard_change(&mut self, id: &NodeId, primary: Option<NodeId>) {
         let mut affected = vec![*id];
         if *id == self.me().id

@@ -102,8 +102,8 @@ pub enum Notice {
         /// The peer of the connection.
         node: NodeId,
     },
-    /// A node without a known address (NOADDR) was flagged FAIL, because no member supplied its
-    /// address within a node timeout.
+    /// A node was flagged FAIL because its address is unknown (NOADDR), and no other node supplied
+    /// the address within a node timeout.
     LostNodeFailed {
         /// The failed node.
         node: NodeId,

@@ -62,8 +62,8 @@ pub(crate) struct OpenSlots {
     /// `importing`, this state is neither announced nor persisted. It has no influence on which
     /// node's claim wins a slot.
     atomic_imports: BTreeMap<Slot, NodeId>,
-    /// The slots that this replica's primary is about to take with `CLUSTER SETSLOT NODE`. If the
-    /// replica is promoted before the primary has announced these slots, the replica takes them.
+    /// The slots that this replica's primary is taking with `CLUSTER SETSLOT NODE` but has not
+    /// announced yet. If this replica is promoted, it takes these slots too.
     pending: BTreeSet<Slot>,
     /// The slots that this node is importing but that no node lists in its heartbeats any longer.
     /// The value is the time at which this node first noticed that.
@@ -95,9 +95,9 @@ impl OpenSlots {
         self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
     }
 
-    /// Returns whether this node is waiting to take an importing slot that no node lists in its
-    /// heartbeats. It takes such a slot after a node timeout. Until then, the periodic work must
-    /// run on every tick.
+    /// Returns whether any importing slot is unclaimed, meaning that no node lists it in its
+    /// heartbeats. This node takes such a slot after a node timeout, so it must not skip any
+    /// periodic tick while this returns `true`.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.unclaimed_since.is_empty()
     }
@@ -185,8 +185,9 @@ impl OpenSlots {
         if !ours {
             self.migrating.remove(&slot);
         }
-        // If a slot that this node is importing has moved to another shard, keep importing it from
-        // the new owner. Clearing the state would make the keys already imported unreachable.
+        // Keep importing the slot, but from its new owner. Clearing the importing state would make
+        // the keys already imported unreachable. The import ends only if the new owner is in this
+        // node's shard.
         if let Some(source) = self.importing.get_mut(&slot) {
             *source = *owner;
             if ours {
@@ -209,8 +210,8 @@ impl OpenSlots {
         }
     }
 
-    /// Records that `free` lists the importing slots that no node claims at present. Returns, for
-    /// each of these slots, the time at which it was first found unclaimed.
+    /// Updates the set of importing slots that no node claims, given the current list in `free`.
+    /// Returns the time at which each of these slots was first found unclaimed.
     pub(crate) fn track_unclaimed(
         &mut self,
         free: &[Slot],
@@ -248,18 +249,22 @@ impl OpenSlots {
             .insert(slot, CompletedImport { unaware, at: now });
     }
 
-    /// Stops guarding against stale claims to slots that were imported more than a node timeout
-    /// ago. Normally the guard ends earlier, once the source shard stops claiming the slot. The
-    /// timeout covers dead nodes, which send no more heartbeats.
+    /// Forgets the slot imports that completed more than a node timeout ago. Claims to those slots
+    /// are then no longer rejected as stale.
+    ///
+    /// Normally an import is forgotten earlier, once the source shard's heartbeats stop listing the
+    /// slot. The timeout is needed for dead nodes, which send no heartbeats.
     pub(crate) fn expire_completed_imports(&mut self, cx: &Context) {
         let timeout = cx.config.node_timeout;
         self.completed_imports
             .retain(|_, import| cx.since(import.at) < timeout);
     }
 
-    /// Records which completed slot migrations to this node `sender` has learned of. `claimed` is
-    /// the set of slots in its heartbeat. If a recently imported slot is missing from that set,
-    /// `sender` knows of the migration, so its later claims to the slot no longer count as stale.
+    /// Records that `sender` has stopped claiming slots that this node recently imported. `claimed`
+    /// is the set of slots in the sender's heartbeat.
+    ///
+    /// If an imported slot is missing from `claimed`, the sender has learned of the migration. Its
+    /// later claims to that slot are therefore not stale.
     pub(crate) fn note_claim(&mut self, sender: &NodeId, claimed: &SlotSet) {
         self.completed_imports.retain(|slot, import| {
             if !claimed.contains(*slot) {
@@ -272,9 +277,9 @@ impl OpenSlots {
     /// Returns whether the claim of `claimant` to `slot` is stale: this node recently imported the
     /// slot, and `claimant` has not learned of the migration yet.
     ///
-    /// The protection ends one node timeout after the import. By then, a peer can be unaware of the
-    /// migration only if this node was partitioned. This node may have been failed over during so
-    /// long a partition, so it must accept the claim.
+    /// No claim is stale once a node timeout has passed since the import. Only a partition of this
+    /// node keeps a peer uninformed for that long. A replica may have replaced this node during the
+    /// partition, so this node must accept the claim.
     pub(crate) fn is_stale_claim(&self, cx: &Context, slot: Slot, claimant: &NodeId) -> bool {
         let leaves = self.migrating.contains_key(&slot);
         self.completed_imports.get(&slot).is_some_and(|import| {

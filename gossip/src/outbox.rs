@@ -14,8 +14,8 @@ use crate::notice::Notice;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     ready: VecDeque<Output>,
-    /// The outputs produced by the current call to `Gossip`. When the call ends, any request to
-    /// save nodes.conf is queued in `ready` first, followed by these outputs.
+    /// The outputs of the `Gossip` method that is running. They move to `ready` when the method
+    /// returns, after any request to save nodes.conf.
     current: Vec<Output>,
     save: bool,
     fsync: bool,
@@ -59,7 +59,8 @@ impl Outbox {
         self.save = true;
     }
 
-    /// Requests a save of nodes.conf that is synced before this call's packets are sent.
+    /// Requests a save of nodes.conf with fsync. The driver completes the save before it sends any
+    /// packet that the running `Gossip` method produces.
     pub(crate) const fn save_durably(&mut self) {
         self.save = true;
         self.fsync = true;

@@ -20,9 +20,9 @@ pub(crate) struct OwnAddress {
 }
 
 impl OwnAddress {
-    /// Sets this node's own IP address to the local address of `link`. This happens on every MEET.
-    /// It also happens on the first PING after startup, because the address in nodes.conf is
-    /// outdated if the node moved while it was down.
+    /// Sets this node's own IP address to the local address of `link`, on which a MEET or PING
+    /// arrived. Every MEET updates the address. The first PING after startup does too, because the
+    /// node may have moved while it was down.
     pub(crate) fn learn(
         &mut self,
         nodes: &mut NodeTable,

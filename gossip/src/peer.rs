@@ -107,7 +107,8 @@ pub struct Peer {
     /// When the node was added to the table.
     pub created: Instant,
     /// When the local node last saw this peer raise its configEpoch or become a primary. For one
-    /// node timeout afterwards, the peer's packets with older epochs are treated as outdated.
+    /// node timeout afterwards, packets that the peer sent before that change are treated as
+    /// outdated.
     pub(crate) epoch_raised_at: Option<Instant>,
     /// When a `CLUSTER MEET` handshake with the node completed. `None` if the node was learned only
     /// from gossip or nodes.conf.
@@ -123,8 +124,8 @@ pub struct Peer {
     pub(crate) redial: Redial,
     /// The DNS lookup schedule while the node is unreachable.
     pub(crate) lookups: Option<LookupSchedule>,
-    /// A third node whose address this peer lacks or has wrong. The next heartbeat to this peer
-    /// includes a gossip entry with that address.
+    /// The node whose address must be sent to this peer, because the peer requested it or has an
+    /// outdated one. The next heartbeat to this peer includes the address in a gossip entry.
     pub(crate) address_hint: Option<NodeId>,
     /// The replication offset that the node last announced.
     pub repl_offset: ReplOffset,

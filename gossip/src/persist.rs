@@ -51,8 +51,8 @@ pub(crate) fn restore(
     Ok(cluster)
 }
 
-/// Restores primaries, replicas and slot owners. A referenced node without a line of its own is
-/// created with only its ID.
+/// Restores each replica's primary and each slot's owner from nodes.conf. If a replica names a
+/// primary that has no line in the file, that primary is added with only its ID.
 fn restore_relations(cluster: &mut Cluster, conf: &NodesConf) {
     let of_role = |role| move |line: &&NodeLine| role_of(line.flags) == role;
     for line in conf.nodes.iter().filter(of_role(Role::Replica)) {

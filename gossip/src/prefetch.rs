@@ -12,17 +12,16 @@ use crate::event::LinkId;
 use crate::links::Link;
 use crate::wire::Header;
 
-/// The data to prefetch next when looking up a node by ID. The address of each stage is read from
-/// the previous stage.
+/// The step of a node lookup whose memory is prefetched next. Looking up a node by ID follows a
+/// chain of pointers, and each step needs the data that the previous step loaded.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Depth {
-    /// The index range of the ID's bucket. A bucket is the part of the sorted ID list that has the
-    /// same leading digits.
+    /// The bounds of the bucket to search. The sorted list of node IDs is divided into buckets by
+    /// their leading digits.
     Bucket,
-    /// The node IDs that have the same leading digits as the wanted ID. The lookup compares them to
-    /// find the node's index.
+    /// The node IDs in the bucket, which the lookup compares with the ID that it searches for.
     Ids,
-    /// The node's entries in the node table or the slot table.
+    /// The entries in the node table or the slot table for the node being looked up.
     Entries,
     /// The heap data that the node's entry points to, such as its IP address string.
     Heap,
@@ -36,7 +35,8 @@ pub(crate) enum Depth {
 #[derive(Clone, Debug)]
 pub struct Prefetch<'a> {
     cluster: &'a Cluster,
-    /// The link and packet to prefetch for, or `None` to prefetch this node's own state.
+    /// The connection and packet that will be handled. `None` if this prefetcher loads only the
+    /// local node's own state.
     input: Option<(LinkId, &'a [u8])>,
     link: Option<&'a Link>,
     /// The IDs of the packet's sender and of the sender's primary.
@@ -45,7 +45,7 @@ pub struct Prefetch<'a> {
 }
 
 impl<'a> Prefetch<'a> {
-    /// The number of steps after which nothing is left to prefetch.
+    /// The number of calls to `step` that are needed to prefetch all data for one input.
     pub const STEPS: usize = 5;
 
     /// Creates a prefetcher for this node's own state, which every input needs.
@@ -60,7 +60,8 @@ impl<'a> Prefetch<'a> {
         }
     }
 
-    /// Creates a prefetcher for an unvalidated packet, or for a link change if `packet` is empty.
+    /// Creates a prefetcher for a `packet` received on `link`. The packet need not be valid. For a
+    /// connection event, such as a close, pass an empty `packet`.
     #[must_use]
     pub const fn link(cluster: &'a Cluster, link: LinkId, packet: &'a [u8]) -> Self {
         Self {
@@ -69,8 +70,9 @@ impl<'a> Prefetch<'a> {
         }
     }
 
-    /// Prefetches the next link in the pointer chain from the connection to the sender's data. Each
-    /// step finds its addresses in the memory that the previous step prefetched.
+    /// Prefetches the next piece of data in the chain of pointers from the connection to the
+    /// sender's state. Each call reads its pointers from the memory that the previous call
+    /// prefetched.
     pub fn step(&mut self) {
         self.steps = self.steps.saturating_add(1);
         match self.input {

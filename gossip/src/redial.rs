@@ -28,12 +28,12 @@ const REFUSALS_MIN: u32 = 2;
 /// the limit for the next tick.
 pub(crate) const REDIALS_PER_TICK: usize = 4;
 
-/// Each successful reconnect allows this many extra attempts in the next tick. After a partition
-/// heals, all peers are therefore reconnected within a few ticks.
+/// The number of extra reconnect attempts that each successful reconnect allows in the next tick.
+/// This lets a node reconnect to all peers within a few ticks after a partition heals.
 const REDIALS_PER_SUCCESS: usize = 4;
 
-/// The cap on the failure count that orders the reconnect queue. Peers with fewer failed attempts
-/// are dialed first, and all peers at the cap have the same priority.
+/// The reconnect queue dials peers with fewer failed attempts first. Peers with this many failures
+/// or more all share the lowest priority.
 const FAILURES_RANKED: u32 = 5;
 
 /// The reconnect backoff of one peer.
@@ -96,17 +96,17 @@ impl Redial {
     }
 }
 
-/// A rate limiter for reconnecting to unreachable peers whose backoff has expired.
+/// A rate limiter for reconnecting to unreachable peers.
 ///
-/// A node dials only a few such peers per tick, and more after a success. Without the limit, each
-/// of 500 live nodes would dial each of 500 dead nodes three times per second. A restarted peer
-/// still rejoins promptly: some node soon reaches it, and the peer then dials all other nodes
-/// itself.
+/// A node dials only a few such peers per tick, and more after a successful reconnect. Without the
+/// limit, each of 500 live nodes would dial each of 500 dead nodes three times per second.
+///
+/// A restarted peer still rejoins promptly. Some node soon reaches it, and the peer then dials all
+/// other nodes itself.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RedialQueue {
-    /// The peers waiting to be dialed, ordered by their number of failed attempts and then by the
-    /// end of their backoff. An entry is skipped if its peer's backoff has been reset in the
-    /// meantime.
+    /// The peers waiting to be dialed, as (failed attempts, end of backoff, ID). The smallest entry
+    /// is dialed first. An entry is skipped if the peer's backoff was reset after it was queued.
     waiting: BTreeSet<(u32, Option<Instant>, NodeId)>,
     /// The number of connection attempts that the current tick may still make.
     budget: usize,
@@ -161,8 +161,8 @@ impl RedialQueue {
         !redial.waits()
     }
 
-    /// Records a successful connection. If the peer was unreachable before, the next tick may make
-    /// extra attempts to other peers.
+    /// Records a successful connection to `peer`. If `peer` had been unreachable, raises the limit
+    /// on reconnect attempts for the next tick.
     pub(crate) fn reached(&mut self, peer: &Peer) {
         if !peer.is_alive() || peer.redial.failures > 0 {
             self.earned += REDIALS_PER_SUCCESS;

@@ -109,8 +109,8 @@ impl Roles {
         if was_primary || relinked.is_some() {
             role_changed(&mut cx.out, id);
         }
-        // If this node's primary has just become a replica of another node, replicate that node
-        // instead.
+        // If the node that just became a replica is this node's primary, follow it to its new
+        // primary.
         if relinked.is_some() && nodes.me().primary == Some(*id) {
             self.follow_primarys_primary(nodes, slots, cx);
         }
@@ -166,9 +166,11 @@ impl Roles {
         grand != me.id && self.follow(nodes, slots, cx, &grand)
     }
 
-    /// Updates this node after `claimant` has taken slots. If `claimant` took this shard's last
-    /// slot, this node becomes its replica. If this node lost only some slots, emits
-    /// `Event::SlotsLost` so that their keys are deleted.
+    /// Updates this node after `claimant` has taken slots from other nodes.
+    ///
+    /// - If this shard lost its last slot, this node may become a replica of `claimant`.
+    /// - If this node lost only some slots, emits `Event::SlotsLost` so that their keys are
+    ///   deleted.
     pub(crate) fn react_to_claim(
         &mut self,
         nodes: &mut NodeTable,
@@ -182,9 +184,9 @@ impl Roles {
             cx.out.notice(Notice::SlotsTaken { by, count });
             cx.out.cluster_changed();
         }
-        // Fsync nodes.conf only if this shard lost or gained a slot unexpectedly. After a crash,
-        // heartbeats restore any changes in other shards. A planned migration is not synced here,
-        // because `CLUSTER SETSLOT` does not sync its result either.
+        // Fsync nodes.conf only if this shard lost or gained a slot unexpectedly. Changes in other
+        // shards need no fsync, because heartbeats restore them after a crash. Planned migrations
+        // get none, for consistency with `CLUSTER SETSLOT`.
         if outcome.is_unexpected {
             cx.out.save_durably();
         }
@@ -271,13 +273,13 @@ pub(crate) fn set_as_primary(
     role_changed(&mut cx.out, id);
 }
 
-/// Gives a new shard ID to a replica that has become a primary without slots, as after
+/// Assigns a placeholder shard ID to a replica that has become a primary without slots, as after
 /// `CLUSTER RESET SOFT`.
 ///
-/// The ID is a placeholder until the node announces its real one. That may take long, because the
-/// reset node has forgotten this node, and most servers send no shard ID to unknown nodes.
+/// The node may not announce its real shard ID for a long time. It has forgotten this node, and
+/// most servers send no shard ID to unknown nodes.
 fn leave_shard(nodes: &mut NodeTable, id: &NodeId) {
-    // Use the node ID as the new shard ID, so that all nodes choose the same one.
+    // Use the former replica's node ID as its shard ID, so that all nodes choose the same value.
     if nodes.get(id).is_some_and(Peer::is_replica)
         && let Ok(shard) = ShardId::parse(id.as_bytes())
         && let Some(peer) = nodes.get_mut(id)
@@ -291,8 +293,9 @@ fn role_changed(out: &mut Outbox, id: &NodeId) {
     out.cluster_changed();
 }
 
-/// Returns whether this replica missed a failover in its shard: its primary is FAIL and has no
-/// slots, while `claimant` is in the same shard and has slots.
+/// Returns whether `claimant` has replaced this replica's primary in a failover that this replica
+/// missed. That is the case if the primary is FAIL and has no slots, while `claimant` is in this
+/// shard and has slots.
 fn has_missed_failover(nodes: &NodeTable, slots: &SlotTable, claimant: &NodeId) -> bool {
     let me = nodes.me();
     let former = me.primary.and_then(|primary| nodes.get(&primary));

@@ -140,8 +140,10 @@ impl NodesConf {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// Returns each replica whose shard ID differs from its primary's, with the primary's shard ID.
-    /// Redis 7.2 rejects such files as corrupt, although it sometimes writes them.
+    /// Finds the replicas whose shard ID differs from their primary's. Each item is the replica's
+    /// node ID and the primary's shard ID.
+    ///
+    /// Redis 7.2 rejects a file with such a replica as corrupt, although it sometimes writes one.
     pub fn shard_conflicts(&self) -> impl Iterator<Item = (NodeId, ShardId)> {
         self.nodes.iter().filter_map(|replica| {
             let should = self.node(replica.primary?)?.aux.shard_id?;

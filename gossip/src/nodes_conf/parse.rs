@@ -10,9 +10,9 @@ use super::tokens::{Token, tokens};
 use super::{NodeLine, NodesConf, Vars};
 use crate::wire::NodeFlags;
 
-/// An assumed line length in bytes, used to estimate the number of nodes from the file size when
-/// reserving memory. Most lines are longer, so the estimate is usually high enough. Few lines are
-/// under half this length.
+/// The assumed length of a line in bytes. The parser divides the file size by this value to
+/// estimate how many nodes to reserve memory for. Most lines are longer, so the estimate is usually
+/// high enough.
 const USUAL_LINE_LEN: usize = 128;
 
 impl NodesConf {
