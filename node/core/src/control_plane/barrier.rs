@@ -23,8 +23,8 @@ type SaveClient = (Generation, Ticket, Version);
 /// Minimum interval between non-urgent saves of nodes.conf. Without it, the whole file would be
 /// rewritten once per node when many nodes fail or join at once.
 const SAVE_INTERVAL: Duration = Duration::from_millis(100);
-/// Large clusters save nodes.conf less often. The interval between non-urgent saves is
-/// [`SAVE_INTERVAL`] times the node count divided by this number, rounded up.
+/// The interval between non-urgent saves of nodes.conf grows with the cluster: it is one
+/// [`SAVE_INTERVAL`] for every this many nodes, rounded up.
 const NODES_PER_INTERVAL: usize = 100;
 
 /// Schedules saves of nodes.conf. Withholds bus packets and messages to the data plane until the
@@ -62,9 +62,8 @@ impl Barrier {
         if fsync {
             self.durable = self.last;
         }
-        // The save now includes a change of the cluster state, so its failure must stop the node. A
-        // failure is tolerated only for the saves listed in `clients`, so remove this save from
-        // that list.
+        // Make a failure of this save stop the node, because the save now includes a change of the
+        // cluster state. The node survives only the failure of a save listed in `clients`.
         let last = self.last;
         self.clients.retain(|(asked, ..)| *asked != last);
         self.request = Some(self.request == Some(true) || fsync);
@@ -124,8 +123,9 @@ impl Barrier {
         }
     }
 
-    /// Removes and returns the clients whose `CLUSTER SAVECONFIG` was the only reason for the save
-    /// `generation`.
+    /// Removes and returns the clients that requested the save `generation` with
+    /// `CLUSTER SAVECONFIG`. The list is empty if that save also includes a change of the cluster
+    /// state.
     pub(super) fn take_clients(&mut self, generation: Generation) -> Vec<SaveClient> {
         let asked = |client: &mut SaveClient| client.0 == generation;
         self.clients.extract_if(.., asked).collect()
@@ -150,18 +150,16 @@ impl Barrier {
     }
 
     pub(super) fn send_to_data(&mut self, message: ToData) {
-        // If a client's reply is being queued, start any pending save of nodes.conf without the
-        // usual delay. The change that the reply acknowledges must survive even if the process is
-        // killed right afterward.
+        // A reply to a client makes any pending save of nodes.conf start at once. The reply may
+        // acknowledge a change, which must survive even if the process is killed right afterward.
         self.urgent |= self.request.is_some() && matches!(message, ToData::AdminReply { .. });
         self.to_data.push_back((self.durable, message));
     }
 
     /// Queues `OK` for a `CLUSTER` command that changed nothing.
     ///
-    /// Other replies make a pending save of nodes.conf start at once, but this one does not need
-    /// to. Any unsaved changes came from gossip, so the node would learn them again after a
-    /// restart.
+    /// Unlike other replies, this one does not make a pending save of nodes.conf start early. The
+    /// unsaved changes all came from gossip, so the node would learn them again after a restart.
     pub(super) fn confirm(&mut self, ticket: Ticket) {
         let reply = b"+OK\r\n".to_vec();
         let message = ToData::AdminReply { ticket, reply };
@@ -197,7 +195,8 @@ mod tests {
         std::iter::from_fn(|| barrier.poll_to_data()).count()
     }
 
-    /// Any message to the data plane is withheld in this way. A save without fsync delays nothing.
+    /// `BecomePrimary` is only an example: every message to the data plane waits for a pending
+    /// fsync of nodes.conf. A save without fsync delays no message.
     #[test]
     fn role_change_takes_effect_only_after_a_pending_nodes_conf_fsync_completes() {
         let mut barrier = Barrier::default();

@@ -1,10 +1,12 @@
 //! The target side of an atomic slot migration, called an *import*.
 //!
-//! The source node sends `CLUSTER SLOTIMPORT BEGIN`, then the keys, and then `SLOTIMPORT COMMIT`
-//! once it has paused writes and every key is acknowledged. Meanwhile it sends `SLOTIMPORT ALIVE`
-//! as a keepalive. Before the commit, the import is undone if the data plane aborts it, the source
-//! times out, the slots change owner, or this node becomes a replica. The commit assigns all slots
-//! in one step, and reaches the disk before the source or another node learns of it.
+//! The source node sends `CLUSTER SLOTIMPORT BEGIN` and then the keys, with `SLOTIMPORT ALIVE` as a
+//! keepalive. Once it has paused writes and every key is acknowledged, it sends
+//! `SLOTIMPORT COMMIT`. This node then takes all the slots in one step, and saves that change to
+//! disk before any other node learns of it.
+//!
+//! An uncommitted import is undone if the data plane aborts it, the source times out, the slots
+//! change owner, or this node becomes a replica.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -20,8 +22,8 @@ use crate::slot_migration::{ENDED_MAX, SlotMigration};
 /// A slot import fails if its source node sends no keepalive (`CLUSTER SLOTIMPORT ALIVE`) for this
 /// long. The source sends one every second.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest time that a healthy source node takes from its last keepalive (`SLOTIMPORT ALIVE`)
-/// to `SLOTIMPORT COMMIT`.
+/// `SLOTIMPORT COMMIT` is never refused as late within this time of the last `SLOTIMPORT ALIVE`
+/// keepalive. A healthy source node can take this long between the two.
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The reason why a `CLUSTER SLOTIMPORT` command is rejected.
@@ -36,7 +38,8 @@ pub(super) enum ImportError {
     /// A slot is already in the importing state (`CLUSTER SETSLOT IMPORTING`).
     #[error("Slots are being manually imported: slot {0} is in the importing state on the target")]
     Open(Slot),
-    /// The commit came so late that the source node may have timed out and resumed writes.
+    /// `SLOTIMPORT COMMIT` arrived so late that the source node may have timed out and resumed
+    /// writes.
     #[error("The commit arrived too late: the source node may have resumed writes")]
     Late,
     /// The import does not exist or has ended.
@@ -77,8 +80,8 @@ impl Imports {
 }
 
 impl ControlPlane {
-    /// Handles `CLUSTER SLOTIMPORT BEGIN`. The data plane records the import before it forwards the
-    /// command, so it must be notified if the import is rejected here.
+    /// Handles `CLUSTER SLOTIMPORT BEGIN`. A rejection is also reported to the data plane, which
+    /// has already recorded the import as running.
     pub(super) fn begin_import(
         &mut self,
         name: String,
@@ -163,9 +166,9 @@ impl ControlPlane {
         // Refuse a late `COMMIT`. The source node waits two node timeouts for the reply and then
         // resumes writes. Those writes would be lost if this node took the slots afterward.
         //
-        // The time at which `COMMIT` was sent is unknown, so measure from the last `ALIVE`
-        // keepalive. This is safe, because the source sent `COMMIT` after that keepalive was
-        // answered.
+        // This node does not know when `COMMIT` was sent, so measure from the last `ALIVE`
+        // keepalive. That can only overestimate the delay, because the source sent `COMMIT` after
+        // the keepalive was answered.
         let limit = COMMIT_DELAY_MAX.max(2 * self.config.cluster_node_timeout());
         if self.now.instant.since(import.last_alive) >= limit {
             self.undo_import(name, &ImportError::Late.to_string());

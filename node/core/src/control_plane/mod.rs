@@ -121,9 +121,9 @@ impl ControlPlane {
         }
         plane.warn_about_short_secrets();
         if plane.gossip().migrating().next().is_some() {
-            // The previous process may have written the migrating slots to nodes.conf without an
-            // fsync. Notify the data plane, which then requests that fsync before it moves any key
-            // of those slots.
+            // The slots' migrating state may not be durable, because the previous process may have
+            // written nodes.conf without an fsync. This message makes the data plane request an
+            // fsync before it moves any key of those slots.
             plane.barrier.send_to_data(ToData::MovesUnsaved);
         }
         plane.finish_call();
@@ -151,8 +151,8 @@ impl ControlPlane {
     /// Handles a complete packet received on `link`.
     ///
     /// # Errors
-    /// Returns an error for an invalid packet. If the error is fatal, the driver must close the
-    /// link and report [`LinkChange::Closed`]. Otherwise the packet was skipped.
+    /// Returns an error for an invalid packet. After a fatal error, the driver must close the link
+    /// and report [`LinkChange::Closed`]. A non-fatal error only means that the packet was skipped.
     pub fn handle_packet(
         &mut self,
         now: Now,
@@ -214,7 +214,8 @@ impl ControlPlane {
     /// Records the time of the data plane's last heartbeat. Drivers can call this instead of waking
     /// the control thread for each [`ToControl::Heartbeat`].
     pub fn record_data_heartbeat(&mut self, at: Instant) {
-        // Leave `self.now` unchanged, so that this call has no other effect.
+        // `at` is the time of the heartbeat, not the current time, so do not store it in
+        // `self.now`.
         self.report(Input::DataTurned(at));
     }
 

@@ -1,13 +1,12 @@
 //! Checks that this replica's replication link really leads to its primary, and not to another
 //! process that has taken over the primary's address.
 //!
-//! The data plane normally checks this by sending `CLUSTER MYID` on the link. If it cannot, it
-//! opens the link and then asks this module to send the primary a PING over the cluster bus. A PONG
-//! proves that the primary still held its address when the link was opened, so the link leads to
-//! the primary.
+//! The data plane normally checks this by sending `CLUSTER MYID` on the link. This module is the
+//! fallback: after the link is open, it pings the primary over the cluster bus. A PONG proves that
+//! the primary still holds its address, so the link leads to the primary.
 //!
-//! Only a PING sent after the request counts. The PONG to an earlier PING may be the last packet of
-//! a process that has since been replaced.
+//! Only a PING sent after the link was opened counts. The PONG to an earlier PING may be the last
+//! packet of a process that has since been replaced.
 
 use shoal_coordinator::Coordinator;
 use shoal_slots::{NodeId, Now};
@@ -58,9 +57,9 @@ impl PrimaryProbe {
             self.0 = None;
             return Progress::Idle;
         };
-        // Wait while a PING is unanswered. No other process can answer in the primary's place:
-        // `ping_sent` is cleared only by a PONG that has the primary's node ID and arrives on the
-        // outbound link.
+        // Wait until the primary has answered the last PING, which clears `ping_sent`. Another
+        // process at its address cannot clear that field: the PONG must carry the primary's node ID
+        // and arrive on the outbound link.
         if primary.ping_sent.is_some() {
             return Progress::Idle;
         }

@@ -15,9 +15,8 @@ use shoal_slots::{ClusterState, Instant, NodeId, Role};
 const LARGE_CLUSTER: usize = 64;
 /// The maximum delay before the data plane learns of a change to another shard.
 const DELAY_MAX: Duration = Duration::from_millis(100);
-/// The maximum delay of slot map and node updates to the data plane while the cluster is down. It
-/// is longer than [`DELAY_MAX`] because clients then mostly get errors, so outdated redirections
-/// matter less.
+/// Replaces [`DELAY_MAX`] while the cluster is down. The data plane may then learn of changes to
+/// nodes and slots later, because clients mostly get errors instead of redirections anyway.
 const DELAY_MAX_WHILE_DOWN: Duration = Duration::from_millis(500);
 
 /// Rate-limits the cluster views (snapshots of the nodes and the slot map) sent to the data plane.
@@ -40,9 +39,10 @@ struct OwnState {
 }
 
 impl OwnState {
-    /// Captures this node's role and slots and the cluster state. Returns `None` if updates to the
-    /// data plane must not be delayed: in a small cluster, and while a slot is migrating or
-    /// importing.
+    /// Captures this node's role, its shard's slots and the cluster state.
+    ///
+    /// Returns `None` if the cluster is small, or if a slot is migrating or importing. In those
+    /// cases, every change must be sent to the data plane without delay.
     fn of(gossip: &Gossip) -> Option<Self> {
         let me = gossip.myself();
         let primary = me.primary.unwrap_or(me.id);
@@ -68,8 +68,8 @@ impl ViewPacer {
         self.next <= now || self.sent.is_none() || self.sent != OwnState::of(gossip)
     }
 
-    /// Returns whether the data plane's snapshot of the nodes and the slot map is outdated. If so,
-    /// the caller must send a new snapshot now, and the rate limit's delay restarts.
+    /// Returns `true` if the caller must now send the data plane a new snapshot of the nodes and
+    /// the slot map. That snapshot is recorded as sent, which starts a new rate-limit interval.
     pub(super) fn take(&mut self, now: Instant, gossip: &Gossip) -> bool {
         if self.is_stale {
             let pause = match gossip.state() {

@@ -18,9 +18,10 @@ impl DataPlane {
             ToData::View(view) => {
                 let previous = core::mem::replace(&mut self.view, view);
                 if has_lost_primary(&self.view) && !has_lost_primary(&previous) {
-                    // This replica's primary has just lost its address in the node table. It may
-                    // have run `CLUSTER RESET`, which changes its node ID but keeps its connections
-                    // open. Reconnect, so that the handshake checks the ID again.
+                    // Reconnect to the primary, so that the handshake checks its node ID again. The
+                    // node table has just lost the primary's address, which can mean that the
+                    // primary ran `CLUSTER RESET`. That command changes the node ID but keeps
+                    // connections open.
                     self.close_primary_link();
                 }
                 if self.is_replica() && self.pause.end_if_demoted(&self.view) {
@@ -37,8 +38,8 @@ impl DataPlane {
                 }
             }
             ToData::BecomePrimary => self.become_primary(),
-            // Ignore this request for the slots that have keys while the dataset is loading at
-            // startup. Those slots are reported anyway when loading completes.
+            // The control plane asks which slots contain keys. Ignore the question during loading
+            // at startup, because the answer is sent anyway when loading completes.
             ToData::NameSlots if self.loading.is_starting() => {}
             ToData::NameSlots => {
                 let slots = Box::new(slots_with_keys(&self.keyspace));
@@ -60,9 +61,9 @@ impl DataPlane {
                     self.serve_link();
                 }
             }
-            // A replica has requested a manual failover. Ignore the request if this primary is
-            // shutting down and has already chosen its successor. The requesting replica will
-            // follow the new primary or retry.
+            // Ignore a replica's request for a manual failover if this primary is shutting down and
+            // has already chosen a replica to promote. The requesting replica will follow the new
+            // primary or retry.
             ToData::PauseWrites { .. } if self.shutdown.is_handing_over() => {}
             ToData::PauseWrites { until } => {
                 self.pause.by_failover(until);
@@ -130,7 +131,7 @@ impl DataPlane {
         status(&self.primary, upstream, &self.view, &self.keyspace)
     }
 
-    /// Returns the current cluster view.
+    /// Returns the data plane's current snapshot of the cluster's nodes and slot map.
     #[must_use]
     pub const fn view(&self) -> &Arc<ClusterView> {
         &self.view

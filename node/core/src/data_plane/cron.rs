@@ -52,8 +52,9 @@ timers! { |plane, now|
         plane.migrations.handle_timeout(&plane.keyspace, plane.outbox.now);
         plane.advance_migrations();
     },
-    // Check the snapshot's unwritten data before the replication timers run. The check may end a
-    // write pause, which lets those timers resume applying the primary's stream.
+    // This timer ends the write pause that a snapshot causes when it has too much unwritten data.
+    // It precedes the replication timers, so that they can resume applying the primary's stream at
+    // once.
     CowGauge::of(plane).due(now) => plane.check_cow_buffer(),
     (CowGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
         .then_some(now) => Scheduler::of(plane).end_aborted_snapshot(),
@@ -100,9 +101,9 @@ timers! { |plane, now|
         plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
-    // The next two timers only wake the data plane, so their actions are empty. The work is done at
-    // the end of every call into the data plane (`pending_work.rs`): flushing the AOF, and resuming
-    // the writes that waited for replicas.
+    // The next two timers have empty actions, because they only need to wake the data plane. Every
+    // call into the data plane ends by flushing the AOF and resuming the writes that waited for
+    // replicas (`pending_work.rs`).
     plane.aof.deadline() => {},
     (plane.pause.for_replicas() && plane.primary.can_resume_writers(plane.outbox.now)).then_some(now) => {},
     Some(plane.next_cron) => if plane.next_cron <= now {

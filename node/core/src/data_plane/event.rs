@@ -133,8 +133,8 @@ pub enum AllocatorRequest {
     Text {
         /// The name of the setting.
         name: Vec<u8>,
-        /// The new value, or `None` to only read the setting. For a name that triggers an action,
-        /// such as `thread.tcache.flush`, clients pass the placeholder `VOID`.
+        /// The new value, or `None` to only read the setting. Clients pass the placeholder `VOID`
+        /// for a jemalloc action that takes no value, such as `thread.tcache.flush`.
         value: Option<Vec<u8>>,
     },
 }

@@ -1,8 +1,8 @@
 //! The `CLUSTER` subcommands that need cluster state.
 //!
-//! A reply is queued after the updated cluster view, and is withheld until nodes.conf is saved (see
-//! `barrier.rs`). A client therefore receives its reply only when the change is saved and in
-//! effect.
+//! A client receives its reply only when its change is saved and in effect. To ensure this, the
+//! reply waits until nodes.conf is saved (see `barrier.rs`), and the data plane receives the
+//! updated nodes and slot map before the reply.
 
 mod help;
 mod info;
@@ -355,7 +355,8 @@ impl ControlPlane {
             self.barrier.replace_reply(*ticket, &reply);
         }
         if !clients.is_empty() {
-            // Release the outputs that were waiting for this save.
+            // The node keeps running, so treat the failed save as finished. This releases the
+            // packets and replies that were waiting for it.
             self.barrier.saved(generation);
         }
         !clients.is_empty()
@@ -382,8 +383,8 @@ enum SetSlotOutcome {
     AlreadyApplied,
     /// The command was executed.
     Applied,
-    /// The command was not executed yet. The data plane sends it to the replicas first, and then
-    /// submits it again.
+    /// The `CLUSTER SETSLOT` was not executed yet, because the replicas must receive it first. The
+    /// data plane replicates the command and then submits it again.
     Deferred,
 }
 

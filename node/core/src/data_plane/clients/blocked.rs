@@ -65,8 +65,8 @@ impl Blocked {
     }
 }
 
-/// Lookup tables for blocked clients: by deadline, by the ID of the request that they wait for, and
-/// a list of those in `WAIT` or `WAITAOF`.
+/// Indexes of the blocked clients. They find a client by its deadline or by the request that it
+/// waits for, and list the clients in `WAIT` or `WAITAOF`.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     deadlines: BTreeSet<(Instant, ClientId)>,

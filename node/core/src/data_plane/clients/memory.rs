@@ -1,8 +1,8 @@
 //! Client memory accounting, for `maxmemory-clients` and `maxmemory`.
 //!
 //! A connection with a small output buffer and no other state counts as a fixed size. Other
-//! connections are recounted whenever their usage may have changed, so replies that the client has
-//! not read and partial requests count toward `maxmemory` immediately.
+//! connections are recounted whenever their usage may have changed. Partial requests and unread
+//! replies therefore count toward `maxmemory` immediately.
 
 use core::time::Duration;
 
@@ -39,7 +39,7 @@ impl ClientUsage {
 /// The maximum of a value over a sliding window of a few seconds.
 #[derive(Debug, Default)]
 pub(crate) struct RecentMax {
-    /// The maximum of each second, newest first.
+    /// The largest value recorded in each of the last few seconds, newest first.
     seconds: [u64; Self::SECONDS],
     /// The time at which the current one-second bucket ends.
     ends: Instant,
@@ -55,8 +55,8 @@ impl RecentMax {
         *newest = (*newest).max(number as u64);
     }
 
-    /// Advances the sliding window to `now`, discarding the one-second buckets that have left it.
-    /// On an idle node, several seconds may have passed since the last call.
+    /// Discards the per-second maxima that are too old at `now`. On an idle node, several seconds
+    /// may have passed since the last call.
     #[inline]
     fn advance(&mut self, now: Instant) {
         if now >= self.ends {
@@ -104,9 +104,9 @@ impl ClientMemory {
         self.all.stream
     }
 
-    /// Changes one client's recorded memory usage from `counted` to `to`, and updates the totals
-    /// for all clients. Returns the increase of the `held` field in bytes, or zero if it did not
-    /// grow.
+    /// Replaces one client's recorded memory usage (`counted`) with its new usage (`to`), and
+    /// updates the totals for all clients. Returns the bytes by which the client's memory in use
+    /// has grown, or zero.
     pub(super) const fn change(&mut self, counted: &mut ClientUsage, to: ClientUsage) -> u64 {
         let from = core::mem::replace(counted, to);
         self.all.held = self.all.held + to.held - from.held;

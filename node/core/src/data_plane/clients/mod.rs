@@ -60,10 +60,11 @@ pub use sessions::ClientId;
 /// The maximum unread output of an unauthenticated client, in bytes. Without a limit, `NOAUTH`
 /// errors could exhaust memory (CVE-2025-21605).
 const UNAUTHENTICATED_OUTPUT_MAX: usize = 1024;
-/// The output size in bytes above which `EXEC` checks the output limits after each command.
+/// The threshold in bytes for large output during `EXEC`. While the client's output is larger, the
+/// output limits are checked after each queued command.
 ///
-/// If the client is closing or has turned replies off, `EXEC` instead discards each reply that is
-/// larger than this.
+/// A single reply larger than this is dropped at once if it would never be sent, because the client
+/// is closing or has turned replies off.
 const TRANSACTION_OUTPUT_CHECK_LEN: usize = 64 * 1024;
 /// The minimum number of clients checked per cron tick. Each client is checked about once a second.
 const CHECKED_PER_TICK_MIN: usize = 50;
@@ -77,7 +78,8 @@ pub(crate) struct Clients {
     pub(crate) sink: Vec<u8>,
     pushes: PendingPushes,
     waiting: Waiting,
-    /// Unblocked clients whose pending input must be processed before the current call returns.
+    /// Unblocked clients whose buffered input must be executed before the data plane returns to the
+    /// driver.
     resumed: VecDeque<ClientId>,
     pub(crate) memory: ClientMemory,
     /// The memory used by notifications about evicted keys.
@@ -95,9 +97,9 @@ pub(crate) struct Clients {
     next_index: usize,
     /// The time of the last rate-limited warning about a misbehaving client.
     last_warning: Option<Instant>,
-    /// Whether the deferred client cleanup in [`reconcile`] must run. Set when a client closes, is
-    /// reset, ends a transaction or changes its memory usage. Also set when replies that wait for
-    /// the AOF must be checked.
+    /// Whether the deferred client cleanup in [`reconcile`] must run. Set when:
+    /// - a client closes, is reset, ends a transaction or changes its memory usage;
+    /// - replies that wait for an AOF sync must be checked.
     changed: bool,
     /// Clients to close after their last reply.
     closing: VecDeque<ClientId>,
@@ -442,8 +444,8 @@ impl Clients {
         }
     }
 
-    /// Sends a client's deferred push messages. Does nothing while its `EXEC` is suspended, because
-    /// the messages would land in the middle of the reply to `EXEC`.
+    /// Sends a client's deferred push messages. Does nothing while a command inside the client's
+    /// `EXEC` is blocked, because the messages would land in the middle of the reply to `EXEC`.
     #[inline]
     pub(crate) fn send_pending(&mut self, client: ClientId, outbox: &mut Outbox) {
         if !self.pushes.is_empty()
@@ -477,9 +479,8 @@ impl Clients {
             return None;
         }
         if session.flags.contains(Flags::DISCARD_OUTPUT) {
-            // This client's unsent replies were discarded, so send nothing more. Its running
-            // transaction may have produced later replies, which the client would mistake for the
-            // discarded ones.
+            // Send nothing more to a client whose unsent replies were discarded. A running `EXEC`
+            // can still add replies, and the client would match those to the wrong commands.
             return Some(&[]);
         }
         if let Some(chunk) = session.shared.front() {
@@ -517,8 +518,9 @@ impl Clients {
         true
     }
 
-    /// Records that `n` bytes were written to a client's connection. Returns whether they came from
-    /// [`Self::output`] or from the replication stream, or `None` if the client has disconnected.
+    /// Records that `n` bytes were written to a client's connection. Returns the source of those
+    /// bytes: [`Self::output`] or the replication stream. Returns `None` if the client has
+    /// disconnected.
     pub(crate) fn output_written(
         &mut self,
         client: ClientId,
@@ -580,7 +582,8 @@ impl Clients {
         }
     }
 
-    /// Unblocks a client. Its pending input is processed before the current call returns.
+    /// Unblocks a client. Its buffered input is executed before the data plane returns to the
+    /// driver.
     pub(crate) fn unblock(&mut self, client: ClientId, now: Instant) -> Option<Blocked> {
         let blocked = self.clear_blocked(client)?;
         if let Some(session) = self.sessions.get_mut(client) {
@@ -602,7 +605,8 @@ impl Clients {
         &self.waiting
     }
 
-    /// Schedules a client's pending input to be processed before the current call returns.
+    /// Schedules a client's buffered input to be executed before the data plane returns to the
+    /// driver.
     pub(crate) fn resume_later(&mut self, client: ClientId) {
         if let Some(session) = self.sessions.get_mut(client)
             && !session.flags.contains(Flags::RESUMING)
@@ -758,8 +762,8 @@ impl Clients {
     /// Returns `true` if the client is closing.
     #[cold]
     pub(crate) fn limit_output(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
-        // Enforce this client's own output limit first. If that closes it, no other client may need
-        // to be evicted.
+        // Enforce this client's own output limit before `maxmemory-clients`. Closing this client
+        // may free enough memory to spare the others from eviction.
         self.enforce_output_limit(client, outbox);
         self.count_memory_of(client);
         self.evict(outbox);

@@ -22,8 +22,8 @@ context! {
 }
 
 impl Notifier<'_> {
-    /// Notifies `WATCH`, client-side caching and running migrations of the keys that were modified
-    /// since this method last ran.
+    /// Reports the keys modified since the last call to `WATCH`, client-side caching and running
+    /// migrations.
     ///
     /// `changed` is whether the current command changed data, and `author` is the client that sent
     /// the command.

@@ -1,10 +1,12 @@
 //! Client pauses.
 //!
-//! Commands can be paused by `CLIENT PAUSE`, `CLUSTER FAILOVER`, `FAILOVER`, a shutdown, a disk
-//! that cannot keep up with the AOF, a lagging replica, or a snapshot that has too much data
-//! waiting to be written. The causes are independent, and a command waits while any of them
-//! applies. A postponed command stays in the client's query buffer, and clients resume in arrival
-//! order.
+//! A pause has several independent causes, and lasts while any of them applies:
+//! - `CLIENT PAUSE`;
+//! - `CLUSTER FAILOVER`, `FAILOVER` or a shutdown;
+//! - a lagging replica;
+//! - too much AOF or snapshot data waiting to be written.
+//!
+//! A postponed command stays in the client's query buffer, and clients resume in arrival order.
 
 use std::collections::VecDeque;
 

@@ -12,8 +12,8 @@ use shoal_resp::RequestParser;
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
 /// Extra capacity in bytes after a large argument, for the short arguments that follow it.
 const TAIL: usize = 64 * 1024;
-/// The highest argument index at which a large argument is moved to its own allocation. Moving it
-/// requires parsing all preceding arguments of the request again, so this limit bounds that cost.
+/// Only large arguments up to this index in their request are moved to their own allocation. The
+/// limit bounds the cost of a move, which parses all preceding arguments again.
 const DETACHED_INDEX_MAX: usize = 10_000;
 /// The size of a memory page in bytes.
 const PAGE: usize = 4096;
@@ -24,11 +24,11 @@ pub(crate) struct Pending {
     /// The parser, which remembers how far it has parsed `buffer[start..]`.
     pub(crate) parser: RequestParser,
     pub(crate) buffer: Vec<u8>,
-    /// The offset of the first unconsumed byte. Advancing it avoids shifting a long pipeline after
-    /// each blocking command.
+    /// The offset in `buffer` of the first unconsumed byte. Without it, the rest of a long pipeline
+    /// would have to be moved to the front of the buffer after each blocking command.
     pub(crate) start: usize,
-    /// Large arguments of the first request that have their own allocations instead of being in
-    /// `buffer`, each with its argument index.
+    /// The large arguments of the next request to execute that are stored outside `buffer`, each
+    /// with its index in the request.
     pub(crate) detached: Vec<(usize, Bytes)>,
     arriving: Option<Arriving>,
 }
@@ -109,10 +109,10 @@ impl Pending {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Moves a partially received argument from the query buffer to its own allocation.
+    /// Moves a large, partially received argument from the query buffer to its own allocation.
     ///
-    /// Does nothing unless the rest of the argument and the preceding part of the request each have
-    /// at least [`LARGE_ARGUMENT`] bytes.
+    /// The move happens only if at least [`LARGE_ARGUMENT`] bytes of the request precede the
+    /// argument, and at least as many bytes of the argument are still to arrive.
     pub(crate) fn detach_if_large(&mut self) {
         let (parsed, missing) = (self.parser.bytes_parsed(), self.missing());
         if self.arriving.is_some() || parsed.min(missing) < LARGE_ARGUMENT {
@@ -122,8 +122,8 @@ impl Pending {
         let Some(last) = before.last().filter(|_| before.len() <= DETACHED_INDEX_MAX) else {
             return;
         };
-        // Exclude the trailing CRLF from the argument's own allocation. It goes into the buffer,
-        // where it terminates the empty bulk string that stands in for the argument.
+        // The argument's trailing CRLF goes to the query buffer instead of the new allocation.
+        // There the CRLF terminates the empty bulk string that replaces the argument.
         let (index, missing) = (before.len(), missing - 2);
         let begun = self.rest().get(parsed..).unwrap_or_default();
         let mut bytes = Vec::new();
@@ -139,8 +139,8 @@ impl Pending {
         self.buffer.truncate(self.start + last.end + 2);
         self.buffer.extend_from_slice(b"$0\r\n");
         let mut parser = RequestParser::new(*self.parser.limits());
-        // Rebuild the parser state for the shortened buffer, which now ends in the header of the
-        // empty placeholder argument. Parsing can fail if the limits have changed. Ignore that
+        // Parse the query buffer again, because the large argument was replaced by the header of an
+        // empty bulk string. Parsing can fail if the request size limits have changed. Ignore that
         // error, because the next parse reports it again.
         let _ = parser.parse(self.rest());
         self.parser = parser;

@@ -17,9 +17,9 @@ use super::transactions::Transaction;
 use crate::data_plane::replication::key_of;
 use crate::data_plane::{ClientId, DataPlane};
 
-/// The blocked command, transaction, subscriptions and similar state that a client no longer needs,
-/// for example after closing or `RESET`. It is kept until the client has been removed from the wait
-/// queues, `WATCH`, Pub/Sub and so on.
+/// The state that a client has given up by closing or by `RESET`, for example: its blocked command,
+/// transaction and subscriptions. The deferred cleanup uses this state to remove the client from
+/// the wait queues, `WATCH`, Pub/Sub and so on.
 #[derive(Debug)]
 pub(super) struct Registrations {
     pub(super) client: ClientId,
@@ -67,9 +67,9 @@ impl DataPlane {
                 self.primary.detach(self.outbox.now, key_of(client));
             }
         }
-        // Keep withholding replies while a transaction or script is running. Its writes enter the
-        // AOF only when it ends, so it is not yet known how much of the AOF must be synced before
-        // the replies may be sent.
+        // Do not release replies that wait for an AOF sync while a transaction or script is
+        // executing. Its writes enter the AOF only when it ends, so the AOF position that new
+        // replies must wait for is not known yet.
         if self.stream.is_open() && !self.scripts.is_suspended() {
             self.clients.changed =
                 self.clients.barrier.is_active() || !self.clients.closing.is_empty();

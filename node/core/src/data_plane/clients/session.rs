@@ -57,7 +57,8 @@ bitflags! {
         const MULTI = 1 << 12;
         /// The client is subscribed to a channel or pattern.
         const SUBSCRIBED = 1 << 14;
-        /// The client's `EXEC` is suspended because one of its commands has blocked.
+        /// The client's `EXEC` has stopped partway, and continues when the queued command that
+        /// blocked has completed.
         const EXECUTING = 1 << 13;
         /// The client has sent `CLIENT TRACKING ON`.
         const TRACKING = 1 << 15;
@@ -68,9 +69,9 @@ bitflags! {
         /// `CLIENT TRACKING` is on in the default mode, which records every key that the client
         /// reads.
         const TRACKS_READS = 1 << 18;
-        /// The client is aware of multiple databases: it has sent `SELECT` or read the
-        /// `cluster-databases` option. Without this flag, `CLUSTER GETKEYSINSLOT` is refused for a
-        /// migrating slot that has keys in another database.
+        /// The client has sent `SELECT` or read the `cluster-databases` option, so it knows that
+        /// there can be several databases. Only such a client may run `CLUSTER GETKEYSINSLOT` on a
+        /// migrating slot that also has keys in another database.
         const MULTI_DB_AWARE = 1 << 19;
         /// `CLIENT CAPA redirect`: the client follows a `REDIRECT` from a replica to its primary.
         const CAPA_REDIRECT = 1 << 20;
@@ -101,8 +102,8 @@ impl Flags {
         .union(Self::ACL_RESTRICTED)
         .union(Self::CAPA_REDIRECT);
 
-    /// The flags of a client that Pub/Sub, `CLIENT TRACKING` or `MONITOR` has in its list of
-    /// clients.
+    /// A client with any of these flags is in the client list of Pub/Sub, `CLIENT TRACKING` or
+    /// `MONITOR`.
     pub(crate) const REGISTERED: Self = Self::SUBSCRIBED
         .union(Self::TRACKING)
         .union(Self::TRACKS_READS)
@@ -170,7 +171,8 @@ pub(crate) struct Session {
     pub(super) held: Option<Box<HeldOutput>>,
     /// The `CLIENT TRACKING` settings.
     pub(crate) tracking: Option<Box<ClientTracking>>,
-    /// This client's memory usage as last added to the total for all clients.
+    /// This client's memory usage at its last recount. The total for all clients includes this
+    /// amount, so the next recount adjusts the total by the difference.
     pub(super) counted: ClientUsage,
     /// The time at which the output exceeded its soft limit.
     pub(super) soft_limit_since: Option<Instant>,
@@ -332,8 +334,9 @@ impl Session {
         self.info.name.clear();
     }
 
-    /// Returns whether the client has a postponed blocking command or a suspended `EXEC`, which
-    /// must run before any further input.
+    /// Returns whether the client has an unfinished command that must run before any further input.
+    /// That is either a blocking command whose retry was postponed, or an `EXEC` in which a queued
+    /// command blocked.
     pub(crate) const fn has_stored_command(&self) -> bool {
         self.waiter.is_some() || self.flags.contains(Flags::EXECUTING)
     }

@@ -35,10 +35,10 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(call.client).simple("NOKEY");
         return Flow::Next;
     }
-    // A large value may be split over several commands only if all of these hold:
+    // A large value may be sent to the target in several commands only if all of these hold:
     // - The slot is migrating, so no client can see the half-built value on the target.
     // - `COPY` is not given, so the key is locked and no client can modify it here.
-    // - `AUTH2` is not given, because the user it names may be allowed nothing but `RESTORE`.
+    // - `AUTH2` is not given. The ACL user that it names might be allowed to run only `RESTORE`.
     let is_open = plane.view.migrating(Slot::of_key(&keys[0])).is_some();
     let has_user = (request.credentials.as_ref()).is_some_and(|it| it.user.is_some());
     let restore = RestoreOptions {

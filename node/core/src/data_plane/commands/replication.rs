@@ -220,8 +220,8 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
 fn upstream_state(cx: &ReplicationContext<'_>) -> Upstream {
     match &cx.upstream {
         _ if cx.handover.is_active() => Upstream::FailingOver,
-        // This primary restarted without its data, so a full resync would erase its replicas' data.
-        // Report a link that is down, so that `SYNC` and `PSYNC` are refused.
+        // Refuse `SYNC` and `PSYNC`, as a replica does while its link is down. This primary
+        // restarted without its data, so a full resync would erase its replicas' data.
         None if cx.lost_data.is_lost() => Upstream::Down,
         None => Upstream::None,
         Some(link) if link.is_up() => Upstream::Up,

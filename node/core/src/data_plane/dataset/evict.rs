@@ -15,15 +15,14 @@ pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory
 
 /// The delay between two batches of key evictions while memory usage stays over `maxmemory`.
 const STEP_INTERVAL: Duration = Duration::from_micros(500);
-/// The delay before evicting more keys when eviction has freed the planned amount but memory usage
-/// is still over `maxmemory`. The delay lets clients read their eviction notifications, which frees
-/// more memory.
+/// The delay before the next eviction batch if the last one freed all the memory that it aimed for,
+/// but usage is still over `maxmemory`. Clients can read their eviction notifications meanwhile,
+/// which frees more memory.
 const NOTIFICATION_GRACE: Duration = Duration::from_millis(100);
 /// The number of keys evicted in one batch, per unit of `maxmemory-eviction-tenacity`. Redis limits
 /// a batch to 50 µs per unit, and evicting this many keys takes about that long.
 const KEYS_PER_TENACITY_UNIT: f64 = 25.0;
-/// The lower bound on the size limit of an eviction batch, in keys. It applies even with
-/// `maxmemory-eviction-tenacity 0`.
+/// An eviction batch may always evict this many keys, even with `maxmemory-eviction-tenacity 0`.
 const KEYS_MIN: usize = 16;
 
 /// The result of one eviction step, which evicts a bounded number of keys.
@@ -110,8 +109,8 @@ impl Evictor {
 
     /// Schedules the next batch of evictions, given the `result` of the last one.
     ///
-    /// After `Done`, the caller must compare the memory usage with `maxmemory` again before calling
-    /// this. That comparison cancels the timer if no more eviction is needed.
+    /// If `result` is `Done`, the caller must first check the memory usage against `maxmemory`
+    /// again. That check cancels the eviction timer if usage is within the limit.
     pub(crate) fn finish_step(&mut self, result: EvictResult, now: Instant) {
         self.at = match result {
             EvictResult::Done => self.at.map(|_| now + NOTIFICATION_GRACE),
@@ -135,8 +134,10 @@ impl Evictor {
     }
 }
 
-/// Returns the maximum number of keys per eviction step. This approximates the time limit of Redis:
-/// 50 µs per unit of tenacity up to 10, then 15% more per unit, and unlimited at 100.
+/// Converts `maxmemory-eviction-tenacity` to the maximum number of keys per eviction step.
+///
+/// The number approximates Redis' time limit per step. That limit is 50 µs per unit of tenacity up
+/// to 10, grows by 15% with each further unit, and is lifted at 100.
 fn keys_per_step(tenacity: u32) -> usize {
     let steps = match tenacity {
         0..=10 => f64::from(tenacity),

@@ -56,7 +56,8 @@ pub(crate) struct Expiry {
     busy: bool,
 }
 
-/// The remaining budget for hash field expiry in the current cycle.
+/// The number of hash fields and databases that the current expiry cycle may still check for
+/// expired fields.
 #[derive(Debug)]
 pub(crate) struct FieldWork {
     budget: usize,
@@ -85,8 +86,10 @@ impl Expiry {
         self.fast_cycle_at = None;
     }
 
-    /// Checks a bounded number of keys and deletes those that have expired. Returns a limit on the
-    /// number of hash fields to check next, which the caller passes to [`Self::expire_fields`].
+    /// Checks a bounded number of keys and deletes those that have expired.
+    ///
+    /// Expired hash fields are deleted in a second step. Returns the work limit for that step,
+    /// which the caller passes to [`Self::expire_fields`].
     pub(crate) fn expire_keys(
         &mut self,
         cycle: ExpireCycle,
@@ -141,9 +144,10 @@ impl Expiry {
         Some(report.db)
     }
 
-    /// Updates the expiry statistics at the end of a cron period. `stale_fraction` is a moving
-    /// average of the ratio of expired keys to checked keys, in which this period has a weight of
-    /// 5%.
+    /// Updates the expiry statistics at the end of a cron period.
+    ///
+    /// `stale_fraction` is a moving average of the fraction of checked keys that had expired. The
+    /// latest period has a weight of 5%.
     pub(crate) fn end_period(&mut self) {
         let current = if self.checked == 0 {
             0.0

@@ -97,9 +97,9 @@ impl Work {
 enum Stage {
     /// The value is still being encoded or decoded. The next part is processed at this time.
     Working(Instant),
-    /// The value is fully encoded or decoded, and the result waits for its `DUMP` or `RESTORE`
-    /// command. The result is dropped at this time if it is still unused, for example because the
-    /// command was rejected or postponed again.
+    /// Encoding or decoding is complete, and the `DUMP` or `RESTORE` command can be retried. The
+    /// `Instant` is the time at which an unused result is dropped. A result stays unused if the
+    /// retry is rejected or postponed, for example.
     Ready(Instant),
 }
 
@@ -110,9 +110,9 @@ pub(crate) struct LargePayloads(Option<Box<Job>>);
 impl LargePayloads {
     /// Returns whether a `RESTORE` or `DUMP` must be postponed because its value is large.
     ///
-    /// Large values are encoded or decoded incrementally, one at a time. This method starts that
-    /// work if none is running. When the command is retried after the work has finished, this
-    /// method passes the result to the keyspace and returns `false`.
+    /// The first call starts to encode or decode the value in steps, unless another large value is
+    /// in progress. Once the result is ready, a call for the retried command passes it to the
+    /// keyspace and returns `false`.
     pub(crate) fn holds_back(
         &mut self,
         client: ClientId,
@@ -149,9 +149,10 @@ impl LargePayloads {
         Some(due)
     }
 
-    /// Continues the incremental `DUMP` or `RESTORE` if its timer has expired. Returns `true` if
-    /// the work has finished or its unused result was dropped. The caller must then retry the
-    /// postponed commands.
+    /// Runs the next step of the incremental `DUMP` or `RESTORE`, if it is due.
+    ///
+    /// Returns `true` if the caller must retry the postponed `DUMP` and `RESTORE` commands. That is
+    /// the case when the result is ready, or was dropped because it stayed unused.
     pub(crate) fn advance(&mut self, keyspace: &mut Keyspace, now: Instant) -> bool {
         let Some(job) = self.0.as_mut() else {
             return false;
@@ -171,10 +172,11 @@ impl LargePayloads {
         }
     }
 
-    /// Cancels the incremental `DUMP` or `RESTORE` of a disconnected `client`. `None` cancels that
-    /// of any client, for example after the dataset was replaced.
+    /// Cancels the incremental `DUMP` or `RESTORE` if it belongs to `client`, which has
+    /// disconnected. `None` matches any client, and is used when the dataset is replaced, for
+    /// example.
     ///
-    /// Returns `true` if one was canceled. The caller must then retry the postponed commands.
+    /// Returns `true` if work was canceled. The caller must then retry the postponed commands.
     pub(crate) fn forget(&mut self, client: Option<ClientId>, keyspace: &mut Keyspace) -> bool {
         let job = self
             .0
@@ -182,15 +184,15 @@ impl LargePayloads {
         let Some(job) = job else {
             return false;
         };
-        // Free the partial result lazily, because it may be large. Only the keyspace can do that,
-        // so hand the result over and have the keyspace discard it.
+        // The partly encoded or decoded value may be large, so free it lazily. Only the keyspace
+        // can do that, so pass the value to the keyspace and discard it there.
         job.work.offer(keyspace);
         Self::discard_unused_results(keyspace);
         true
     }
 
-    /// Drops any encoded or decoded payload that was handed to the keyspace but not used, because
-    /// its `RESTORE` or `DUMP` was rejected.
+    /// Drops the payload that the keyspace holds ready for a large `RESTORE` or `DUMP`, if any.
+    /// Such a payload is left over when its command is rejected.
     pub(crate) fn discard_unused_results(keyspace: &mut Keyspace) {
         keyspace.set_prepared_restore(None);
         keyspace.set_prepared_dump(None);

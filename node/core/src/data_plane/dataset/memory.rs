@@ -1,9 +1,9 @@
 //! Memory accounting.
 //!
 //! Querying the allocator takes longer than a command, so the driver samples it only a few times
-//! per second. Between samples, the current usage is estimated by adding the change in the usage
-//! that the components (keyspace, clients and so on) report. A simulation has no allocator samples
-//! and uses the reported usage alone.
+//! per second. The components (keyspace, clients and so on) also count their own memory. Current
+//! usage is estimated as the last sample plus the change in those counts since then. A simulation
+//! has no allocator samples and uses the counts alone.
 
 use shoal_keyspace::Keyspace;
 use shoal_replication::Primary;
@@ -24,11 +24,11 @@ pub(crate) struct MemoryUsage {
     pub(crate) snapshot: u64,
     /// The replication stream, including the backlog.
     pub(crate) stream: u64,
-    /// The part of `stream` that exceeds `repl-backlog-size`: allocation overhead, and data that
-    /// replicas have not read yet.
+    /// The memory of the replication stream beyond `repl-backlog-size`. It consists of allocation
+    /// overhead and data that replicas have not read yet. Also included in `stream`.
     pub(crate) surplus: u64,
-    /// The memory that `INFO` attributes to replica connections. This is the replication stream
-    /// data beyond `repl-backlog-size` (`surplus`), or zero if there are no replicas.
+    /// The memory that `INFO` attributes to replica connections. Equal to `surplus`, or zero if
+    /// there are no replicas.
     pub(crate) replicas: u64,
     /// Client buffers and other per-client state.
     pub(crate) clients: u64,
@@ -60,7 +60,7 @@ impl MemoryUsage {
     }
 }
 
-/// The last allocator sample, from which the current memory usage is estimated.
+/// Estimates `used_memory` from the allocator's statistics, which the driver samples periodically.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryTracker {
     stats: MemoryStats,

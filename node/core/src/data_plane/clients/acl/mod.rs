@@ -152,8 +152,8 @@ impl Access {
 
     /// Applies an ACL user's changed rules to the clients authenticated as that user.
     ///
-    /// `issuer` is the client that changed the rules. Returns `true` if they now forbid one of its
-    /// subscriptions. The caller must then close it after its reply (see
+    /// Returns `true` if the new rules forbid a subscription of `issuer`, the client that changed
+    /// the rules. The caller must then close `issuer` after replying to it (see
     /// [`Self::update_sessions`]).
     fn user_changed(
         &self,
@@ -167,11 +167,11 @@ impl Access {
         self.update_sessions(replacement, issuer, clients, outbox)
     }
 
-    /// Replaces the ACL user of each session for which `replacement` returns one. Closes a session
-    /// if its new user forbids one of its subscriptions.
+    /// Gives each session the new ACL user that `replacement` returns for it, if any. Closes the
+    /// sessions that have a subscription that their new user forbids.
     ///
-    /// `issuer` is the client that changed the users. If it must be closed, this method returns
-    /// `true` instead, and the caller closes it after its reply.
+    /// The client that changed the users, `issuer`, is never closed here. Returns `true` if the
+    /// caller must close `issuer` after replying to it.
     fn update_sessions<'u>(
         &self,
         replacement: impl Fn(&Session) -> Option<&'u Arc<User>>,
@@ -264,9 +264,8 @@ fn users_removed(
     };
     let to_close: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
     for id in &to_close {
-        // Remove all permissions from the client before closing it. A client in the middle of
-        // `EXEC` keeps running its queued commands even after it is closed, and they must be
-        // denied.
+        // Remove all permissions before closing the client. A closed client in the middle of `EXEC`
+        // still runs its remaining commands, so those commands must be denied.
         if let Some(session) = clients.get_mut(*id) {
             let without_rights = User::new(session.user.name(), Policy::default());
             session.become_user(&Arc::new(without_rights));

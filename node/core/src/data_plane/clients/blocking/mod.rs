@@ -93,8 +93,9 @@ struct WaitQueue {
 
 /// The progress of waking the clients that are blocked on one key.
 ///
-/// `numbers` is the range of sequence numbers still to wake. A client that blocks on the key in the
-/// meantime gets a higher number, so it is not woken in this pass.
+/// Each blocked client has a sequence number that gives its position in the queue. `numbers` is the
+/// range still to wake. A client that blocks in the meantime gets a number above that range, so it
+/// is not woken in this pass.
 #[derive(Debug)]
 struct Served {
     name: KeyName,
@@ -223,9 +224,9 @@ impl BlockedClients {
                 if as_7_0 && waiter.even_if_deleted && !holds {
                     return Some(Wake::StreamGone(client));
                 }
-                // An expired key normally wakes only the clients that wait for deletions too. In
-                // Redis 7.0 compatibility mode it also wakes the others, and the retried command
-                // then deletes the key.
+                // If the key has expired, wake only the clients that a deletion would wake. Redis
+                // 7.0 compatibility mode wakes the other clients too, and their retried command
+                // deletes the key.
                 if waiter.even_if_deleted || (as_7_0 || exists) && holds {
                     return Some(Wake::Retry(client));
                 }

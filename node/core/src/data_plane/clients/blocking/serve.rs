@@ -38,8 +38,9 @@ impl DataPlane {
     fn serve_ready_keys(&mut self) {
         Notifier::of(self).touched_keys(true, None);
         if self.inline != Inline::Off && self.keyspace.has_ready() {
-            // A blocked client must be served before the next command runs, and only the data
-            // thread may do that. So stop executing commands on this I/O thread.
+            // Stop executing commands on this I/O thread. A blocked client's key is ready, and that
+            // client must be served before the next command runs. Only the data thread may serve
+            // it.
             self.inline = Inline::Stopped;
             return;
         }
@@ -80,8 +81,8 @@ impl DataPlane {
             plane.check_and_run(client, attempt, waiter.request.request())
         });
         if flow == Flow::Hold {
-            // The retry was postponed. Keep the command in the session, because it is no longer in
-            // the input buffer.
+            // The command cannot run yet, for example because of `CLIENT PAUSE`. Store it in the
+            // session for the next retry, because it is no longer in the input buffer.
             if let Some(session) = self.clients.get_mut(client) {
                 session.waiter = Some(waiter);
             }

@@ -50,8 +50,9 @@ impl ErrorCounts {
         }
     }
 
-    /// Marks the next error reply as already counted, or clears that mark. When a script fails with
-    /// the error of a command that it called, this prevents counting the error twice.
+    /// Sets whether the next error reply is left out of the error counts. This is needed when a
+    /// script fails with the error of a command that it called, because that error was already
+    /// counted.
     pub(crate) const fn set_counted(&mut self, counted: bool) {
         self.counted = counted;
     }

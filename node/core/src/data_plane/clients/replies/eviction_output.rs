@@ -1,9 +1,10 @@
-//! Memory accounting for the notifications that key eviction causes.
+//! Excludes the notifications about evicted keys from `maxmemory`.
 //!
 //! Evicting a key sends tracking invalidations and keyspace notifications. If their memory counted
-//! toward `maxmemory`, it would cause more evictions until no key was left. That memory is
-//! therefore excluded from the limit: first while the client has not read the messages, and then
-//! while the output buffer that grew for them stays in the buffer pool.
+//! toward `maxmemory`, it would cause more evictions until no key was left.
+//!
+//! A notification is excluded until the client has read it. The output buffer that grew to hold it
+//! is then excluded for as long as it stays in the buffer pool.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +18,9 @@ pub(crate) struct EvictionOutput {
     /// Bytes of idle buffers in the output buffer pool that are excluded from `maxmemory`, because
     /// those buffers grew to hold eviction notifications.
     kept: u64,
-    /// The fraction of new client output that counts as eviction notifications, as
-    /// `(numerator, denominator)`. It is less than 1 if a message also covers keys that were not
-    /// evicted, and `None` for output unrelated to eviction.
+    /// The fraction of the client output now being written that is about evicted keys, as
+    /// `(numerator, denominator)`. `None` means no part of it. A fraction is needed because one
+    /// invalidation message can list both evicted and modified keys.
     share: Option<(u64, u64)>,
 }
 
@@ -29,20 +30,21 @@ impl EvictionOutput {
         self.unread_sum + self.kept
     }
 
-    /// Sets the fraction of new client output that consists of notifications about evicted keys,
-    /// and is therefore excluded from `maxmemory`. `share` is `(numerator, denominator)`. Returns
-    /// the previous value.
+    /// Sets the fraction of the following client output that is about evicted keys, as
+    /// `(numerator, denominator)`. That part does not count toward `maxmemory`. Returns the
+    /// previous fraction.
     pub(crate) const fn set_share(&mut self, share: Option<(u64, u64)>) -> Option<(u64, u64)> {
         core::mem::replace(&mut self.share, share)
     }
 
-    /// Returns whether the client output now being produced is caused by key eviction.
+    /// Returns whether the client output now being written includes notifications about evicted
+    /// keys.
     pub(crate) const fn is_active(&self) -> bool {
         self.share.is_some()
     }
 
-    /// Updates the number of bytes of eviction notifications that a client has not read yet.
-    /// Returns the decrease in that number.
+    /// Recounts a client's unread notifications about evicted keys. Returns the number of bytes by
+    /// which they have shrunk.
     ///
     /// `grown` is the growth of the client's memory usage, and `output` is the current size of its
     /// output. Both are in bytes.
@@ -64,11 +66,11 @@ impl EvictionOutput {
         before.saturating_sub(unread)
     }
 
-    /// Excludes `more` additional bytes of the output buffer pool from `maxmemory`, up to the size
-    /// of the pool (`buffers`, in bytes).
+    /// Keeps the memory of eviction notifications excluded from `maxmemory` after a client has read
+    /// them, because their buffer may return to the output buffer pool instead of being freed.
     ///
-    /// Called when a client has read its eviction notifications. The buffer that held them is not
-    /// necessarily freed then: it may return to the pool.
+    /// `more` is the number of bytes read. `buffers` is the size of the pool in bytes, which caps
+    /// the excluded total.
     pub(crate) fn keep(&mut self, more: u64, buffers: u64) {
         self.kept = (self.kept + more).min(buffers);
     }
@@ -80,7 +82,7 @@ mod tests {
 
     const CLIENT: ClientId = ClientId::from_u64(7);
 
-    /// This memory is excluded from `maxmemory`.
+    /// "Counted" means counted in `EvictionOutput::memory`, the amount excluded from `maxmemory`.
     #[test]
     fn memory_used_to_notify_clients_of_evicted_keys_is_counted_until_it_is_freed() {
         let mut eviction_output = EvictionOutput::default();

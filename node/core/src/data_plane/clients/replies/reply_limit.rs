@@ -1,9 +1,9 @@
 //! Limits that apply while a reply is being built.
 //!
 //! A short request can produce a reply of any size, for example `MGET` with one key repeated. The
-//! reply writer therefore stops at the size at which the client would be disconnected anyway. An
-//! incomplete reply must never be sent, so every use of a limited writer is followed by
-//! [`Clients::enforce_reply_limit`].
+//! reply writer therefore stops at the size at which the client would be disconnected anyway. That
+//! leaves an incomplete reply, which must never be sent. The caller must always call
+//! [`Clients::enforce_reply_limit`] afterward to discard it.
 
 use shoal_config::BufferLimit;
 use shoal_keyspace::Keyspace;
@@ -21,8 +21,9 @@ pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this cl
 pub(crate) struct ReplyLimits([[usize; 2]; 2]);
 
 impl ReplyLimits {
-    /// Computes the reply size limits. Each is the lower of the hard `client-output-buffer-limit`
-    /// and `maxmemory-clients`. The latter does not apply with `CLIENT NO-EVICT on`.
+    /// Computes the reply size limit for each kind of client. The limit is the hard
+    /// `client-output-buffer-limit` or `maxmemory-clients`, whichever is lower. Clients with
+    /// `CLIENT NO-EVICT on` are exempt from `maxmemory-clients`.
     pub(crate) fn new(output_limits: [BufferLimit; 3], memory_max: Option<u64>) -> Self {
         let bytes = |limit: Option<u64>| {
             limit.map_or(usize::MAX, |it| usize::try_from(it).unwrap_or(usize::MAX))
@@ -64,11 +65,11 @@ impl ReplyLimits {
 }
 
 impl Clients {
-    /// Disconnects a client if its output exceeds the reply size limit. Its last reply, which
-    /// begins at offset `start`, may then be truncated and must not be sent.
+    /// Disconnects a client whose output exceeds the reply size limit. The reply writer stops at
+    /// that limit, so the last reply may be incomplete and must not be sent.
     ///
-    /// If the client has turned replies off, only that reply is discarded and the client stays
-    /// connected.
+    /// A client that has turned replies off stays connected. Only its last reply, which begins at
+    /// offset `start`, is discarded.
     pub(crate) fn enforce_reply_limit(
         &mut self,
         client: ClientId,

@@ -7,8 +7,10 @@ use bytes::Bytes;
 /// The minimum size in bytes of a chunk that gets its own write. Shorter chunks are coalesced.
 pub(crate) const LARGE_CHUNK: usize = 16 * 1024;
 
-/// A client's queue of reference-counted output chunks. They are sent before the client's own
-/// output buffer, so to keep the order, a chunk may be added only while that buffer is empty.
+/// A client's queue of reference-counted output chunks.
+///
+/// The chunks are sent before the client's own output buffer. A chunk may therefore be added only
+/// while that buffer is empty, or it would overtake earlier replies.
 #[derive(Debug, Default)]
 pub(crate) struct SharedOutput {
     chunks: VecDeque<Bytes>,

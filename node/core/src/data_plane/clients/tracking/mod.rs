@@ -92,7 +92,8 @@ impl ClientTracking {
 pub(crate) struct Tracking {
     /// Clients with tracking enabled, in any mode.
     clients: BTreeSet<ClientId>,
-    /// Clients that may be in the table of tracked keys, even if they have disabled tracking.
+    /// The connected clients that may have entries in the table of tracked keys. Entries are
+    /// removed lazily, so this includes clients that have disabled tracking.
     readers: BTreeSet<ClientId>,
     /// Whether a tracking client has disconnected since the last cleanup. Its entries may still be
     /// in the table of tracked keys.

@@ -3,8 +3,8 @@
 use core::ops::Bound::{Included, Unbounded};
 use std::collections::BTreeSet;
 
-/// One client's `BCAST` prefixes. No prefix starts with another, except that the set may also
-/// contain the empty prefix.
+/// One client's `BCAST` prefixes. Among the non-empty prefixes, none starts with another. The set
+/// may also contain the empty prefix.
 #[derive(Debug, Default)]
 pub(super) struct Prefixes {
     names: BTreeSet<Vec<u8>>,

@@ -1,8 +1,11 @@
 //! `EXEC`: executes the queued commands in order.
 //!
-//! A transaction runs atomically, and its writes reach the replicas and the AOF together as one
-//! *unit*. The exception is a command that waits for the control plane (such as `CLUSTER RESET`) or
-//! the driver, which suspends the transaction until the result arrives.
+//! A transaction runs atomically. Its writes reach the replicas and the AOF as one block, called a
+//! *unit*.
+//!
+//! There is one exception. If a queued command has to wait for the control plane (as
+//! `CLUSTER RESET` does) or the driver, the transaction is *suspended*: it stops until the result
+//! arrives, and other clients run meanwhile.
 
 use shoal_acl::Context;
 use shoal_keyspace::command::Handler;
@@ -60,8 +63,8 @@ impl DataPlane {
         while let Some(queued) = transaction.queue.pop_front() {
             let request = &queued.request;
             if self.migrations.holds_back(request.spec, request.args()) {
-                // One of this command's keys began migrating while the transaction was suspended.
-                // Wait until that migration ends.
+                // Wait, because one of this command's keys is being migrated. The migration began
+                // while an earlier command of the transaction was blocked.
                 transaction.queue.push_front(queued);
                 self.clients.block(client, Blocked::Paused);
                 self.pause.hold(client);
@@ -75,9 +78,9 @@ impl DataPlane {
                 session.transaction = Some(transaction);
                 let in_script = session.blocked == Some(Blocked::Script);
                 session.flags.insert(Flags::EXECUTING);
-                // Other clients run while the transaction is suspended, so propagate its earlier
-                // writes now. The exception is a transaction that waits for its own script: no
-                // other client runs then, and all its writes stay in one `MULTI`/`EXEC` block.
+                // Other clients run while this command is blocked, so propagate the transaction's
+                // earlier writes now. A long-running script is the exception: no other client runs
+                // during it, so all writes can stay in one `MULTI`/`EXEC` block.
                 if !in_script {
                     self.end_unit_of(client, offset);
                 }
@@ -94,9 +97,10 @@ impl DataPlane {
     }
 
     /// Propagates the buffered writes of a transaction or script to the replicas and the AOF as one
-    /// atomic block. A later `WAIT` by the client waits for these writes.
+    /// atomic block.
     ///
-    /// `offset` is the replication offset before the writes, used to detect whether there were any.
+    /// `offset` is the replication offset before the writes. If the offset has grown since then,
+    /// the client's next `WAIT` waits for the new offset.
     pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
         Propagator::of(self).end_unit();
         if self.primary.offset() > offset {
@@ -117,9 +121,9 @@ impl DataPlane {
             self.clients.error(client, denied.reply_in_transaction());
             return self.clients.count_error_at(client, start);
         }
-        // A queued `SELECT` fails if the ACL rules have changed to deny it. This command then runs
-        // in a different database than the one in which `EXEC` looked for its keys. Check again
-        // whether the command must be redirected.
+        // Check again for a redirection if this command runs in another database than `EXEC`
+        // assumed when it checked the keys. That happens if changed ACL rules denied a queued
+        // `SELECT`.
         if db != queued.db
             && let Some(text) = Router::of(self).reroute(client, request, asking)
         {
@@ -148,7 +152,7 @@ impl DataPlane {
             .limit_output_in_transaction(client, start, &mut self.outbox);
     }
 
-    /// Resumes a suspended transaction after its blocked command has completed.
+    /// Executes the rest of a transaction after one of its commands blocked and has now completed.
     pub(crate) fn resume_transaction(&mut self, client: ClientId) {
         let Some(session) = self.clients.get_mut(client) else {
             return;

@@ -76,7 +76,7 @@ impl Session {
 
 impl Transaction {
     /// Queues a command, and returns the memory usage of the queue in bytes. `flags` are the
-    /// command's effective flags, which a script may override with its own.
+    /// command's flags. For a script, they reflect the flags that it declares, such as `no-writes`.
     fn add(&mut self, queued: Queued, flags: CommandFlags) -> usize {
         // Do not store commands of a transaction that will be aborted.
         if !self.failed && !self.touched {

@@ -1,7 +1,8 @@
 //! `WATCH`: optimistic locking.
 //!
-//! A key that is missing or expired when it is watched counts as unmodified for as long as it stays
-//! missing or expired, even if it is deleted or replaced by another expired key.
+//! An expired key is treated like a missing key. So if a key had already expired when it was
+//! watched, deleting it does not abort the transaction. Neither does replacing a missing or expired
+//! key with another expired key.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,8 +6,8 @@ use crate::data_plane::settings::Settings;
 
 /// Log2 of the first bucket's upper bound, in bytes. Each later bucket doubles the bound.
 const SMALLEST_LOG: u32 = 15;
-/// Log2 of the upper bound in bytes of the last bucket in the client memory histogram. Clients
-/// above that bound are counted in the last bucket too.
+/// The last bucket of the client memory histogram ends at 2 to this power, in bytes. Larger clients
+/// are counted in that bucket too.
 const LARGEST_LOG: u32 = 33;
 const BUCKETS: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
 

@@ -11,7 +11,7 @@ const USED_MIN: u64 = 5 << 20;
 const OVERHEAD_MIN: u64 = 10 << 20;
 /// Client buffers are reported if the average memory per client exceeds this many bytes.
 const CLIENT_BUFFER: u64 = 200 << 10;
-/// Replica buffers are reported if the average buffered stream per replica exceeds this many bytes.
+/// `MEMORY DOCTOR` warns if replica output buffers average more than this many bytes per replica.
 const REPLICA_BUFFER: u64 = 10 << 20;
 
 const EMPTY: &str =

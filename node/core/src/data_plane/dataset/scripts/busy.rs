@@ -28,13 +28,13 @@ use crate::data_plane::settings::Settings;
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
 /// Session flags that a script may change, and that are restored when it ends.
 const RESTORED_FLAGS: Flags = Flags::READONLY.union(Flags::ASKING);
-/// The error for a suspended script that cannot resume, because the data plane has moved to another
-/// thread and the Lua state cannot follow.
+/// The error for a long-running script if the data plane moves to another thread between two of the
+/// script's time slices. The Lua state is bound to its thread, so the script cannot continue.
 const MOVED_THREADS: &[u8] =
     b"-ERR Script aborted because the server moved to another thread while it was running\r\n";
 
-/// The data plane's state for a running script, including the caller's flags and database, which
-/// are restored when the script ends.
+/// The state that the data plane keeps for a script between its time slices. The calling client's
+/// flags and database are saved here, and restored when the script ends.
 #[derive(Debug)]
 pub(crate) struct Suspended {
     pub(super) state: State,
@@ -97,8 +97,8 @@ impl DataPlane {
         }
     }
 
-    /// Runs the next time slice of the suspended script. If the script was waiting for the reply to
-    /// a command, `answer` is that reply.
+    /// Runs the next time slice of an unfinished script. If the script called a command that could
+    /// not reply at once, `answer` is the reply to that command.
     pub(crate) fn resume_script(&mut self, answer: Option<&[u8]>) {
         self.scripts.awaited = None;
         if let Some([b'-', error @ ..]) = answer {
@@ -182,7 +182,7 @@ impl DataPlane {
     }
 }
 
-/// The handling of a command that arrives while a script is suspended.
+/// The handling of a command that arrives while a long-running script is unfinished.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Busy {
     /// Postpone the command.
@@ -192,16 +192,16 @@ pub(crate) enum Busy {
 }
 
 impl Scripting {
-    /// Returns when the suspended script should run its next time slice.
+    /// Returns the time at which an unfinished script should run its next time slice.
     pub(crate) fn due(&self) -> Option<Instant> {
         self.suspended.as_ref()?;
         let running = self.running.as_ref();
         running.map(|running| running.last_checked + BETWEEN_SLICES)
     }
 
-    /// Checks whether the running script has exceeded `busy-reply-threshold`, and returns `true`
-    /// the first time it has. The caller must then retry the postponed commands of other clients,
-    /// so that they fail with `BUSY`.
+    /// Returns `true` once, when the running script first exceeds `busy-reply-threshold`. The
+    /// caller must then retry the commands that were waiting for the script, so that they fail with
+    /// `BUSY`.
     fn update_running_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
         let now = outbox.now.instant;
         let Some(running) = &mut self.running else {

@@ -302,8 +302,8 @@ impl Functions {
 /// register functions and log, but not call commands.
 pub(crate) struct LoadHost<'a> {
     outbox: &'a mut Outbox,
-    /// Whether loading is exempt from the time limit [`TICKS_MAX`], as it is for libraries from a
-    /// snapshot, the AOF or the primary.
+    /// Whether to ignore the time limit [`TICKS_MAX`]. Set for libraries from a snapshot, the AOF
+    /// or the primary.
     no_time_limit: bool,
     ticks: u32,
 }

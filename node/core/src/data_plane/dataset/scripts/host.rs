@@ -331,11 +331,11 @@ impl<'a> Host<'a> {
         self.suspend_if_blocked(blocked, call.version);
     }
 
-    /// Suspends the script if the command that it just called is waiting for the control plane or
-    /// the driver.
+    /// Makes the script wait if the command that it just called needs an answer from the control
+    /// plane or the driver.
     ///
-    /// Such a command blocks the calling client, but here the script must wait instead. The
-    /// client's blocked state is therefore reset to `before`, its state before the command.
+    /// Such a command blocks the calling client. Only the script should wait for the answer, so
+    /// this method restores the client's previous blocked state, `before`.
     fn suspend_if_blocked(&mut self, before: Option<Blocked>, version: Version) {
         let client = self.state.client;
         let session = self.plane.clients.get(client);
@@ -414,8 +414,8 @@ impl ScriptHost for Host<'_> {
         if let Some(nanos) = self.plane.timing.read() {
             return Duration::from_nanos(nanos);
         }
-        // The driver has supplied no clock. Fall back to the event loop's time when the script was
-        // last suspended, which stays constant while the script executes.
+        // The driver has not provided a real-time clock. Use the event loop's time from the
+        // script's previous time slice (or its start), which does not advance while Lua code runs.
         let running = self.plane.scripts.running.as_ref();
         Duration::from_micros(running.map_or(0, |running| running.last_checked.as_micros()))
     }

@@ -41,8 +41,8 @@ pub(crate) type Sha = [u8; 40];
 
 /// The script cache, the function libraries and the running script.
 ///
-/// I/O threads never run scripts, because the Lua state would have to be rebuilt on each change of
-/// thread.
+/// Scripts never run on I/O threads. The Lua state is bound to one thread, so it would have to be
+/// rebuilt each time another thread ran a script.
 #[derive(Debug)]
 pub(crate) struct Scripting {
     scripts: Scripts,
@@ -88,12 +88,11 @@ impl Default for Scripting {
 /// The status of the running script.
 #[derive(Debug)]
 pub(crate) struct Running {
-    /// The script's SHA1 or the function's name. Filled in only when the script is first suspended,
-    /// because no other client can query it before then.
+    /// The script's SHA1 or the function's name. Empty during the script's first time slice, when
+    /// no other client can query it.
     pub(crate) name: Vec<u8>,
     pub(crate) is_eval: bool,
-    /// The arguments of the `EVAL` or `FCALL` command. Filled in when the script is first
-    /// suspended.
+    /// The arguments of the `EVAL` or `FCALL` command. Empty during the script's first time slice.
     pub(crate) command: Vec<Vec<u8>>,
     pub(crate) started: Instant,
     /// The time at which the script's running time was last checked.
@@ -106,8 +105,8 @@ pub(crate) struct Running {
     pub(crate) wrote: bool,
     /// Whether the script came from the AOF or a replication link, which makes it unkillable.
     pub(crate) from_replication: bool,
-    /// The ACL user of the client that started the script, kept in case that client disconnects. It
-    /// is set when the script is first suspended. A script from the primary or the AOF has no user.
+    /// The ACL user that started the script, kept in case the client disconnects. `None` during the
+    /// script's first time slice, and for a script from the primary or the AOF.
     user: Option<Arc<User>>,
 }
 
@@ -139,8 +138,8 @@ impl Running {
         }
     }
 
-    /// Copies the script's name, command and user when it is first suspended. Scripts that finish
-    /// in one time slice never need them.
+    /// Copies the script's name, command and user. Called only if the script does not finish in its
+    /// first time slice, because shorter scripts never need the copies.
     fn describe(&mut self, call: &Call<'_>, name: &[u8], user: Option<Arc<User>>) {
         self.user = user;
         self.name = name.to_vec();
@@ -153,11 +152,11 @@ impl Running {
 }
 
 impl Scripting {
-    /// Returns the microseconds that `TIME` adds to the script's start time when a script calls it.
+    /// Returns the microseconds to add to a script's start time when the script calls `TIME`.
     ///
-    /// This is normally zero, so that all commands of a script see the same time. Once the script
-    /// exceeds `busy-reply-threshold`, it is the script's running time, because the script may be
-    /// waiting in a loop for the time to change.
+    /// The result is normally zero, so that all commands of a script see the same time. After
+    /// `busy-reply-threshold`, the result is the script's running time, because the script may be
+    /// looping until the time changes.
     pub(crate) fn waited_micros(&self) -> u64 {
         let slow = self.running.as_ref().filter(|running| running.is_slow);
         let waited = slow.map(|running| running.last_checked.since(running.started).as_micros());
@@ -178,14 +177,15 @@ impl Scripting {
         self.suspended.is_some()
     }
 
-    /// If the script is waiting for the result with this `ticket`, returns the RESP version in
-    /// which that result must be encoded.
+    /// Checks whether the running script is waiting for the control plane or the driver to answer
+    /// the request `ticket`. If so, returns the RESP version in which to encode the answer.
     pub(crate) fn awaits(&self, ticket: Ticket) -> Option<Version> {
         let (awaited, version) = self.awaited?;
         (awaited == ticket).then_some(version)
     }
 
-    /// Returns the `BUSY` error if a script is suspended.
+    /// Returns the `BUSY` error text if a script has started and is waiting for its next time
+    /// slice.
     pub(crate) fn busy_text(&self) -> Option<&'static str> {
         self.suspended.as_ref()?;
         self.running.as_ref().map(Running::busy_text)

@@ -15,13 +15,14 @@ use crate::data_plane::execution::call::{Call, parse_i64};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{ClientId, DataPlane, commands};
 
-/// Executes a scripting command from the primary or the AOF. The reply is left in the scratch
-/// buffer `Clients::sink`, unless the script [is suspended](super::Scripting::is_suspended).
+/// Executes a scripting command from the primary or the AOF. If the command finishes in its first
+/// time slice, its reply is left in the scratch buffer `Clients::sink`. See
+/// [`is_suspended`](super::Scripting::is_suspended) for the other case.
 pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpec, args: Args<'_>) {
     plane.clients.sink.clear();
     plane.scripts.replay_db = db;
-    // A client's `EVAL` that was rejected or queued may have left its script's SHA1 cached, which
-    // must not be used for this script.
+    // The cached SHA1 may belong to another script: a client's `EVAL` leaves it behind when it is
+    // rejected or queued.
     plane.scripts.clear_current_sha();
     let call = Call {
         now: plane.outbox.now,
@@ -32,7 +33,8 @@ pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpe
     commands::run(plane, &call);
 }
 
-/// Logs the error, if any, of a replayed script that finished after being suspended.
+/// Logs `reply` if it is an error. `reply` is the result of a script from the AOF that took several
+/// time slices.
 pub(super) fn log_replay_error(outbox: &mut Outbox, reply: &[u8]) {
     if let Some(error) = reply.strip_prefix(b"-") {
         let error = error.trim_ascii_end().escape_ascii();

@@ -18,8 +18,8 @@ use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{ClientId, DataEvent};
 
-/// The maximum number of [`Mark`]s (separately released ranges of withheld output) per client.
-/// Further output is added to the last range.
+/// The maximum number of ranges ([`Mark`]s) into which a client's withheld output is divided. Each
+/// range waits for its own AOF position. At this limit, new output joins the last range.
 const MARKS_MAX: usize = 8;
 
 /// A position in the sequence of all writes, used to measure how much of the AOF is durable.
@@ -39,8 +39,8 @@ impl Position {
 pub(crate) struct Progress {
     /// The AOF position that must be durable before a reply produced now may be sent.
     pub(crate) required: Position,
-    /// The AOF position that will be durable when the running disk operations complete. All writes
-    /// after it will be covered by one later fsync.
+    /// The AOF position up to which the running disk operations make writes durable. Later writes
+    /// all wait for the next fsync.
     pub(crate) in_flight: Position,
     /// The AOF position up to which writes are durable.
     pub(crate) reached: Position,
@@ -65,8 +65,8 @@ pub(crate) struct Barrier {
 impl Barrier {
     /// Returns `true` if client output is withheld until the AOF is synced.
     ///
-    /// While this is `true`, output must stay in each session's own buffer, because withheld ranges
-    /// are recorded as offsets into that buffer. It must not move to `SharedOutput`.
+    /// While this is `true`, output must not move from a session's own buffer to `SharedOutput`,
+    /// because the withheld ranges are offsets into the session's buffer.
     #[inline]
     pub(crate) const fn is_active(&self) -> bool {
         self.active
@@ -103,8 +103,8 @@ pub(crate) struct HeldOutput {
     /// may reveal are durable.
     released: usize,
     marks: VecDeque<Mark>,
-    /// Whether the client is already listed in [`Barrier::submitted`], so that it is not added
-    /// twice.
+    /// Whether the client is already in [`Barrier::submitted`], the list of clients with new
+    /// output. This prevents duplicates in that list.
     submitted: bool,
     /// Whether the client is closing, and [`DataEvent::Close`] must be emitted once all its
     /// withheld output is released.
@@ -121,9 +121,9 @@ impl HeldOutput {
                 self.released = end;
             }
             Some(last) if end <= last.end || last.position.covers(position) => last.end = end,
-            // Merge the new output into the last withheld range if that range must wait for the
-            // next fsync anyway. A range that the running fsync covers is kept separate, because
-            // merging would delay it. A full list of ranges forces the merge.
+            // Extend the last withheld range if it needs the same future fsync as the new output,
+            // or if no more ranges are allowed. Extending a range that the running fsync covers
+            // would delay its replies until the next fsync.
             Some(last) if is_full || !progress.in_flight.covers(last.position) => {
                 *last = Mark { end, position };
             }
@@ -131,8 +131,8 @@ impl HeldOutput {
         }
     }
 
-    /// Releases the output whose writes are durable at position `reached`. Returns `true` if there
-    /// was any.
+    /// Allows sending the output that waited for the AOF to be synced up to `reached` or less.
+    /// Returns `true` if there was any.
     fn release(&mut self, reached: Position) -> bool {
         let before = self.marks.len();
         while let Some(mark) = self.marks.pop_front_if(|it| reached.covers(it.position)) {
@@ -183,15 +183,15 @@ impl Clients {
         }
     }
 
-    /// Makes the next `reconcile_clients` call check the AOF's sync progress, and release the
-    /// replies that have become durable.
+    /// Makes the next `reconcile_clients` call check how far the AOF is synced, and release the
+    /// replies that no longer have to wait for it.
     #[inline]
     pub(crate) const fn recheck_barrier(&mut self) {
         self.changed |= self.barrier.active;
     }
 
-    /// Releases the withheld output whose writes are now durable. Then records, for all newly
-    /// submitted output, the AOF position that it must wait for.
+    /// Releases the withheld output whose writes are now durable. Then records the AOF position
+    /// that output produced since the last call must wait for.
     pub(crate) fn advance_barrier(&mut self, progress: Progress, outbox: &mut Outbox) {
         if core::mem::replace(&mut self.barrier.reached, progress.reached) != progress.reached {
             let mut holding = core::mem::take(&mut self.barrier.holding);
@@ -215,7 +215,8 @@ impl Clients {
         barrier.active = barrier.enabled || !barrier.holding.is_empty();
     }
 
-    /// Releases a client's durable output. Returns `true` if some output is still withheld.
+    /// Releases the part of a client's output that no longer has to wait for an AOF sync. Returns
+    /// `true` if some output is still withheld.
     fn release_output(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
         let session = self.sessions.get_mut(client);
         let Some(held) = session.and_then(|session| session.held.as_mut()) else {

@@ -83,7 +83,8 @@ fn reply_is_sent_once_its_own_write_is_fsynced_even_if_later_writes_are_not() {
     assert_eq!(it.read(9), b"d");
 }
 
-/// The change turns off the requirement that replies wait for an fsync.
+/// The configuration change stops replies from waiting for an fsync, like leaving
+/// `appendfsync always`.
 #[test]
 fn reply_that_is_waiting_for_an_fsync_is_not_released_early_by_a_config_change() {
     let mut it = Fixture::new();
@@ -112,7 +113,7 @@ fn client_closed_while_its_reply_waits_for_fsync_is_closed_exactly_once() {
     }
 }
 
-/// Writes, fsyncs and reads advance by random amounts.
+/// In each round, the AOF grows, is synced, and the client reads, each by a random amount.
 #[test]
 fn replies_are_sent_in_order_and_only_after_their_writes_are_fsynced() {
     for seed in 0..200 {
