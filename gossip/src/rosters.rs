@@ -29,13 +29,14 @@ use crate::wire::{
     Capabilities, ClusterTag, Extension, Header, IpText, NO_REVISION, NodeFlags, Roster,
 };
 
-/// The maximum number of roster arrival times kept in `Rosters::merge_times`. Early failure
-/// detection needs to count up to [`exchanges`] arrivals, which is about log2 of the number of
-/// nodes, so this limit must not be lower.
+/// The number of recent roster arrivals that `Rosters::merge_times` remembers.
+///
+/// This limit must be at least [`exchanges`], which is about log2 of the cluster size. A node must
+/// count that many arrivals before it flags a peer PFAIL ahead of its own ping timeout.
 const EXCHANGES_MAX: usize = 16;
 
-/// A safety margin in the estimate of how many gossip rounds a last-seen time needs to reach all
-/// nodes. These extra rounds let it reach the last few nodes.
+/// Extra gossip rounds that `rounds` adds to its estimate as a safety margin. They allow a new
+/// last-seen time to reach the last few nodes of the cluster.
 const LAST_ROUNDS: usize = 2;
 
 /// The maximum number of heartbeats per tick that carry the last-seen times of all nodes. Further
@@ -66,17 +67,17 @@ pub(crate) struct Rosters {
     round_trip: Duration,
     /// The number of ticks between two periodic pings to a randomly chosen peer.
     ping_ticks: u64,
-    /// The rate limiter for outgoing rosters that include last-seen times. Holds the end of the
-    /// current one-tick window, and the number of such rosters sent in that window.
+    /// The rate limit state for sending rosters with last-seen times, as (end of the current tick,
+    /// number of such rosters sent in this tick).
     rate_window: (Instant, u32),
 }
 
 impl Rosters {
     /// Creates the roster state of a starting node.
     ///
-    /// `revision` is the initial value of the counter that this node increments when its role,
-    /// slots or address change. The value should be random, so that peers do not mistake the state
-    /// after a restart for a state that they already know.
+    /// `revision` is the node's initial state version, a counter that increases when its role,
+    /// slots or address change. The value should be random. If a restarted node reused an old
+    /// version, its peers would assume that its state had not changed.
     pub(crate) const fn new(revision: u16) -> Self {
         Self {
             revision,
@@ -133,8 +134,8 @@ impl Rosters {
     }
 
     pub(crate) fn note_round_trip(&mut self, config: &Config, took: Duration) {
-        // Cap this sample of the round-trip time. After a lost ping, the next pong can arrive much
-        // later, and that delay is not network latency.
+        // Cap the measured round-trip time, because it can be far above the network latency. If a
+        // ping is lost, the measurement also includes the wait until a later ping is answered.
         let took = took.min(config.ping_interval() / 4);
         self.round_trip = took.max(self.round_trip * 15 / 16);
     }
@@ -165,9 +166,10 @@ impl Rosters {
         if last_seen.is_bare(roster) {
             return;
         }
-        // The roster gives each last-seen time as an age, so its send time must be estimated.
-        // Choose an early estimate: a full round trip ago. With a late estimate, a last-seen time
-        // would move forward each time it is relayed, and a dead node could appear alive forever.
+        // Estimate when the roster was sent, because its last-seen times are relative to that
+        // moment. Err on the early side by subtracting a full round trip. If the estimate were too
+        // late, each relay would advance the last-seen times, and a dead node could appear alive
+        // forever.
         let sent = Instant::ORIGIN + now.since(Instant::ORIGIN + self.round_trip);
         if !last_seen.merge(roster, sent) {
             self.last_mismatch = Some(now);
@@ -184,8 +186,8 @@ impl Rosters {
     ///
     /// - No node in the cluster has seen the peer for [`Self::silence_limit`].
     /// - This node's ping to the peer has been unanswered for half the node timeout.
-    /// - In that time, enough rosters have arrived to reveal any other node's contact with the
-    ///   peer.
+    /// - During that wait, enough rosters (reports of last-seen times) have arrived. If another
+    ///   node had seen the peer, one of them would probably have reported it.
     pub(crate) fn is_unseen_by_all(&self, nodes: &NodeTable, cx: &Context, peer: &Peer) -> bool {
         let silence = unanswered_ping_time(nodes, cx, peer);
         let last = nodes.last_pong(peer, &cx.config);
@@ -199,25 +201,27 @@ impl Rosters {
         cx.since(last) > self.silence_limit(&cx.config) && merged >= exchanges(nodes, &cx.config)
     }
 
-    /// Returns the timeout after which a peer that no node has seen is flagged PFAIL.
+    /// Returns how long a peer may go unseen by all nodes before it is flagged PFAIL.
     ///
-    /// The timeout is the node timeout, plus the interval between random pings, minus one tick. The
-    /// interval is added because even a healthy peer may send nothing between two of its random
-    /// pings. The tick is subtracted because a healthy peer almost always answers some ping in
-    /// between.
+    /// The result is the node timeout plus an allowance, because even a healthy peer may be silent
+    /// between two of its periodic pings to random nodes. The allowance is one tick less than the
+    /// interval between those pings, because a healthy peer almost always answers some other node's
+    /// ping in between.
     pub(crate) fn silence_limit(&self, config: &Config) -> Duration {
         let ticks = self.ping_ticks.saturating_sub(1);
         let ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
         config.node_timeout + config.timing.tick.saturating_mul(ticks)
     }
 
-    /// Returns whether this node and its peers know the same set of nodes, judging by the hash of
-    /// node IDs in recently received rosters. If they do, heartbeats need no gossip entries for
-    /// node discovery.
+    /// Returns whether this node and its peers appear to know the same set of nodes. Each received
+    /// roster carries a hash of the node IDs that its sender knows, and the result is `true` if no
+    /// recent hash differed from this node's.
+    ///
+    /// While the sets agree, heartbeats need no gossip entries for node discovery.
     pub(crate) fn tables_agree(&self, cx: &Context) -> bool {
-        // After a peer has reported a different set of nodes, return `false` for at least the
-        // interval between random pings, even if the node timeout is very short. A shorter window
-        // could expire before the next heartbeat shows whether the sets still differ.
+        // Remember a mismatch between the node sets for at least the interval between random pings,
+        // even if the node timeout is very short. The mismatch must not be forgotten before the
+        // next heartbeat shows whether the sets still differ.
         let timing = &cx.config.timing;
         let ticks = u32::try_from(timing.random_ping_ticks).unwrap_or(u32::MAX);
         let window = timing.tick.saturating_mul(ticks);
@@ -231,9 +235,9 @@ impl Rosters {
 
     /// Recomputes the interval between pings to randomly chosen peers.
     ///
-    /// These pings carry the last-seen times through the cluster. The interval must be short enough
-    /// that every node learns a peer's last-seen time before it would have to ping that peer
-    /// itself.
+    /// These pings spread the last-seen times of all nodes through the cluster. A node pings a peer
+    /// directly once that peer's last-seen time is too old. The interval is therefore chosen so
+    /// that a newer time normally arrives first.
     pub(crate) fn update_ping_ticks(&mut self, nodes: &NodeTable, config: &Config) {
         let usual = config.timing.random_ping_ticks;
         let rounds = config.timing.tick.as_micros() * rounds(nodes, config) as u128;
@@ -243,10 +247,11 @@ impl Rosters {
     }
 }
 
-/// Returns how long `peer` has been silent while a ping to it is pending.
+/// Returns how long `peer` has been silent while a ping to it is pending. Returns `None` in these
+/// cases:
 ///
-/// Returns `None` until that time exceeds half the node timeout. Also returns `None` for a peer
-/// that is monitored only by direct pings, and not through the last-seen times from other nodes.
+/// - No ping is pending, or the silence has lasted at most half the node timeout.
+/// - This node always pings `peer` directly, and ignores other nodes' reports of having seen it.
 pub(crate) fn unanswered_ping_time(
     nodes: &NodeTable,
     cx: &Context,
@@ -260,8 +265,9 @@ pub(crate) fn unanswered_ping_time(
 /// Returns whether `header` lists the same primary and slots that this node has recorded for the
 /// sender.
 ///
-/// They differ if this node has rejected the sender's claim to a slot. That claim may become valid
-/// later, so this node must keep pinging the sender directly to receive it again.
+/// The slots differ if the sender announces a slot that this node assigns to another node. The
+/// sender may still win that slot later. This node must therefore keep pinging the sender directly,
+/// so that it keeps receiving the sender's list of slots.
 fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     let Some(peer) = nodes.get(&header.sender) else {
         return false;
@@ -269,11 +275,11 @@ fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     peer.primary == header.primary && slots.slots_of(&peer.shard_primary()) == *header.slots
 }
 
-/// Estimates how many successive roster exchanges it takes for a new last-seen time to spread to
-/// all nodes.
+/// Estimates how many successive heartbeat exchanges it takes until all nodes know that some node
+/// was recently seen.
 ///
-/// The result is `floor(log2(n)) + 1`, where `n` nodes support the roster extension. It is 0 if
-/// `cluster-rosters` is off.
+/// The result is `floor(log2(n)) + 1`, where `n` is the number of nodes that support the roster
+/// extension. It is 0 if `cluster-rosters` is off.
 fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     if !config.rosters {
         return 0;
@@ -282,11 +288,11 @@ fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     digits.map_or(0, |digits| digits as usize + 1)
 }
 
-/// Estimates how many gossip rounds it takes for a new last-seen time to spread to all nodes.
+/// Estimates how many gossip rounds it takes until all nodes know that some node was recently seen.
 ///
-/// A round is the interval between two random pings. In each round, a node exchanges rosters twice
-/// on average: it sends one ping and receives one. If the estimate is too low, the nodes that have
-/// not received the time ping the peer directly.
+/// A round is the interval between two random pings. On average, a node sends one ping and receives
+/// one per round, so a round counts as two exchanges of last-seen times. An estimate that is too
+/// low only causes additional direct pings.
 fn rounds(nodes: &NodeTable, config: &Config) -> usize {
     let exchanges = exchanges(nodes, config);
     exchanges.min(exchanges.div_ceil(2) + LAST_ROUNDS)
@@ -301,7 +307,7 @@ fn rounds(nodes: &NodeTable, config: &Config) -> usize {
 struct Announced {
     sender: NodeId,
     primary: Option<NodeId>,
-    /// A hash of the set of slots that the heartbeat lists.
+    /// A hash of the slots that this node lists in its heartbeats.
     slots: u64,
     config_epoch: Epoch,
     ip: IpText,
@@ -370,7 +376,7 @@ mod tests {
         }
     }
 
-    /// In a small cluster, every heartbeat carries them.
+    /// The limit does not apply in a small cluster, where every heartbeat carries last-seen times.
     #[test]
     fn large_cluster_limits_how_many_heartbeats_per_tick_carry_last_seen_times() {
         for (count, with_ages) in [

@@ -26,11 +26,12 @@ const PAGE_LINES: usize = 32;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SavedLines {
     /// The cached nodes.conf lines, one per entry of the node table, in groups of [`PAGE_LINES`].
-    /// This node and nodes in handshake have an empty string as a placeholder.
+    /// The line is an empty placeholder for the local node and for nodes in handshake.
     pages: Vec<Page>,
     /// The configEpoch of each node as of the last save.
     epochs: Vec<Epoch>,
-    /// The dialect and the `tls-cluster` setting that the cached lines were formatted with.
+    /// The settings with which the cached lines were formatted: the Redis or Valkey version to
+    /// imitate, and `tls-cluster`. If either changes, all lines are formatted again.
     form: Option<(Dialect, bool)>,
 }
 
@@ -68,8 +69,8 @@ impl SavedLines {
             has_foreign_data: cluster.roles.has_foreign_data(),
         };
         let pages = self.pages.iter().map(|page| &page.text);
-        // Prefetch the pages' `Arc` allocations, so that their cache misses overlap. Cloning an
-        // `Arc` is an atomic operation, so the clones below would incur the misses one at a time.
+        // Prefetch the reference counts of all pages before cloning their `Arc`s below. Prefetches
+        // load memory in parallel, whereas each atomic increment would wait for its own cache miss.
         pages.clone().map(Arc::as_ptr).for_each(prefetch);
         let mut parts = Vec::with_capacity(self.pages.len() + 2);
         parts.push(lines.of(nodes.me()).to_string().into());
@@ -78,8 +79,9 @@ impl SavedLines {
         NodesConfText::new(parts)
     }
 
-    /// Adds to `dirty` the replicas of nodes whose configEpoch changed, because a replica's line in
-    /// nodes.conf shows its primary's configEpoch.
+    /// Extends `dirty`, the indices of the nodes whose nodes.conf lines must be formatted again.
+    /// Adds the replicas of each node whose configEpoch changed, because a replica's line shows its
+    /// primary's configEpoch.
     fn with_replicas(&mut self, nodes: &NodeTable, mut dirty: Vec<usize>) -> Vec<usize> {
         let mut replicas = Vec::new();
         for (index, peer) in dirty

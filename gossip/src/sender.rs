@@ -31,8 +31,8 @@ struct SentVoteRequest {
 /// Sends packets, each built from the cluster state at the time of sending.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sender {
-    /// Whether to suppress all outgoing packets. Set while this node cannot execute client
-    /// commands, so that its peers consider it down.
+    /// Whether all outgoing packets are suppressed. This makes peers consider this node down while
+    /// it cannot execute client commands.
     silent: bool,
     request: Option<SentVoteRequest>,
 }
@@ -42,10 +42,11 @@ impl Sender {
         self.silent
     }
 
-    /// Stops (`silent` is `true`) or resumes sending packets. Returns whether sending resumed.
+    /// Stops sending packets if `silent` is `true`, and resumes sending if it is `false`. Returns
+    /// whether this call resumed sending.
     ///
-    /// On resuming, sends a PONG to each peer on its inbound link. The peer may still be waiting
-    /// for the answer to a PING, and it sends no new PING until it receives a PONG.
+    /// On resuming, this node sends a PONG on each peer's inbound link. A peer may have sent a PING
+    /// during the silence, and would not ping again until that PING is answered.
     pub(crate) fn set_silent(&mut self, cluster: &mut Cluster, silent: bool) -> bool {
         let was_silent = core::mem::replace(&mut self.silent, silent);
         if !was_silent || silent {
@@ -59,13 +60,16 @@ impl Sender {
         true
     }
 
-    /// Sends a PING, PONG or MEET. A PING on an outbound link starts the pong timeout.
+    /// Sends a PING, PONG or MEET. For a PING on an outbound link, also records the send time, from
+    /// which the peer's node timeout counts.
     pub(crate) fn heartbeat(&self, cluster: &mut Cluster, kind: u16, link: LinkId) {
         self.heartbeat_with(cluster, kind, link, false);
     }
 
-    /// Like [`Self::heartbeat`]. With `all_extensions`, the packet carries every extension even if
-    /// the receiver is not in the node table.
+    /// Sends a PING, PONG or MEET, like [`Self::heartbeat`].
+    ///
+    /// Normally, extensions such as the shard ID go only to peers that are known to support them.
+    /// `all_extensions` includes them regardless, for a receiver that is not in the node table.
     pub(crate) fn heartbeat_with(
         &self,
         cluster: &mut Cluster,
@@ -237,8 +241,8 @@ impl Sender {
         use core::hash::Hash;
         let Self { silent, request } = self;
         silent.hash(state);
-        // A vote request from an older epoch is never sent again, so it cannot affect future
-        // behavior. Leave it out of the state hash.
+        // Hash the vote request only if it belongs to the current epoch. An older request is never
+        // sent again, so it cannot affect future behavior.
         let request = request.map(|request| request.epoch);
         request.filter(|epoch| *epoch == current).hash(state);
     }
@@ -292,11 +296,11 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     }
 }
 
-/// Returns the extensions for an outgoing heartbeat. They are in wire order, with the shard ID last
-/// as in Redis 7.2.
+/// Returns the extensions for an outgoing heartbeat, in the order in which they are sent. As in
+/// Redis 7.2, the shard ID comes last.
 ///
-/// If `all` is `false`, only the hostname is included. It is the one extension that every server
-/// with extension support understands.
+/// If `all` is `false`, only the hostname is included, because some receivers understand no other
+/// extension.
 fn own_extensions(cluster: &Cluster, all: bool) -> Vec<Extension> {
     let config = &cluster.cx.config;
     let is_set = |name: &Name| !name.as_str().is_empty();

@@ -39,8 +39,8 @@ struct Owner {
     id: NodeId,
     digest: u64,
     slots: Runs,
-    /// A hash of the slots that this owner has. It is the XOR of one hash per slot
-    /// ([`Self::digest_with`]), so slots can be added and removed incrementally.
+    /// A hash of this owner's set of slots. It is the XOR of [`Self::digest_with`] over those
+    /// slots, so adding or removing a slot updates it with one XOR.
     held: u64,
     count: usize,
 }
@@ -59,22 +59,24 @@ impl Owner {
 /// The ownership changes caused by a slot claim, which is the list of slots that another node
 /// announces in a heartbeat or an UPDATE.
 pub(crate) struct ClaimOutcome {
-    /// The number of slots in the claim.
+    /// The number of slots that the announcing node listed.
     pub(crate) claimed: usize,
     /// The number of slots that changed owner.
     pub(crate) count: usize,
-    /// The slots taken from this node.
+    /// The slots that this node lost to the announcing node.
     pub(crate) mine: SlotSet,
-    /// The number of slots taken from the primary of this node's shard.
+    /// The number of slots that the primary of this node's shard lost to the announcing node.
     pub(crate) from_my_shard: usize,
-    /// Whether this node's shard gained or lost a slot outside a slot migration. Losing a migrating
-    /// slot to a node other than the migration target also counts.
+    /// Whether this node's shard gained or lost a slot other than through a planned slot migration.
+    /// nodes.conf is fsynced after such a change.
+    ///
+    /// A migrating slot that goes to a node other than its migration target is also unplanned.
     pub(crate) is_unexpected: bool,
     /// The primary of this node's shard, which may be this node.
     pub(crate) shard_primary: NodeId,
-    /// Whether the claimant listed a slot that this node has just imported, because the claimant
-    /// has not learned of the migration yet. This node keeps the slot. It must then increase its
-    /// configEpoch, so that the other nodes accept it as the owner.
+    /// Whether a peer still announces a slot that has just been migrated to this node. The peer has
+    /// not learned of the migration yet, so this node keeps the slot. The caller must increase this
+    /// node's configEpoch, so that all other nodes also accept this node as the owner.
     pub(crate) is_outdated: bool,
 }
 
@@ -95,7 +97,8 @@ pub(crate) struct SlotTable {
     /// The indices of the vacant entries in `owners`.
     vacant: Vec<u16>,
     owner_ids: Ids,
-    /// The index in `owners` for each ID in `owner_ids`.
+    /// Parallel to `owner_ids`: `indices[i]` is the position in `owners` of the node
+    /// `owner_ids[i]`.
     indices: Vec<u16>,
     /// The cached index in `owners` of the primary of this node's shard. Every outgoing packet
     /// lists that primary's slots, so the cache saves a search per packet.
@@ -107,11 +110,11 @@ pub(crate) struct SlotTable {
     /// Slots that their owner no longer lists in its heartbeats. They stay assigned to that owner,
     /// but any other node may take them, even with a lower configEpoch.
     unclaimed: Box<SlotSet>,
-    /// `false` only if the `unclaimed` slot set is empty. Saves scanning that bitmap on every
-    /// heartbeat.
+    /// Whether the `unclaimed` bitmap may contain a slot. While this flag is `false`, heartbeat
+    /// processing skips that bitmap.
     any_unclaimed: bool,
     pub(crate) open: OpenSlots,
-    /// Whether any slot changed owner since the last [`Self::check`].
+    /// Whether any slot changed owner since [`Self::check`] last verified the table's invariants.
     unchecked: bool,
 }
 
@@ -209,8 +212,8 @@ impl SlotTable {
 
     /// Makes the node `id` the owner of `slots`.
     ///
-    /// As in Redis, a primary that receives its first slot becomes a valid target for replica
-    /// migration, if any primary in the cluster has replicas.
+    /// If these are the node's first slots, the node may also become a target for replica
+    /// migration. As in Redis, that happens only if some primary in the cluster has replicas.
     pub(crate) fn give_all(
         &mut self,
         nodes: &mut NodeTable,
@@ -358,12 +361,11 @@ impl SlotTable {
         index
     }
 
-    /// Returns whether the slots listed in a heartbeat are exactly those that this table assigns to
-    /// the sender. For a replica, the slots of its primary are compared.
+    /// Returns whether a heartbeat lists exactly the slots that this table assigns to its sender. A
+    /// replica's heartbeat is compared with the slots of its primary.
     ///
-    /// A matching heartbeat from a primary shows that it claims all its slots. Those slots are
-    /// therefore removed from `unclaimed`, the set of slots that their owner has stopped
-    /// announcing.
+    /// A matching heartbeat from a primary also removes that primary's slots from `unclaimed`, the
+    /// set of slots that are missing from their owner's heartbeats.
     pub(crate) fn confirm(&mut self, nodes: &NodeTable, header: &Header) -> bool {
         let Some(peer) = nodes.get(&header.sender) else {
             return true;
@@ -427,8 +429,9 @@ impl SlotTable {
             outcome.count += 1;
             self.give(nodes, slot, claimant);
             self.open.follow_owner(nodes, slot, claimant);
-            // A previous owner that has lost its last slot may have been replaced by `claimant` in
-            // a failover. Slot migrations from or to that owner therefore continue with `claimant`.
+            // If the previous owner has no slots left, `claimant` may be its promoted replica. In
+            // that case, slot migrations from or to the previous owner must now refer to
+            // `claimant`.
             if let Some(owner) = owner.filter(|owner| !self.has_slots(owner)) {
                 self.open.replace(nodes, &owner, claimant);
             }
@@ -442,11 +445,12 @@ impl SlotTable {
         theirs.unwrap_or_default() < epoch || self.unclaimed.contains(slot)
     }
 
-    /// Builds an UPDATE message for a sender whose slot configuration is stale. Returns `None`
-    /// unless `header` claims a slot whose actual owner has a greater configEpoch.
+    /// Builds the UPDATE message that corrects a peer's outdated list of slots. The list in
+    /// `header` is outdated if one of its slots belongs to a node with a greater configEpoch.
+    /// Returns `None` if there is no such slot.
     ///
-    /// An UPDATE describes only one owner, so it covers the first such slot. Conflicts with other
-    /// owners are corrected after the sender's next heartbeat.
+    /// An UPDATE describes only one node, so this message names the owner of the first such slot.
+    /// Any other owners are sent in response to the peer's later heartbeats.
     pub(crate) fn correction(&self, nodes: &NodeTable, header: &Header) -> Option<Update> {
         let foreign = header.slots.difference(&self.slots_of(&header.sender));
         let owner = foreign.iter().find_map(|slot| {
@@ -472,7 +476,7 @@ impl SlotTable {
         if !me.is_primary() {
             return Err(SetSlotError::OnReplica);
         }
-        // The other side of a migration must be a known primary.
+        // Look up the node that the command names. It must be a known primary.
         let partner = |node: &str, unknown: fn(String) -> SetSlotError| {
             let peer = node.parse().ok().and_then(|id| nodes.get(&id));
             let peer = peer.ok_or_else(|| unknown(node.into()))?;
@@ -519,8 +523,8 @@ impl SlotTable {
     /// Completes the slot imports that a failover interrupted. Called when this replica is
     /// promoted.
     ///
-    /// This node becomes the owner of each slot that its former primary was about to assign to
-    /// itself with `CLUSTER SETSLOT NODE`.
+    /// The former primary may have replicated a `CLUSTER SETSLOT NODE` that ends an import, and
+    /// then failed before announcing the slot. This node becomes the owner of each such slot.
     pub(crate) fn take_pending(&mut self, nodes: &mut NodeTable) {
         let me = nodes.me().id;
         for slot in self.open.take_pending() {
@@ -531,14 +535,17 @@ impl SlotTable {
         self.open.keep_migrating(&mine);
     }
 
-    /// Makes this node the owner of each importing slot that no node has claimed for a node
-    /// timeout. Returns whether any slot was taken.
+    /// Completes the slot imports whose source has given up the slot. Returns whether this node
+    /// took any slot.
     ///
-    /// This completes a migration in which only the source received `CLUSTER SETSLOT NODE`. Without
-    /// this step, source and target would redirect clients to each other forever.
+    /// This case arises if only the source received `CLUSTER SETSLOT NODE`. Source and target would
+    /// then redirect clients to each other forever.
     ///
-    /// The slot might have been given to another primary instead. This node therefore waits until
-    /// every other primary that is not FAIL has sent a packet since the slot became unclaimed.
+    /// The source might have given the slot to a third primary. This node therefore takes the slot
+    /// only when both conditions hold:
+    ///
+    /// - No node has listed the slot in a heartbeat for a whole node timeout.
+    /// - Every other primary that is not FAIL has sent a packet since the slot became unclaimed.
     pub(crate) fn take_unclaimed_imports(
         &mut self,
         nodes: &mut NodeTable,
@@ -548,7 +555,8 @@ impl SlotTable {
             return false;
         }
         let (now, timeout) = (cx.now.instant, cx.config.node_timeout);
-        // A slot is free if its owner has stopped claiming it or was removed from the node table.
+        // A slot is free if its owner no longer lists it in heartbeats, or if its owner was removed
+        // from the node table.
         let is_free = |slot: &Slot| self.unclaimed.contains(*slot) || self.owner(*slot).is_none();
         let imports = self.open.importing().keys().copied();
         let free: Vec<Slot> = imports.filter(is_free).collect();
@@ -664,7 +672,8 @@ mod tests {
         assert_eq!(one.digest(), SlotTable::new().digest());
     }
 
-    /// The second node reuses the first node's owner index, which is still cached.
+    /// `SlotTable` caches the position of node `a` in its list of slot owners. When `a` loses its
+    /// last slot, `b` takes over that position. Lookups of `a` must not return the slots of `b`.
     #[test]
     fn slot_counts_stay_correct_after_a_node_loses_its_last_slot_to_another_node() {
         let mut table = SlotTable::new();

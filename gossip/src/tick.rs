@@ -35,13 +35,15 @@ pub(crate) enum Action {
     Suspect,
     /// Flag the node PFAIL because its port keeps refusing connections.
     SuspectRefused,
-    /// The node is flagged PFAIL and has no address. Check whether it can be flagged FAIL without
-    /// failure reports, which Redis nodes never send for a node without an address.
+    /// The node is flagged PFAIL and has no address. Check whether it can be flagged FAIL without a
+    /// quorum of failure reports. Redis nodes never report the failure of a node that has no
+    /// address.
     CheckNoAddr,
 }
 
-/// Opens missing connections and closes unusable ones for the nodes in `due`. Connections over the
-/// per-tick limit are scheduled for later ticks.
+/// Opens missing connections and closes unusable ones. `due` lists the nodes that this tick must
+/// check. At most `DIALS_MAX` connections are opened now, and the rest are scheduled for later
+/// ticks.
 pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick: Instant) {
     let me = cluster.my_id();
     // If not all nodes can be dialed in this tick, start with the node IDs that follow this node's
@@ -63,9 +65,9 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
         }
     }
     if wanted.len() > DIALS_MAX {
-        // Dial the nodes that have waited longest first. The node timeout of a dead peer starts
-        // only with the first connection attempt, so postponing that attempt repeatedly would delay
-        // failure detection.
+        // Connect first to the nodes that have waited longest, so that no node is postponed
+        // repeatedly. Postponing would delay failure detection, because a dead peer's node timeout
+        // starts only with the first connection attempt.
         wanted.sort_by_key(|(since, _)| *since);
     }
     let Cluster {
@@ -193,9 +195,10 @@ fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
 
 /// Returns whether the outbound link to `peer` appears broken and should be reopened.
 ///
-/// A link is broken if it is older than the node timeout and a ping is overdue. A ping to a silent
-/// peer is overdue after half the node timeout. A ping to a peer that still sends other packets is
-/// overdue after the full node timeout.
+/// Only a link that is older than the node timeout can count as broken. It does so in two cases:
+///
+/// - A ping is pending, and the peer has sent nothing for half the node timeout.
+/// - A ping has been unanswered for the full node timeout, even if other packets still arrive.
 fn has_stalled_link(cluster: &Cluster, peer: &Peer) -> bool {
     let cx = &cluster.cx;
     let timeout = cx.config.node_timeout;
@@ -207,10 +210,11 @@ fn has_stalled_link(cluster: &Cluster, peer: &Peer) -> bool {
     is_old && (is_silent || is_unanswered)
 }
 
-/// Sets the timer for the next tick that must check the node `id`. Two kinds of node need no timer:
+/// Schedules the next check of the node `id` by the periodic tick. No check is scheduled in two
+/// cases:
 ///
-/// - A healthy node that needs no pings, because other nodes report when they last saw it.
-/// - An unreachable node that is already waiting in the reconnect queue.
+/// - The node is healthy, and reports from other nodes replace this node's pings to it.
+/// - The node is unreachable, and is already waiting in the reconnect queue.
 pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;
@@ -223,13 +227,13 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     }
 }
 
-/// Cancels a peer's ping timer after its PONG has arrived, so that ticks skip the peer.
+/// Stops the periodic checks of a peer after its PONG has arrived.
 ///
-/// The timer is canceled only if the peer is healthy and needs no direct pings, because other nodes
-/// report when they last saw it.
+/// This applies only to a healthy peer that is monitored indirectly: other nodes report when they
+/// last saw it, so this node need not ping it. For any other peer, the function does nothing.
 pub(crate) fn cancel_ping_timer(cluster: &mut Cluster, id: &NodeId) {
-    // Keep the timer if DNS lookups of the peer's address are still scheduled. The lookups are no
-    // longer needed, but they are only canceled when a tick checks the peer.
+    // A peer with scheduled DNS lookups needs one more check by the periodic tick, because only
+    // that check cancels the lookups. Keep the timer of such a peer.
     let peer = cluster.nodes.get(id).filter(|peer| peer.lookups.is_none());
     if peer.is_some_and(|peer| may_idle(cluster, peer)) {
         cluster.nodes.set_idle(id, cluster.cx.now.instant);
@@ -247,8 +251,8 @@ fn may_idle(cluster: &Cluster, peer: &Peer) -> bool {
 
 /// Returns the earliest time at which a tick may have to ping, reconnect or time out `peer`.
 ///
-/// The result is never more than one ping interval from now. This bound covers a pending ping: its
-/// PONG may arrive at any moment, and the next ping is then due one interval later.
+/// The result is at most one ping interval from now. The reason is that the PONG for a pending ping
+/// may arrive at any moment, which makes the next ping due one interval later.
 fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let Cluster {
         cx, nodes, links, ..
@@ -257,8 +261,8 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let (timeout, half) = (config.node_timeout, config.node_timeout / 2);
     let interval = config.ping_interval();
     let link = peer.outbound.and_then(|link| links.get(link));
-    // While a ping is pending, the node timeout counts from the time the ping was sent. Any packet
-    // received from the peer after that restarts the timeout.
+    // Find the time from which the node timeout counts while a ping is pending. It is the later of
+    // two times: when the ping was sent, and when the peer's last packet arrived.
     let waits = peer.ping_sent.map(|sent| match peer.data_received {
         Some(received) => received.max(sent),
         None => sent,
@@ -272,8 +276,8 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         && unanswered_ping_time(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
-        // For a peer that has lost its address, add a check two ticks after the node timeout
-        // expires. The first tick only flags the peer PFAIL, so a second tick is needed to flag it
+        // Check a peer that has no address again two ticks after its node timeout expires. Marking
+        // such a peer as failed takes two ticks: the first flags it PFAIL, and the second flags it
         // FAIL.
         (!peer.has_address()).then(|| peer.address_lost_at + timeout + config.timing.tick * 2),
         peer.redial.not_before(),
@@ -282,9 +286,9 @@ fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
         waits.map(|since| since + half),
         waits.map(|since| since + timeout),
         last.map(|at| at + silence_limit),
-        // The peer appears silent, and flagging it PFAIL only needs confirmation from the last-seen
-        // times that other nodes report. Such a report can arrive at any time, so check the peer on
-        // every tick.
+        // Check a silent peer on every tick while this node waits for other nodes to confirm that
+        // they have not seen it either. The confirmation can arrive at any time, and the peer is
+        // then flagged PFAIL.
         others_decide.then(|| now + config.timing.tick / 2),
         waits.is_none().then(|| pong + interval),
         gone.map(|(since, limit)| since.max(peer.data_received.unwrap_or(since)) + limit),
@@ -351,7 +355,8 @@ mod tests {
         gossip
     }
 
-    /// Runs for `millis` with only the `is_open` ports reachable, and returns the dialed ports.
+    /// Runs `gossip` for `millis` milliseconds, and returns the port of each connection attempt. An
+    /// attempt succeeds only if `is_open` returns `true` for its port.
     fn dial_for(
         gossip: &mut Gossip,
         now: &mut Now,
@@ -379,7 +384,8 @@ mod tests {
         dialed
     }
 
-    /// Returns a node that has flagged all of its `count` peers PFAIL.
+    /// Returns a `Gossip` instance with `count` unreachable peers, all of them already flagged
+    /// PFAIL.
     fn with_dead_peers(count: u16) -> (Gossip, Now) {
         let mut config = Config::new(1, 2);
         config.node_timeout = Duration::from_secs(2);
@@ -444,7 +450,8 @@ mod tests {
             gossip.handle_timeout(now);
             answer(&mut gossip, now);
         }
-        // Expect about two checks per node per timeout, rather than one per node per tick.
+        // Ticks should examine each peer about twice per node timeout. Examining every peer on
+        // every tick would far exceed the limit below.
         assert!(
             ticks >= 60 && checks < usize::from(count) * 20,
             "{checks} in {ticks}"

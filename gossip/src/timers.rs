@@ -1,9 +1,9 @@
 //! The timing parameters, and the schedule of the periodic tick.
 //!
-//! Redis runs its periodic cluster work every 100 ms, and peers can observe that: a handshake
-//! starts within one tick, and a random peer is pinged on every tenth tick. Shoal keeps this
-//! schedule. Timeouts therefore have no timers of their own, and are checked on ticks by comparing
-//! an elapsed time with its limit.
+//! As in Redis, periodic cluster work runs in a tick every 100 ms. Shoal keeps this schedule
+//! because peers can observe it: a handshake starts within one tick, and a random peer is pinged on
+//! every tenth tick. A timeout is therefore detected on a tick, not at the exact moment when it
+//! expires.
 
 use core::time::Duration;
 
@@ -16,23 +16,25 @@ use shoal_slots::Instant;
 pub struct Timing {
     /// The period of the cron tick.
     pub tick: Duration,
-    /// The number of ticks between two pings to a randomly chosen peer. If
-    /// [`Config::rosters`](crate::Config::rosters) is enabled and the node timeout is short, these
-    /// pings may be sent more often, so that last-seen times spread fast enough.
+    /// The number of ticks between two pings to a randomly chosen peer.
+    ///
+    /// With [`Config::rosters`](crate::Config::rosters), these pings also report when each node was
+    /// last seen. A short node timeout then shortens the interval, so that the reports spread in
+    /// time.
     pub random_ping_ticks: u64,
     /// The number of peers sampled for a random ping; the one with the oldest pong is pinged.
     pub random_ping_draws: u32,
     /// `cluster-ping-interval`: a peer is pinged when its last pong is older than this. `None`
     /// means half the node timeout.
     pub ping_interval: Option<Duration>,
-    /// The divisor that limits the delay between attempts to reconnect to a peer. The longest delay
-    /// is `node_timeout / redial_parts`.
+    /// Limits the reconnect backoff: two attempts to reconnect to a peer are at most
+    /// `node_timeout / redial_parts` apart.
     ///
-    /// Zero disables both this backoff and the reconnect rate limit. Disconnected peers are then
-    /// dialed on every tick.
+    /// Zero disables both the backoff and the reconnect rate limit. The node then tries to
+    /// reconnect to every disconnected peer on every tick.
     pub redial_parts: u32,
-    /// The delay before the first DNS lookup for an unreachable peer. Later lookups back off to one
-    /// per node timeout.
+    /// How long a peer must be unreachable before its address is looked up in DNS. Further lookups
+    /// follow at growing intervals of up to one node timeout.
     pub search_delay: Duration,
     /// The lower bound of the handshake timeout. A handshake expires after the node timeout or
     /// after this duration, whichever is longer.
@@ -41,9 +43,9 @@ pub struct Timing {
     pub report_validity_timeouts: u32,
     /// How long a primary with slots stays FAIL even if it is reachable again, in node timeouts.
     pub fail_undo_timeouts: u32,
-    /// The minimum time that a primary waits after a minority partition before it serves clients
-    /// again. The actual wait is the node timeout, clamped between this value and
-    /// `rejoin_delay_max`.
+    /// The lower bound of the rejoin delay. A primary that was in a minority partition waits for
+    /// this delay before it serves clients again. The delay is the node timeout, clamped to
+    /// `rejoin_delay_min..=rejoin_delay_max`.
     pub rejoin_delay_min: Duration,
     /// The upper bound of the time that a primary waits after a minority partition before it serves
     /// clients again.
@@ -52,7 +54,8 @@ pub struct Timing {
     pub writable_delay: Duration,
     /// `cluster-blacklist-ttl`: how long a forgotten node is blacklisted.
     pub blacklist_ttl: Duration,
-    /// The maximum TTL accepted from a peer's FORGOTTEN_NODE extension.
+    /// The upper limit on the blacklist time that a peer can request when it gossips a
+    /// `CLUSTER FORGET` (the FORGOTTEN_NODE extension).
     pub blacklist_ttl_max: Duration,
     /// How far in the future a gossiped pong time may be, to allow for clock skew.
     pub gossip_clock_skew: Duration,
@@ -80,14 +83,15 @@ impl Default for Timing {
     }
 }
 
-/// The tick schedule. Ticks fall on multiples of the period, and those without work are skipped.
+/// The schedule of the periodic tick (`clusterCron` in Redis). Ticks are due at a fixed interval,
+/// but a tick that has no work is skipped.
 #[derive(Clone, Debug)]
 pub(crate) struct Ticker {
     next: Instant,
-    /// The number of elapsed periods, including skipped ticks.
+    /// The number of the current tick. Skipped ticks are counted too.
     count: u64,
-    /// The number of elapsed periods as of the previous tick that ran. Used to detect periodic
-    /// tasks that fell on a skipped tick.
+    /// The value of `count` at the previous tick that ran. The ticks between `before` and `count`
+    /// were skipped, so any periodic task that was due on one of them must run now.
     before: u64,
 }
 

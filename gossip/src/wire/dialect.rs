@@ -21,8 +21,8 @@ pub enum Dialect {
     Redis72,
     /// Redis 8: like 7.2, and extension type 4 carries an internal secret.
     Redis8,
-    /// Valkey 8: like 7.2, plus Pub/Sub messages with a short ("light") header, and client
-    /// addresses in extension types 4 and 5.
+    /// Valkey 8: the protocol of Redis 7.2 with two additions. Pub/Sub messages may use a short
+    /// ("light") header. Extension types 4 and 5 carry the IP addresses that clients use.
     Valkey8,
 }
 

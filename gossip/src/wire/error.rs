@@ -64,15 +64,15 @@ pub enum PacketError {
         /// The byte offset of the ID.
         at: usize,
     },
-    /// A text field has invalid bytes. The parser no longer returns this error; it ignores the
-    /// field and accepts the packet.
+    /// No longer returned. The parser now ignores a text field that has invalid bytes, and accepts
+    /// the packet.
     #[error("malformed text at offset {at}")]
     BadText {
         /// The byte offset of the text.
         at: usize,
     },
-    /// A text field is not NUL-terminated. The parser no longer returns this error; it ignores the
-    /// field and accepts the packet.
+    /// No longer returned. The parser now ignores a text field that is not NUL-terminated, and
+    /// accepts the packet.
     #[error("text at offset {at} is not terminated")]
     Unterminated {
         /// The byte offset of the text.
@@ -102,8 +102,8 @@ pub enum PacketError {
         /// The number of bytes from `at` to the end of the packet.
         left: usize,
     },
-    /// An extension's length is invalid for its type. The parser no longer returns this error; it
-    /// ignores the extension and accepts the packet.
+    /// No longer returned. The parser now ignores an extension whose length is invalid for its
+    /// type, and accepts the packet.
     #[error("extension of type {kind} at offset {at} has {length} bytes")]
     ExtensionSize {
         /// The byte offset of the extension.

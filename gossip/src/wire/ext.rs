@@ -47,7 +47,7 @@ pub enum ExtensionKind {
     HumanNodename,
     /// A node removed by `CLUSTER FORGET`, which gossip must not add back.
     ForgottenNode,
-    /// The shard of the sender.
+    /// The ID of the sender's shard.
     ShardId,
     /// A secret shared by the nodes of a Redis 8 cluster.
     InternalSecret,
@@ -71,10 +71,10 @@ pub enum Extension {
     ForgottenNode {
         /// The node.
         node: NodeId,
-        /// The remaining blacklist time in seconds.
+        /// The number of seconds for which gossip must not add the node back.
         ttl_secs: u64,
     },
-    /// The shard of the sender.
+    /// The ID of the sender's shard.
     ShardId(ShardId),
     /// A secret shared by the nodes of a Redis 8 cluster.
     InternalSecret([u8; 40]),

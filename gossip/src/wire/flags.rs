@@ -3,8 +3,9 @@
 use bitflags::bitflags;
 
 bitflags! {
-    /// The flags of a node, in its own header or in a gossip entry. Unknown bits are preserved,
-    /// because newer servers define more.
+    /// The flags of a node. A packet header carries the sender's flags, and a gossip entry carries
+    /// the flags of another node. Unknown bits are preserved, because newer servers define more
+    /// flags.
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
     pub struct NodeFlags: u16 {
         /// A primary (`master`).
@@ -76,11 +77,13 @@ bitflags! {
     /// The message flags in a packet header (`mflags`).
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
     pub struct MessageFlags: u8 {
-        /// The sender is a primary paused for a manual failover; its offset is final.
+        /// The sender is a primary that has paused its clients for a manual failover. The
+        /// replication offset in this header will therefore not grow.
         const PAUSED = 1;
-        /// Requests a vote even though the primary is up, for a manual failover.
+        /// Set in the vote request of a manual failover. Voters then vote for the replica even
+        /// though its primary is not flagged FAIL.
         const FORCE_ACK = 2;
-        /// The extension count is valid, and the sender supports extensions.
+        /// The sender supports heartbeat extensions, and the header's extension count is valid.
         const EXT_DATA = 4;
         /// Bits defined by newer servers.
         const _ = !0;
@@ -94,8 +97,8 @@ bitflags! {
     pub struct Capabilities: u8 {
         /// Supports the [`Roster`](super::Roster) extension.
         const ROSTER = 1;
-        /// Supports packet MACs that include the receiver's node ID. Set only while `cluster-auth`
-        /// is enabled.
+        /// The sender supports packet MACs that also cover the receiver's node ID. The bit is set
+        /// only while `cluster-auth` is enabled.
         const RECEIVER_ID_IN_MAC = 2;
         // Keep this deprecated alias here instead of in compat.rs, so that the generated
         // `from_name` still accepts the old name.
@@ -104,9 +107,11 @@ bitflags! {
         const NAMED_SEALS = 2;
         /// The sender supports all [`Extension`](super::Extension)s, not just the hostname.
         ///
-        /// Only Shoal sets this bit. A Redis or Valkey node is known to have the same support once
-        /// it sends an extension other than the hostname, or sets EXT_DATA in a packet without
-        /// extensions.
+        /// Only Shoal sets this bit. For a Redis or Valkey node, either of these shows full
+        /// support:
+        ///
+        /// - The node sends an extension other than the hostname.
+        /// - The node sets EXT_DATA in a packet that has no extensions.
         const EXTENSIONS = 4;
         /// Bits defined by later Shoal versions.
         const _ = !0;

@@ -14,8 +14,9 @@ use super::header::{AUTH_MAC, AUTH_NONCE, HEADER_LEN};
 /// means that the nonce has not been generated or received yet.
 pub(crate) type Nonce = u64;
 
-/// The values that a packet's MAC covers in addition to the packet itself. They make the MAC valid
-/// only for one direction and one sequence number on one connection, which prevents replays.
+/// The per-connection values that a packet's MAC covers in addition to the packet itself. They
+/// prevent replays: the MAC is invalid on another connection, in the opposite direction, or at
+/// another position in the packet sequence.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct MacContext {
     /// Whether the sender opened the connection.
@@ -26,7 +27,8 @@ pub(crate) struct MacContext {
     /// a new nonce for each connection, so a packet replayed from an earlier connection fails the
     /// MAC check.
     pub(crate) receiver: Nonce,
-    /// The receiver's ID, once the sender knows it.
+    /// The receiver's node ID, or `None` if the MAC does not cover it, as before the sender knows
+    /// the ID.
     pub(crate) receiver_id: Option<NodeId>,
     /// The sequence number: how many packets with a MAC the sender has sent on this connection.
     pub(crate) count: u64,
@@ -56,7 +58,8 @@ pub(crate) fn verify_mac(packet: &[u8], secret: &[u8], context: MacContext) -> b
         .is_some_and(|(head, mac)| mac.verify_truncated_left(&AUTH_MAC.read(head)).is_ok())
 }
 
-/// Computes the HMAC of `context` and of the packet without its nonce and MAC fields.
+/// Computes a packet's HMAC with the key `secret`. The HMAC covers the connection values in
+/// `context`, and the whole packet except for its nonce and MAC fields.
 fn mac_of(packet: &[u8], secret: &[u8], context: MacContext) -> Option<Hmac<Sha256>> {
     // HMAC accepts keys of any length, so this never fails.
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).ok()?;

@@ -19,8 +19,8 @@ use super::field::Field;
 /// address or similar state changes. Revisions are compared only for equality.
 pub(crate) type Revision = [u8; 2];
 
-/// The [`Revision`] (state version) that a roster lists for a node whose real revision is unknown.
-/// This includes nodes that do not support the roster extension.
+/// The placeholder that a roster lists for a node whose [`Revision`] (state version) the sender
+/// does not know. Nodes that do not support the roster extension always have this value.
 pub(crate) const NO_REVISION: Revision = [0; 2];
 
 /// The age byte for a node that was never seen, or was last seen too long ago to encode.
@@ -32,7 +32,8 @@ pub(crate) const TOO_OLD: u8 = u8::MAX;
 pub(crate) struct Unit(u8);
 
 impl Unit {
-    /// The largest exponent. With a unit of 2^16 ms, one byte can express ages of over four hours.
+    /// The largest `n` for a time unit of 2^n milliseconds. With that unit, one byte can encode a
+    /// last-seen time of over four hours ago.
     const MAX: u8 = 16;
 
     /// Returns the smallest time unit that can encode a last-seen age of `millis` milliseconds in
@@ -45,7 +46,8 @@ impl Unit {
         Self(unit)
     }
 
-    /// Returns the exponent, for converting between units and milliseconds by shifting.
+    /// Returns the `n` for which this time unit is 2^n milliseconds. Shifting by `n` converts
+    /// between units and milliseconds.
     pub(crate) const fn shift(self) -> u32 {
         self.0 as u32
     }
@@ -120,7 +122,8 @@ impl Roster {
         })
     }
 
-    /// Returns how long ago each node was last seen, in multiples of `unit` and in node ID order.
+    /// Returns how long ago each node was last seen, with one byte per node in node ID order. Each
+    /// byte counts multiples of the time unit `self.unit`.
     pub(crate) fn ages(&self) -> &[u8] {
         self.columns.get(..self.count as usize).unwrap_or_default()
     }

@@ -1,8 +1,10 @@
 //! The hash of `cluster-name` in the packet header.
 //!
-//! The hash is stored in header bytes that Redis and Valkey leave zero and never read, so it can be
-//! sent to any peer from the first packet on. The name must be checked on the first MEET, before
-//! any extension can be sent. Redis and Valkey would also log an unknown extension.
+//! The hash is stored in header bytes that Redis and Valkey leave zero and never read, so it is
+//! safe to send to any peer. A heartbeat extension would be unsuitable for two reasons:
+//!
+//! - The name must be checked on the first MEET, before any extension can be sent.
+//! - Redis and Valkey would log the extension as unknown.
 
 use sha2::{Digest, Sha256};
 
