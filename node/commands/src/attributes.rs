@@ -21,9 +21,9 @@ bitflags! {
         const ALLOW_PAUSED = 1 << 2;
         /// Fails if cluster mode is off.
         const CLUSTER_ONLY = 1 << 3;
-        /// The node's own metrics endpoint and health probes may run this command internally, even
-        /// while commands from clients are refused. This is safe because the command only reads the
-        /// state of the node.
+        /// The node may run this command itself to answer a metrics request or a health probe, even
+        /// while it refuses commands from clients. This is safe because the command only reads the
+        /// node's state.
         const INTERNAL_QUERY = 1 << 4;
         /// Clients use the command as a health check, like `PING`. The command fails while a disk
         /// error prevents writes, so that monitoring notices the error.
@@ -47,24 +47,26 @@ bitflags! {
         const RESTORES_FUNCTIONS = 1 << 13;
         /// Not allowed in scripts, although the command lacks the flag `noscript`.
         const DENY_SCRIPT = 1 << 14;
-        /// The command is rejected inside a script that is replayed from the replication stream or
-        /// the AOF. The command completes asynchronously, and a replayed script cannot wait for it.
+        /// A script may not call this command while the script is being replayed from the
+        /// replication stream or the AOF. A replay cannot wait, and this command completes
+        /// asynchronously.
         const DENY_REPLAYED_SCRIPT = 1 << 15;
-        /// The command blocks only if the request has the option `BLOCK`, as for `XREAD`. Scripts
-        /// may therefore call it even under the Redis 7.0 rule that forbids blocking commands in
-        /// scripts.
+        /// The command blocks only if the request has the option `BLOCK`, as in `XREAD`. Redis 7.0
+        /// forbids other blocking commands in scripts, but allows these.
         const OPTIONAL_BLOCKING = 1 << 16;
-        /// The node can replay this scripting command, such as `EVAL`, from the replication stream
-        /// or the AOF. Redis before 7.0 writes the script call itself there, rather than the
-        /// script's effects.
+        /// A scripting command, such as `EVAL`, that the node executes when it appears in the
+        /// replication stream or the AOF. This supports Redis before 7.0, which can propagate a
+        /// script call itself instead of the script's writes.
         const REPLAYED = 1 << 17;
-        /// Sent by a primary to ask one of its replicas to take over.
+        /// The command is `CLUSTER FAILOVER`. A primary sends it in the replication stream to ask
+        /// one of its replicas to take over.
         const STARTS_FAILOVER = 1 << 18;
-        /// Sent by a primary to replicate the migration state or the owner of a slot.
+        /// The command is `CLUSTER SETSLOT`. A primary sends it in the replication stream, so that
+        /// its replicas learn a slot's new owner or migration state.
         const SETS_SLOT = 1 << 19;
-        /// The command iterates over the keyspace, like `SCAN`, and deletes the expired keys that
-        /// it finds. These deletions need not be atomic, so they are replicated without `MULTI` and
-        /// `EXEC`.
+        /// The command iterates over the keyspace, like `SCAN`. When it deletes expired keys along
+        /// the way, the deletions are replicated without `MULTI` and `EXEC`, because they need not
+        /// be atomic.
         const SCANS_KEYS = 1 << 20;
         /// Selects the database of the connection.
         const SELECTS_DATABASE = 1 << 21;
@@ -82,8 +84,8 @@ bitflags! {
         const READS_UNNAMED_KEYS = 1 << 26;
         /// Updates the access time of keys even under `CLIENT NO-TOUCH`.
         const ALWAYS_TOUCHES = 1 << 27;
-        /// The command moves keys to another node, like `MIGRATE`. In a migrating or importing
-        /// slot, it is executed locally instead of being redirected when its keys are missing.
+        /// The command moves keys to another node, like `MIGRATE`. If the slot is migrating or
+        /// importing, the command always runs locally. Missing keys do not cause a redirect.
         const MIGRATES_KEYS = 1 << 28;
         /// The third argument is a `DUMP` payload, as in `RESTORE`.
         const TAKES_PAYLOAD = 1 << 29;

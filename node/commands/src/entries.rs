@@ -24,14 +24,16 @@ pub const COMMAND_COUNT: usize = ENTRIES.len();
 pub(crate) struct Entry {
     /// The command's name followed by its arguments, such as `GETRANGE key start end`.
     pub(crate) syntax: &'static str,
-    /// A one-line description. Starts with a space, because it comes from a doc comment.
+    /// A one-line description of the command. The text is the doc comment of the table entry, so it
+    /// starts with the space that follows the comment marker.
     summary: &'static str,
     group: Group,
     since: &'static str,
     /// The time complexity.
     cost: &'static str,
     flags: &'static str,
-    /// The ACL categories not implied by the flags. Defaults to the category of the group.
+    /// The ACL categories that the command's flags do not imply. If empty, the category is derived
+    /// from `group`, such as `@hash` for a hash command.
     acl: &'static str,
     /// The access flags of the command's key arguments, such as `"OW update, RO access"`. Each
     /// comma-separated group describes one key argument of `syntax`, in order.

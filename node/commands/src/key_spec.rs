@@ -28,7 +28,8 @@ pub enum BeginSearch {
     ///
     /// The key specifications that `COMMAND` reports cannot express this search method.
     Option {
-        /// The name of the option, matched case-insensitively.
+        /// The name of the option that precedes the key, such as `STORE`. Matched
+        /// case-insensitively.
         word: &'static str,
         /// The command's other options, as (name, number of values) pairs. The search skips the
         /// values of these options, because a value may be spelled like `word`.

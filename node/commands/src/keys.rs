@@ -24,7 +24,7 @@ pub type KeyFinder = fn(Args<'_>) -> Option<(usize, usize)>;
 #[derive(Clone, Debug)]
 pub struct Keys<'a> {
     args: Args<'a>,
-    /// The argument positions that the current key specification has yet to yield.
+    /// The argument positions of the remaining keys of the current key specification.
     span: Span,
     /// The current key specification, followed by those that have not been evaluated yet.
     rules: &'static [KeySpec],

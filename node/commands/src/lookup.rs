@@ -31,8 +31,9 @@ struct PackedName {
 impl<H> NameIndex<H> {
     /// Builds the hash table of all top-level commands.
     ///
-    /// `destination` is the static that will hold `commands`. The buckets must point into
-    /// `destination`, because `commands` exists only during const evaluation.
+    /// `commands` is a temporary array that exists only at compile time, and `destination` is the
+    /// static that will hold a copy of it. Names are read from `commands`, but the buckets refer to
+    /// `destination`.
     pub(crate) const fn new(
         commands: &[Command<H>; COMMAND_COUNT],
         destination: &'static [Command<H>; COMMAND_COUNT],

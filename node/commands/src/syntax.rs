@@ -44,11 +44,11 @@ impl<const N: usize> Arguments<N> {
 pub(crate) struct SyntaxParser<'a, const N: usize> {
     /// The storage to which the parsed arguments are appended.
     pub(crate) into: &'a mut Arguments<N>,
-    /// The static that will hold the parsed arguments once parsing is complete. A block or choice
-    /// needs a `'static` slice of its children, so it points into this static rather than into
-    /// `into`.
+    /// The static in which the parsed arguments will finally be stored. `None` in the first pass,
+    /// which only counts arguments.
     ///
-    /// `None` in the first pass, which only counts arguments.
+    /// An argument with nested arguments holds them as a `'static` slice. That slice must point
+    /// into this static, because the buffer `into` is temporary.
     pub(crate) destination: Option<&'static Arguments<N>>,
     pub(crate) entry: &'static Entry,
     /// The command's syntax string in lowercase. Argument names are slices of this string, such as
@@ -169,9 +169,9 @@ impl<const N: usize> SyntaxParser<'_, N> {
             arg.key_spec = Some(rule as u8);
             self.next_key_spec += 1;
         } else if matches!(arg.kind, ArgKind::Pattern) && self.key_spec_count > 1 {
-            // This is the BY or GET pattern of SORT or SORT_RO, because no other command has both a
-            // pattern and several key specifications. Both patterns use the specification at index
-            // 1. The next key, the STORE destination of SORT, uses index 2.
+            // Special case for SORT and SORT_RO, the only commands that have both a pattern and
+            // several key specifications. Their BY and GET patterns share the specification at
+            // index 1. The STORE destination of SORT follows at index 2.
             arg.key_spec = Some(1);
             self.next_key_spec = 2;
         }
