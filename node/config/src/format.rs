@@ -108,8 +108,10 @@ pub(crate) const fn optional_text(check: Check) -> Format<Option<String>> {
     format(Kind::OptionalText(check), Value::string)
 }
 
-/// The format of a text option that is read as `None` if it is empty. CONFIG REWRITE keeps the line
-/// of such an empty option, whereas it removes the line of an empty [`optional_text`] option.
+/// The format of a text option that is read as `None` if it is empty.
+///
+/// This format differs from [`optional_text`] in how CONFIG REWRITE treats an empty value. It keeps
+/// the option's line in the file, whereas `optional_text` removes the line.
 pub(crate) const TEXT_OR_NONE: Format<Option<String>> =
     format(Kind::Text(Check::Any), Value::string);
 /// A user name, password or secret. The value is read as bytes, because it need not be UTF-8, and

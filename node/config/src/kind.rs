@@ -78,8 +78,8 @@ impl Flags {
     pub const MULTI: Self = Self(16);
     /// CONFIG SET rejects the option while the dataset is loading.
     pub const DENY_LOADING: Self = Self(32);
-    /// Setting the option counts as a change even if the value stays the same. Used for paths, such
-    /// as that of a TLS certificate, so that CONFIG SET can reload a file that has new contents.
+    /// CONFIG SET reports the option as changed even if the new value equals the old one. This lets
+    /// an operator reload a file, such as a TLS certificate, by setting the same path again.
     pub const VOLATILE: Self = Self(128);
     /// The option is accepted and stored, but Shoal does not implement it, so it has no effect.
     pub const UNIMPLEMENTED: Self = Self(64);

@@ -74,9 +74,9 @@ pub(crate) fn split(line: &[u8]) -> Split {
                 at = end;
             }
             None => {
-                // This token has an unmatched quote, which may be just an apostrophe in a trailing
-                // comment such as `#don't`. Keep the token's leading `#`, so that the caller can
-                // still recognize the comment.
+                // The token has an unmatched quote. If it starts with `#`, it may be a trailing
+                // comment that contains an apostrophe, such as `#don't`. Emit a `#` token, so that
+                // the caller can still recognize the comment.
                 if first == b'#' {
                     tokens.push(Token {
                         bytes: b"#".to_vec(),

@@ -290,9 +290,9 @@ impl Loader<'_> {
     /// Returns whether `name` already names a command, so that `rename-command` cannot use it as a
     /// new name.
     ///
-    /// A host that does not implement [`Host::knows_command`] reports every name as an existing
-    /// command. Such a host is detected by querying an impossible name, and its answers are
-    /// ignored.
+    /// The default implementation of [`Host::knows_command`] returns `true` for every name, which
+    /// would make every name look taken. Its result is therefore ignored if it also returns `true`
+    /// for an impossible name.
     fn is_command_name_taken(&self, name: &[u8], renamed_away: bool, renamed_to: bool) -> bool {
         let host_checks_names = !self.host.knows_command(b"no such command");
         renamed_to || (host_checks_names && self.host.knows_command(name) && !renamed_away)
@@ -364,7 +364,8 @@ impl Loader<'_> {
     }
 }
 
-/// Returns the error message if including `path` would form a cycle or exceed a limit.
+/// Returns an error message if the file `path` cannot be included: it would form a cycle, be nested
+/// too deeply, or exceed the limit on the number of included files.
 fn include_error(path: &[u8], open: &[OpenFile], includes: usize) -> Option<String> {
     if open.iter().any(|file| file.path == path) {
         let path = lossy(path);

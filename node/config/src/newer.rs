@@ -46,8 +46,8 @@ const VALUES: &[(Id, &str, &str)] = &[
 pub(crate) enum Handling {
     /// The option is silently ignored, because it has no visible effect.
     Ignore,
-    /// The option is ignored, and a warning is logged. The fields are the values that need no
-    /// warning, and the explanation that the warning gives.
+    /// The option is ignored, and a warning is logged. The first field lists the harmless values,
+    /// which cause no warning. The second field is the explanation in the warning.
     Warn(&'static [&'static str], &'static str),
     /// The option causes a fatal error. The first field lists the harmless values, which are
     /// accepted. The second field is the explanation in the error.
@@ -228,10 +228,11 @@ fn handling_of(name: &[u8]) -> Option<Handling> {
     found.map(|(_, handling)| *handling)
 }
 
-/// Checks a configuration line for an option of Redis 8 or Valkey 9 that Shoal lacks.
+/// Checks a configuration line for an option of Redis 8 or Valkey 9 that Shoal lacks. Returns:
 ///
-/// Returns `None` if `name` is not such an option. Returns `Some(Ok(warning))` if the line can be
-/// ignored, where `warning` is an optional message to log.
+/// - `None` if `name` is not such an option.
+/// - `Some(Ok(None))` if the line can be ignored silently.
+/// - `Some(Ok(Some(warning)))` if the line can be ignored after logging `warning`.
 ///
 /// # Errors
 /// Fails if the line has no value, or turns on a missing feature that users would rely on.

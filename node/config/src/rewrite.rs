@@ -14,9 +14,9 @@ use crate::text::{normalize_lines, read_text};
 use crate::value::{BufferLimit, Value, show};
 
 pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
-    // Normalize the line endings even if the old file cannot be decoded. The lines of such a file
-    // are kept as comments. A leftover line break inside a comment would make the next load parse
-    // the text after it as configuration.
+    // If the old file cannot be decoded, still convert its line endings to LF. Its lines are
+    // commented out in the new file. A stray CR would end such a comment early, and the next load
+    // would parse the rest of the line as configuration.
     let old = read_text(old).unwrap_or_else(|_| normalize_lines(old).into());
     let mut rewriter = Rewriter::read(&old);
     for spec in options::all() {
@@ -71,8 +71,9 @@ fn rewrite_option(config: &Config, spec: &Definition, rewriter: &mut Rewriter) {
     }
 }
 
-/// Formats an ACL user as a `user` line of redis.conf, quoting any rule that contains quotes.
-/// Splitting `user` at spaces is safe, because names and patterns never contain spaces.
+/// Formats an ACL user as a `user` line of redis.conf. `user` holds the name and the rules,
+/// separated by spaces; names and patterns never contain spaces themselves. A rule that contains a
+/// quote character is quoted and escaped.
 fn user_line(user: &[u8]) -> Vec<u8> {
     let mut line = b"user".to_vec();
     for token in user.split(|byte| *byte == b' ') {
@@ -85,14 +86,14 @@ fn user_line(user: &[u8]) -> Vec<u8> {
     line
 }
 
-/// Formats a list of addresses for a configuration line, quoting those that would otherwise be
-/// parsed differently. Redis does not quote addresses, so an unusual one makes its rewritten file
-/// unloadable.
+/// Formats a list of addresses for a configuration line. An address that is empty or contains
+/// special characters is quoted. Redis omits these quotes, and may then fail to load its own
+/// rewritten file.
 fn list(args: &[Vec<u8>]) -> Vec<u8> {
     match args {
         [] => quote_if_needed(b""),
-        // If a list option has a single argument, the loader unquotes it and then splits it again
-        // as if it were a line. The argument therefore needs two levels of quoting.
+        // Quote a single address twice, because the loader unquotes it twice. When a list option
+        // has only one argument, the loader splits that argument again as if it were a whole line.
         [only] => quote_if_needed(&quote_if_needed(only)),
         args => args
             .iter()
@@ -138,9 +139,9 @@ fn rewrite_save(name: &[u8], points: &[(u64, u64)], rewriter: &mut Rewriter) {
 
 /// Writes the three `client-output-buffer-limit` lines, one for each class of client.
 ///
-/// All three lines are written even if only one class has changed. The rewriter overwrites the
-/// option's existing lines in order, regardless of their class. If a class were omitted, the other
-/// classes would move to different lines on each rewrite.
+/// All three lines are written even if only one class has changed, so that each class keeps its
+/// line from one rewrite to the next. The rewriter matches old lines by option name only, not by
+/// class.
 fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, rewriter: &mut Rewriter) {
     for (class, limit) in ["normal", "replica", "pubsub"].iter().zip(limits) {
         let (hard, soft) = (
@@ -259,7 +260,8 @@ mod tests {
         assert!(new.starts_with(b"user default on nopass\n"));
     }
 
-    /// The option has no variant in the deprecated `OptionId` enum.
+    /// The test-only option `a-test-period` stands for an option added in a later release. Like
+    /// such an option, it has no variant in the deprecated `OptionId` enum.
     #[test]
     fn option_added_to_the_table_works_with_config_files_and_config_get_set_and_rewrite() {
         let key = options::A_TEST_PERIOD;

@@ -24,7 +24,8 @@ struct OldLine {
 /// A configuration file that is being rewritten.
 pub(crate) struct Rewriter {
     lines: Vec<Vec<u8>>,
-    /// The lines of the old file that have not been overwritten yet, by option or directive name.
+    /// The lines of the old file that can still be overwritten with a current value. The key is the
+    /// name of the option or directive that the line sets.
     unused: BTreeMap<Vec<u8>, VecDeque<OldLine>>,
     /// The names of the options and directives that have been rewritten. Any remaining line of the
     /// old file with one of these names is obsolete, and is blanked when the rewrite finishes.

@@ -14,8 +14,10 @@ const EVENT_CLASSES: &[u8] = b"g$lshzxetdnKEm";
 /// The bits of the notification classes that the letter `A` enables: `g$lshzxetd`. New-key (`n`)
 /// and key-miss (`m`) events are excluded.
 const ALL_EVENTS: u32 = (1 << 10) - 1;
-/// The bit of the keyspace notification class `n` (new keys). As in Redis, CONFIG GET leaves out
-/// `n` whenever it shows the alias `A`, although `A` does not include `n`.
+/// The bit of the keyspace notification class `n` (new keys).
+///
+/// CONFIG GET hides this class whenever it shows `A`. That matches Redis, even though `A` does not
+/// enable `n`.
 const NEW_EVENTS: u32 = 1 << 10;
 
 /// Names of the client classes with output limits; `replica` is accepted for `slave`.

@@ -28,7 +28,8 @@ fn split_at_byte(text: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
     Some((text.get(..at)?, text.get(at + 1..)?))
 }
 
-/// Returns whether a template is valid and can never expand to a blank title.
+/// Returns whether a `proc-title-template` is well formed and can never expand to a blank process
+/// title.
 pub(crate) fn is_valid_template(template: &[u8]) -> bool {
     let shortest = expand(template, |name| match name {
         b"title" | b"server-mode" | b"unixsocket" => Some(Vec::new()),

@@ -83,9 +83,8 @@ pub struct BufferLimit {
 /// Two options also depend on `old`, the option's previous value:
 ///
 /// - `client-output-buffer-limit` keeps the old limits of client classes that `args` omits.
-/// - `save` appends to the old conditions, because the `save` lines of a file accumulate.
-///
-/// With `replaces_old`, `save` discards the old conditions instead.
+/// - `save` appends to the old snapshot conditions if `replaces_old` is `false`. This lets the
+///   `save` lines of a file accumulate.
 pub(crate) fn parse(
     spec: &Definition,
     args: &[&[u8]],
