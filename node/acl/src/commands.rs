@@ -159,11 +159,12 @@ impl AllowedCommands {
         for number in number..=number + spec.subcommands.len() {
             self.allowed_commands.set(number, allow);
         }
-        // Update the cached `all` flag. It becomes `true` when the last denied command is allowed.
+        // Refresh the cached `all` flag, which records whether every command is allowed.
         self.all = self.allowed_commands == CommandSet::ALL;
     }
 
-    /// Records a rule, and removes earlier rules for the same name or its subcommands.
+    /// Appends the rule `+name` or `-name` to the rule list. Removes the earlier rules that it
+    /// overrides: those for `name` itself and for its subcommands.
     fn record_rule(&mut self, name: &[u8], allow: bool) {
         let name = name.to_ascii_lowercase();
         self.rules

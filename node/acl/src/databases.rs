@@ -85,7 +85,8 @@ impl Databases {
     }
 }
 
-/// Returns whether a command accesses the selected database. Shard channels do not count as keys.
+/// Returns whether a command accesses the client's selected database. Commands such as `SPUBLISH`
+/// do not, although they have a key specification for their shard channel.
 fn touches_selected(spec: &Command<impl Sized>) -> bool {
     let about_keys = AclCategories::KEYSPACE | AclCategories::READ | AclCategories::WRITE;
     let has_keys = |rule: &KeySpec| !rule.flags.contains(KeyFlags::NOT_KEY);

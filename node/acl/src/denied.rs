@@ -37,13 +37,14 @@ impl Reason {
 
 /// The reason for which a request was denied, and the argument at fault.
 ///
-/// If several of a user's selectors deny a request, the denial that is greatest by `Ord` is
-/// reported.
+/// If several of a user's selectors deny a request, the maximum of their denials is reported.
+/// Denials are ordered by `reason`, and then by `index`.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Denied {
     /// The cause of the denial.
     pub reason: Reason,
-    /// The index of the denied argument, or 0 for the command itself or the selected database.
+    /// The index of the denied argument in the request. It is 0 if the command itself or the
+    /// client's selected database was denied.
     pub index: usize,
 }
 

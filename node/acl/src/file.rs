@@ -91,9 +91,9 @@ impl Users {
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let mut user = User::new(name, self.policy);
         if name == b"default" {
-            // The `default` user already exists when the configuration is applied, so it must be
-            // reset rather than created. The difference is visible: `reset` always sets the flag
-            // `sanitize-payload`, which a new user may lack.
+            // Apply `reset` to the `default` user, because that user already exists before the
+            // configuration is loaded. A reset user can differ from a new one: `reset` always sets
+            // the flag `sanitize-payload`.
             user.apply(b"reset", self.policy)
                 .map_err(|error| error.to_string())?;
         }
@@ -151,8 +151,8 @@ fn read_line(
 
 /// Applies the rules of one line of the ACL file to `user`, and adds any errors to `errors`.
 ///
-/// Every unknown command name is reported. Other errors may result from an earlier error, so only
-/// the first of them is reported.
+/// Every unknown command name is reported. Of all other errors in the line, only the first is
+/// reported, because it may have caused the later ones.
 fn apply_all(
     user: &mut User,
     rules: &[Vec<u8>],

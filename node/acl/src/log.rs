@@ -126,7 +126,7 @@ impl Log {
         self.entries.truncate(len_max);
     }
 
-    /// Removes all entries. Entry IDs continue from their previous value.
+    /// Removes all entries, as `ACL LOG RESET` does. The counter for entry IDs is not reset.
     pub fn reset(&mut self) {
         self.entries.clear();
     }

@@ -15,7 +15,7 @@ use crate::parse::is_name;
 use crate::user::Policy;
 
 bitflags! {
-    /// The resources that a selector allows without restriction.
+    /// Flags that record whether a selector allows all keys, all channels or all databases.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     struct AllowAll: u8 {
         const KEYS = 1;
@@ -50,8 +50,8 @@ impl KeyPattern {
         ) {
             (true, false) => &b"%R~"[..],
             (false, true) => b"%W~",
-            // Write the long form for the pattern `*`. The short form `~*` would be parsed back as
-            // the `allkeys` flag instead of as a pattern.
+            // Write `%RW~*` instead of the shorter `~*`. When the rule is loaded again, `~*` would
+            // set the `allkeys` flag instead of adding a key pattern.
             _ if self.pattern == b"*" => b"%RW~",
             _ => b"~",
         };
@@ -282,8 +282,8 @@ impl Selector {
         } else if is_pattern || attributes.contains(Attributes::SUBSCRIBES_CHANNELS) {
             args.len().saturating_sub(1)
         } else {
-            // The command neither publishes nor subscribes, so it needs no channel permission. In
-            // particular, unsubscribing is always allowed.
+            // Only publishing and subscribing need a channel permission. All other commands,
+            // including `UNSUBSCRIBE`, pass this check.
             return Ok(());
         };
         for index in 1..=last {

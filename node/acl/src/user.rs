@@ -253,9 +253,9 @@ impl User {
     /// Checks whether this user may execute a request.
     ///
     /// # Errors
-    /// Returns a denial if no selector allows the request. Each selector checks the database, the
-    /// command, the keys and the channels, in this order. The denial comes from the selector that
-    /// got furthest.
+    /// Returns a denial if none of the user's selectors allows the request. Each selector checks
+    /// the database, the command, the keys and the channels, in this order. If the selectors fail
+    /// at different checks, the denial from the latest check is returned.
     #[inline]
     pub fn check_in(
         &self,
@@ -314,8 +314,8 @@ impl User {
 
     /// Returns whether this user may subscribe to every channel to which `other` may subscribe.
     ///
-    /// Channel patterns are compared literally. The result is therefore `false` for `&a*` and
-    /// `&ab`, although the first pattern covers the second.
+    /// Channel patterns are compared literally. For example, the result is `false` if this user has
+    /// `&a*` and `other` has `&ab`, although `a*` matches `ab`.
     #[must_use]
     pub fn allows_all_channels_of(&self, other: &Self) -> bool {
         if self.all_selectors().any(Selector::allows_all_channels) {
