@@ -1,4 +1,5 @@
-//! `CLUSTER` subcommands that the data plane parses and the control plane executes.
+//! The `CLUSTER` subcommands that need the cluster state. The data plane, which serves clients,
+//! parses them. The control plane, which runs the cluster protocol, executes them.
 
 use std::fmt::Display;
 
@@ -35,8 +36,8 @@ pub enum ClusterRequest {
         args: Vec<Bytes>,
         /// The number of keys that this node has in the slot.
         keys_here: u64,
-        /// Whether the command can be executed without first sending it to this node's replicas.
-        /// `true` if it has already been sent, or if it need not be replicated.
+        /// Whether the step of replicating this `CLUSTER SETSLOT` is done or can be skipped. If
+        /// `false`, the command may have to be sent to this node's replicas before it is executed.
         replicas_know: bool,
     },
     /// `CLUSTER SLOTIMPORT BEGIN`: another node starts an atomic slot migration to this node.
@@ -153,8 +154,9 @@ pub struct ClusterCall {
     pub(crate) version: Version,
     /// Whether the client uses TLS, and is therefore shown TLS ports.
     pub(crate) tls: bool,
-    /// Whether the client is outside the nodes' own network. Replies to such a client show
-    /// `cluster-outside-host` instead of the nodes' usual addresses.
+    /// Whether the client is on a different network than the cluster nodes, such as outside their
+    /// containers. Replies to such a client show `cluster-outside-host` instead of the nodes' usual
+    /// addresses.
     pub(crate) outside: bool,
     /// The number of keys on this node.
     pub(crate) keys: u64,
