@@ -110,8 +110,9 @@ const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because 
 enum Inline {
     Off,
     Running,
-    /// The I/O thread has left a command or a blocked client for the data thread to handle. It must
-    /// run no further commands, because they would overtake that work.
+    /// The I/O thread has stopped running commands, because it has left a command or a blocked
+    /// client to the data thread. Any later command must wait for that work, to preserve the
+    /// execution order.
     Stopped,
 }
 
@@ -398,11 +399,11 @@ impl DataPlane {
     }
 
     /// Registers an internal client that collects metrics on behalf of `peer`. The client has all
-    /// permissions and is exempt from `maxclients`, so that a full server can still be monitored.
+    /// permissions. It is exempt from `maxclients`, so that a full server can still be monitored.
     ///
-    /// The client's monitoring queries (`PING`, `INFO`, `CLUSTER INFO`, `CONFIG GET` and reads of
-    /// the slow log and latency data) ignore `rename-command`, pauses and running scripts, and are
-    /// not counted as commands or errors.
+    /// The client's monitoring queries ignore `rename-command`, pauses and running scripts. They
+    /// are not counted as commands or errors. These queries are `PING`, `INFO`, `CLUSTER INFO`,
+    /// `CONFIG GET`, and reads of the slow log and latency data.
     ///
     /// # Errors
     /// Returns [`Rejected`] if protected mode forbids the peer.
@@ -452,8 +453,9 @@ impl DataPlane {
     /// Executes client input directly on an I/O thread, which is faster than waking the data
     /// thread.
     ///
-    /// Only commands on keys that need no special checks run here. The first other command is
-    /// deferred to the data thread. So is all input after it, including that of other clients.
+    /// Only keyspace commands that need no special checks run here. Execution stops at the first
+    /// command of any other kind. That command and all later input, from any client, are left to
+    /// the data thread.
     ///
     /// Afterward, the caller may send the replies if [`Self::may_reply_inline`] returns `true`. If
     /// not, the caller must call [`Self::announce_output`].
@@ -666,8 +668,8 @@ impl DataPlane {
         self.next_timer()
     }
 
-    /// Returns whether output written to a replica since the last call may have made
-    /// [`Self::poll_timeout`] earlier, and clears that flag.
+    /// Returns whether the driver must call [`Self::poll_timeout`] again, and clears that flag.
+    /// Writing output to a replica sets the flag, because it can make the next timeout earlier.
     pub const fn take_timeout_changed(&mut self) -> bool {
         core::mem::replace(&mut self.timeout_changed, false)
     }

@@ -19,14 +19,15 @@ const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;
 /// One kind of work that is performed at the end of each call into the data plane.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Step {
-    /// Handles the requests that components have queued for each other.
+    /// Handles the queued `Followup` requests, with which one part of the data plane asks another
+    /// to do some work.
     Followups,
     /// Serves clients that are blocked on keys which became ready.
     ReadyKeys,
     /// Executes the buffered input of clients that are no longer blocked.
     ResumedClients,
-    /// Propagates the writes of an unfinished transaction. A transaction is left unfinished if its
-    /// client is closed while one of its scripts is suspended.
+    /// Propagates the writes of a transaction that will never finish. This happens when a client is
+    /// closed while its `EXEC` is waiting for a long-running script.
     AbandonedTransaction,
     /// Notifies the driver that replicas have new replication stream data to be sent.
     Replicas,
@@ -70,11 +71,11 @@ impl Step {
             Self::AbandonedTransaction => plane.stream.is_open() && !plane.scripts.is_suspended(),
             Self::Replicas => plane.stream.has_grown(),
             Self::Broadcasts => plane.tracking.has_broadcasts(),
-            // Client eviction is never deferred. I/O threads also enforce `maxmemory-clients` after
-            // each client's input.
+            // An I/O thread never leaves client eviction to the data thread. It enforces
+            // `maxmemory-clients` itself, after each client's input.
             Self::ClientEviction => false,
-            // Releasing withheld replies is never deferred. They become ready only after an AOF
-            // fsync, and only the data thread handles fsyncs.
+            // An I/O thread never leaves this step to the data thread. The step releases replies
+            // after an AOF fsync, and an I/O thread never handles an fsync.
             Self::Barrier => false,
             Self::Aof => plane.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.lazy_free_queue().is_empty(),
@@ -82,8 +83,8 @@ impl Step {
         }
     }
 
-    /// Performs this step if it has work to do. Then updates the state kept for any clients that
-    /// the step has changed or closed.
+    /// Performs this step if it has work to do. Then cleans up after the clients that the step has
+    /// changed, for example by removing the subscriptions of a closed client.
     #[inline]
     fn run(self, plane: &mut DataPlane) {
         match self {
@@ -179,8 +180,9 @@ impl DataPlane {
     fn finish_call(&mut self) {
         self.deferred = PendingWork::None;
         self.reconcile_clients();
-        // Do not include `Step::ReadyKeys` in this loop condition. Clients that are blocked on a
-        // ready key cannot be served while a script is suspended, so the loop would never end.
+        // This loop condition deliberately omits `Step::ReadyKeys`. While a long-running script is
+        // unfinished, clients blocked on keys cannot be served. Their keys would stay ready, and
+        // the loop would never end.
         let has_commands_to_resume =
             |plane: &Self| plane.outbox.has_followups() || plane.clients.has_resumed();
         loop {

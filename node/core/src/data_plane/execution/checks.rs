@@ -27,8 +27,9 @@ use crate::data_plane::persistence::snapshots::CowLimiter;
 use crate::data_plane::replication::refuse_replica;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
-/// The flags of commands that may read or write keys. A replica may not send such commands on its
-/// replication connection, because that connection is exempt from client pauses.
+/// The flags of commands that may read or write keys. A primary refuses such commands on a
+/// replica's connection. That connection is exempt from client pauses, so the commands could bypass
+/// a pause.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
 impl DataPlane {

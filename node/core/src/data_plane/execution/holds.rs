@@ -25,12 +25,12 @@ context! {
 }
 
 impl Holds<'_> {
-    /// Returns whether a command must wait because its slot is migrating and that state is not yet
-    /// synced to nodes.conf. If so, requests the sync.
+    /// Returns whether a command must wait until its slot's migrating state is synced to
+    /// nodes.conf. If the command must wait, also requests that sync.
     ///
-    /// The command could delete a key here, or redirect the client to create one on the target. If
-    /// a power failure then erased the migrating state, this node would report the key as missing
-    /// instead of redirecting clients to the target.
+    /// The command could delete a key here, or redirect the client to create the key on the target.
+    /// A power failure could then erase the unsynced migrating state. After the restart, this node
+    /// would report the key as missing instead of redirecting clients to the target.
     #[inline(always)]
     pub(super) fn awaits_slot_state(
         &mut self,
@@ -75,9 +75,9 @@ impl Holds<'_> {
         }
     }
 
-    /// Returns whether a `RESTORE` or `DUMP` must wait for a large payload to be processed. Large
-    /// payloads are decoded or encoded in small steps, one payload at a time. The command may wait
-    /// for its own payload or for another client's.
+    /// Returns whether a `RESTORE` or `DUMP` must wait until a large payload has been decoded or
+    /// encoded. That work runs in small steps, for one payload at a time. The command may therefore
+    /// wait for its own payload or for another client's.
     #[inline(always)]
     pub(super) fn awaits_payload(
         &mut self,

@@ -100,9 +100,11 @@ impl DataPlane {
         inputs.note(now.instant, kept.max(bytes.len()));
         self.clients.submit_output(client);
         self.clients.count_memory_of(client);
-        // Enforce `maxmemory-clients` before the next client's input is processed. The exception is
-        // an I/O thread that has deferred commands to the data thread. Evicting now could drop
-        // those commands, which would have run without I/O threads.
+        // Enforce `maxmemory-clients` before the next client's input is processed.
+        //
+        // Skip this if an I/O thread has left commands for the data thread to run. Evicting a
+        // client now could drop those commands, although they would already have run on a node
+        // without I/O threads.
         if self.inline != Inline::Stopped {
             self.clients.evict(&mut self.outbox);
         }
@@ -118,8 +120,11 @@ impl DataPlane {
             self.clients.resume_later(client);
             return;
         }
-        // Finish the client's interrupted command before parsing more of its input. That is either
-        // a postponed blocking command or a suspended `EXEC`.
+        // Finish the client's unfinished command before parsing more of its input. There are two
+        // kinds:
+        //
+        // - A blocking command whose retry was postponed, for example by a pause.
+        // - An `EXEC` that had to wait for one of its queued commands, such as a long script.
         if let Some(waiter) = session.waiter.take() {
             self.retry(client, waiter);
         } else if session.flags.contains(Flags::EXECUTING) {
@@ -178,7 +183,8 @@ impl DataPlane {
         };
         self.keyspace.share_input(None);
         if done < rest.len() && input.is_unique() {
-            // Reuse the buffer for the remaining input, because no stored value refers to it.
+            // Keep the remaining input in this buffer instead of copying it. That is possible
+            // because no value in the keyspace shares the buffer.
             pending.buffer = Vec::from(input);
             return done;
         }
@@ -208,8 +214,8 @@ impl DataPlane {
     /// Parses a batch of pipelined requests from the start of `input`, prefetches their keys and
     /// executes them.
     ///
-    /// The batch ends before any request that needs the regular parser, such as an incomplete one.
-    /// `run_next` handles that request.
+    /// Some requests cannot be parsed in a batch, such as an incomplete one. The batch ends before
+    /// such a request, and `run_next` handles it.
     fn run_batch(
         &mut self,
         client: ClientId,
@@ -277,8 +283,8 @@ impl DataPlane {
 
     /// Parses and executes the first request in `input`.
     ///
-    /// Large arguments may have been received into their own buffers instead of `input`. `detached`
-    /// holds each of those with its argument index.
+    /// `detached` lists the request's large arguments that were received into separate buffers
+    /// instead of `input`. Each entry is an argument's index and its bytes.
     fn run_next(
         &mut self,
         client: ClientId,

@@ -154,8 +154,10 @@ impl DataPlane {
         resolved: Option<Resolved>,
     ) -> Flow {
         self.reconcile_clients();
-        // Large requests always take the slow path, which can process a large `RESTORE` in steps.
-        // An I/O thread also leaves commands without keys to the slow path.
+        // Two kinds of requests must take the slow path (the full checks):
+        //
+        // - Large requests, because only the slow path can process a large `RESTORE` in steps.
+        // - Commands without keys, if this is an I/O thread.
         let may_use_fast_path = |resolved: &Resolved| {
             let may_run = match self.inline {
                 Inline::Off => true,
@@ -196,9 +198,11 @@ impl DataPlane {
         let reads = spec.flags.contains(CommandFlags::READONLY);
         if caller.intersects(Flags::SPECIAL) {
             let db = session.db;
-            // With `CLIENT TRACKING` on, only reads in the default tracking mode may take the fast
-            // path. The fast path omits two steps: sending an invalidation after the reply to a
-            // write, and clearing `CLIENT CACHING` in the `OPTIN` and `OPTOUT` modes.
+            // A client with `CLIENT TRACKING` on may take the fast path only for reads in the
+            // default tracking mode. Its other commands need a step that only the slow path has:
+            //
+            // - After a write, an invalidation may have to follow the reply.
+            // - In the `OPTIN` and `OPTOUT` modes, the `CLIENT CACHING` flag must be cleared.
             let tracks = caller.contains(Flags::TRACKING)
                 && !(reads && caller.contains(Flags::TRACKS_READS));
             if caller.intersects(Flags::SLOW_PATH)

@@ -22,9 +22,9 @@ pub(crate) struct Batch {
     keys: Vec<PrefetchHint>,
 }
 
-/// When several clients' keys are prefetched together, inputs longer than this many bytes are
-/// skipped. A longer input holds either a large value or a pipeline, and pipelines are prefetched
-/// separately.
+/// The maximum input length, in bytes, for which a client's first key is prefetched together with
+/// the keys of other clients. A longer input holds either a large value or a pipeline. Pipelines
+/// are prefetched separately.
 const SINGLE_LEN_MAX: usize = 256;
 
 impl Batch {

@@ -46,8 +46,8 @@ impl Clients {
     /// Writes the result of a handler to the output of `client`.
     #[inline]
     pub(crate) fn respond(&mut self, client: ClientId, outcome: impl Into<Outcome>) -> Flow {
-        // This match costs nothing for a handler that writes its own reply and returns a `Flow`.
-        // After inlining, only the first arm remains.
+        // Many handlers write their own reply and return a `Flow`. For those, the compiler inlines
+        // this function and keeps only the first arm, so the match costs nothing.
         match outcome.into() {
             Ok(Reply::Handled(flow)) => flow,
             outcome => self.write_outcome(client, outcome),

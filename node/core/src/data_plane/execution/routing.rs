@@ -71,8 +71,8 @@ impl<'a> Router<'a> {
 
     /// Returns the slot of `keys`, or an error reply such as `MOVED`.
     ///
-    /// Usually all keys are in one slot that this node owns and is not migrating. `decide` computes
-    /// the route, and is called only in the other cases.
+    /// `decide` performs the full routing. It is skipped in the common case, where all keys are in
+    /// one slot that this node owns and is not migrating.
     fn route_keys<'k, 'v>(
         self,
         session: &Session,
@@ -101,10 +101,11 @@ impl<'a> Router<'a> {
         self.route_with(request, spans_databases(spec), keys, present)
     }
 
-    /// Routes a request. `present` returns whether a key exists on this node.
+    /// Decides whether a request runs on this node, is redirected or is refused. `present` returns
+    /// whether a key exists on this node.
     ///
-    /// With `cluster-allow-cross-slot-keys`, several slots count as one if they have the same owner
-    /// and none of them is migrating or importing.
+    /// With `cluster-allow-cross-slot-keys`, the keys may be in different slots. Those slots must
+    /// have the same owner, and none of them may be migrating or importing.
     fn route_with<'k>(
         self,
         request: &RouteRequest,
@@ -189,8 +190,8 @@ impl<'a> Router<'a> {
             // newly joined node is in that state for a few seconds, and a rebalance may already
             // send it slots.
             //
-            // The exception is an unreachable primary, which suggests that this node is in a
-            // minority partition.
+            // Still refuse the keys if any primary is unreachable, because this node may then be in
+            // a minority partition.
             (Route::Down(_), Some(_)) if is_source && !view.nodes().iter().any(is_unreachable) => {
                 Route::Local
             }
@@ -214,9 +215,10 @@ impl<'a> Router<'a> {
                     .map(move |key| self.keyspace.contains(db, key, now))
             })
         };
-        // `route_with` checks for keys by name only, but a transaction can use the same name in
-        // several databases. So check the keys here, and report all of them as missing if any is.
-        // That produces `ASK`, which is replaced with `TRYAGAIN` if some keys do exist.
+        // Check here which keys exist, because a transaction can use several databases and
+        // `route_with` looks up keys by name only. If any key is missing, `route_with` treats all
+        // keys as missing, and returns `ASK` for a migrating slot. Replace that `ASK` with
+        // `TRYAGAIN` if some of the keys do exist.
         let all_present = LazyCell::new(|| presence().all(|present| present));
         let spans = transaction.commands().any(|it| spans_databases(it.spec));
         match self.route_with(&request, spans, transaction.keys(), |_| *all_present) {

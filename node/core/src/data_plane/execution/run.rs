@@ -14,11 +14,11 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::{ClientId, DataPlane, Notifier, commands};
 
 impl DataPlane {
-    /// Runs the handler of a command on keys, and propagates its effects to the replicas and the
+    /// Runs the handler of a keyspace command, and propagates its effects to the replicas and the
     /// AOF.
     ///
-    /// Normally returns `None`. If the reply is an error or exceeds the client's output limit,
-    /// returns the reply's start offset in the output buffer.
+    /// If the reply is an error or exceeds the client's output limit, returns the offset at which
+    /// the reply starts in the client's output buffer. Returns `None` otherwise.
     #[inline]
     pub(crate) fn run_on_keyspace(
         &mut self,
@@ -198,9 +198,9 @@ impl DataPlane {
     }
 }
 
-/// Returns whether the ACL rules let `user` read any key in this command. This matters for commands
-/// that read keys not named in their arguments, such as `SORT` with `BY` or `GET` patterns. For all
-/// other commands, returns `true`.
+/// Returns whether the ACL rules let `user` read every key with this command. Only commands that
+/// read keys not named in their arguments are checked, such as `SORT` with a `BY` or `GET` pattern.
+/// Returns `true` for all other commands.
 #[inline]
 pub(crate) fn reads_all_keys(
     user: &User,

@@ -86,9 +86,11 @@ impl DataPlane {
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
-        // `set_replica(true)` stops the keyspace from deleting expired keys. Two cases besides a
-        // replica need that. During a pause, no deletion may be propagated. While the AOF is
-        // loading, the file already contains the deletions.
+        // `set_replica(true)` stops the keyspace from deleting expired keys. Besides a replica, two
+        // other cases need this:
+        //
+        // - A paused node must not propagate deletions.
+        // - An AOF that is being loaded already contains the deletions.
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading());
         self.keyspace.set_migrating(self.migrations.wants_touched());

@@ -56,7 +56,8 @@ struct ReplicaOffer {
 enum Stage {
     /// The primary has been collecting its replicas' offsets since this time.
     Collecting(Instant),
-    /// A replica was instructed to start a failover, and must win its election by this time.
+    /// This primary has asked a replica to start a failover. The value is the deadline for that
+    /// replica to win its election.
     Electing(Instant),
     /// This node has stopped responding on the cluster bus, so that the cluster marks it as failed
     /// and promotes a replica.
@@ -160,9 +161,9 @@ impl LostData {
             Stage::Electing(until) if until <= now => {
                 recovery.stage = Stage::Collecting(now);
                 recovery.offers.clear();
-                // The chosen replica did not win its election in time. This empty node had adopted
-                // the replica's replication ID. Take a new ID, so that the replica cannot keep
-                // replicating from here.
+                // The chosen replica did not win its election in time. This node still uses that
+                // replica's replication ID, but has no data. Take a new ID, so that the replica
+                // cannot keep replicating from this node.
                 return primary.adopt_without_replid();
             }
             Stage::Collecting(since) if now.since(since) >= COLLECTION_PERIOD => match best {
@@ -195,8 +196,8 @@ impl LostData {
         let Some(recovery) = self.recovery.take() else {
             return;
         };
-        // Take a new replication ID. This node may have adopted a replica's ID in order to grant
-        // that replica a partial resync, but its own dataset is empty and does not match that ID.
+        // Take a new replication ID. To grant a partial resync, this node may have copied a
+        // replica's ID. That ID describes the replica's data, not this node's empty dataset.
         primary.adopt_without_replid();
         if recovery.stage == Stage::Silent {
             let slots = Box::default();
@@ -207,9 +208,8 @@ impl LostData {
 }
 
 impl Recovery {
-    /// Returns the best replica to promote, ignoring replicas without data. Replicas that support
-    /// `CLUSTER FAILOVER FORCE REPLICAID` are preferred. Among equals, the highest replication
-    /// offset wins.
+    /// Returns the best replica to promote. Only replicas with data qualify. They are ranked first
+    /// by their support for `CLUSTER FAILOVER FORCE REPLICAID`, and then by replication offset.
     fn best(&self) -> Option<(&str, ReplicaOffer)> {
         let with_data = self.offers.iter().filter_map(|(name, offer)| {
             let offset = offer.history?.offset;

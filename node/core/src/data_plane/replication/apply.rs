@@ -21,7 +21,8 @@ impl DataPlane {
     /// Executes a command from the primary or the AOF, without client checks or a reply.
     ///
     /// # Errors
-    /// Returns the command's error reply, classified by whether the dataset has diverged.
+    /// Returns the command's error reply together with its likely cause, such as an unsupported
+    /// command or a dataset that has diverged.
     pub(crate) fn apply(&mut self, db: usize, args: Args<'_>) -> Result<(), ApplyError> {
         self.reconcile_clients();
         let spec = match self.names.resolve(args) {
@@ -34,9 +35,8 @@ impl DataPlane {
             return Err(ApplyError::unknown("ERR DB index is out of range"));
         }
         for executed in [false, true] {
-            // Show the command to `MONITOR` clients. `feed_monitors` shows some commands only when
-            // `executed` is `false` and the rest only when it is `true`. Calling it with both
-            // values shows each command exactly once.
+            // Show the command to `MONITOR` clients. `feed_monitors` expects two calls per command,
+            // one before and one after execution. It shows the command in only one of them.
             self.feed_monitors(CommandSource::Primary(db), executed, spec, args);
         }
         let attributes = attributes(spec);
@@ -134,9 +134,11 @@ impl DataPlane {
     }
 }
 
-/// Returns whether the command is `CLUSTER SYNCSLOTS`, with which a Valkey 9 primary reports the
-/// progress of a slot import. It can be ignored, because imported keys and their cleanup after a
-/// failure are replicated as ordinary commands.
+/// Returns whether the command is `CLUSTER SYNCSLOTS`. A Valkey 9 primary sends this command to
+/// report the progress of a slot import.
+///
+/// A replica can ignore it. The imported keys arrive as ordinary commands, and so does their
+/// deletion after a failed import.
 fn is_syncslots(args: Args<'_>) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(0, "cluster") && is(1, "syncslots")

@@ -104,8 +104,8 @@ impl Handover {
     /// Advances a `FAILOVER` that is waiting for a replica to catch up. `synced` lists the replicas
     /// that have caught up.
     ///
-    /// Starts the role swap if the target is among them. If the timeout passes first, the failover
-    /// is aborted or, with `FORCE`, started anyway.
+    /// The failover starts once its target replica is in `synced`. If the timeout passes first, the
+    /// failover is aborted. With `FORCE`, the timeout starts the failover instead.
     pub(crate) fn advance(
         &mut self,
         synced: impl IntoIterator<Item = Target>,

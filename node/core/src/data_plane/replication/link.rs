@@ -86,9 +86,12 @@ impl DataPlane {
             && let Some(upstream) = &mut self.upstream
             && let Some(command) = received.next_command(&mut upstream.link, self.outbox.now)
         {
-            // A snapshot may pause the replication stream, but not in the middle of a transaction.
-            // The replication offset advances only at the end of a transaction. An unchanged offset
-            // therefore means that this command continues one.
+            // Stop applying the replication stream if a running snapshot has buffered too much
+            // data. Never stop in the middle of a transaction: there, enforce only the hard limit,
+            // which aborts the snapshot instead.
+            //
+            // The replication offset does not advance within a transaction. An unchanged offset
+            // therefore means that this command continues a transaction.
             let offset = Some(upstream.offset());
             if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
                 CowLimiter::of(self).enforce_hard_limit();

@@ -57,8 +57,8 @@ const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) enum State {
     #[default]
     Off,
-    /// Enabled, but without a base file yet. Once the rewrite that creates the base has started,
-    /// commands go to a temporary incremental file.
+    /// The AOF is enabled, but is waiting for a rewrite to create its base file. While that rewrite
+    /// runs, commands go to a temporary incremental file.
     Waiting,
     On,
 }
@@ -153,7 +153,8 @@ impl Appender {
         self.output.appended()
     }
 
-    /// Returns whether the AOF is durable up to `position`. Nothing is durable without a base file.
+    /// Returns whether the AOF is durable up to `position`. Always `false` until the AOF has a base
+    /// file.
     pub(super) fn has_synced(&self, position: u64) -> bool {
         self.state == State::On && self.output.synced() >= position
     }
@@ -165,8 +166,11 @@ impl Appender {
         core::mem::replace(&mut self.reported_sync, now) != now
     }
 
-    /// Returns the replication offset up to which the primary's stream is durable in the AOF, or
-    /// `None` unless the AOF is on. Every command up to `offset` must already have been appended.
+    /// Returns the replication offset up to which the primary's stream is durable in the AOF.
+    /// Returns `None` unless the AOF is on.
+    ///
+    /// `offset` is the offset that this replica has applied. Every command up to `offset` must
+    /// already have been appended to the AOF.
     pub(super) fn synced_offset(&mut self, offset: ReplOffset) -> Option<ReplOffset> {
         let position = self.output.appended();
         if position == self.output.submitted() {
@@ -343,9 +347,9 @@ impl Appender {
     fn is_sync_late(&mut self, context: AofContext, now: Now) -> bool {
         let monitored = self.fsync == AppendFsync::Everysec
             && !self.syncs_are_suspended(context.snapshot)
-            // The caller pauses client writes when an fsync is late. That is pointless after a disk
-            // error, when writes are refused anyway. It is also pointless on a replica, which
-            // cannot pause its primary.
+            // A late fsync makes the caller pause client writes. Do not report one where a pause is
+            // useless. After a disk error, writes are refused anyway. On a replica, the writes come
+            // from the primary, which cannot be paused.
             && self.error().is_none()
             && !context.replica;
         if !monitored || self.output.file().is_none() {
@@ -367,7 +371,8 @@ impl Appender {
     /// Returns the AOF positions that determine which client replies can be sent. With
     /// `appendfsync always`, replies are withheld until earlier writes are durable.
     ///
-    /// `snapshot` is whether a snapshot is running, which matters for `no-appendfsync-on-rewrite`.
+    /// `snapshot` is whether a snapshot is running. With `no-appendfsync-on-rewrite`, replies then
+    /// wait only for the write, not for an fsync.
     pub(super) fn progress(&self, snapshot: bool) -> Progress {
         let appended = self.output.appended();
         let reached = match self.fsync {
@@ -480,8 +485,8 @@ impl Appender {
             self.group.sync_took(took);
         }
         if !self.output.is_current(file) {
-            // This was the final fsync of a file that was closed because the AOF was disabled.
-            // Record it even if it failed, so that the clients waiting for it are released.
+            // The AOF was disabled, and this was the last fsync of its file. Mark the data as
+            // synced even if the fsync failed, so that the waiting clients are released.
             self.output.note_detached_synced(target);
             if let Err(error) = result {
                 let text = format!("Fail to fsync the AOF file: {error}");

@@ -43,10 +43,10 @@ impl Step {
 pub(super) enum Continuation {
     /// Continues the AOF rewrite. The value is the phase that queued the operations.
     Rewrite(Phase),
-    /// Does nothing. Used after deleting obsolete AOF files, which needs no further action.
+    /// No further action. Used for the operations that delete obsolete AOF files.
     HistoryRemoved,
-    /// Continues startup after moving a single-file AOF from before Redis 7.0 into the AOF
-    /// directory.
+    /// Continues loading the AOF. Used for the operations that move a legacy AOF (a single file,
+    /// from before Redis 7.0) into the AOF directory.
     Moved,
     /// Continues startup with this file open for appending.
     Opened(FileKey),
@@ -98,11 +98,11 @@ impl Chain {
         }
     }
 
-    /// Handles the result of one disk operation in a sequence. Ignores the result if `generation`
-    /// is outdated, which means that the sequence was canceled.
+    /// Handles the result of one disk operation in a sequence. A result with an outdated
+    /// `generation` belongs to a canceled sequence, and is ignored.
     ///
-    /// A sequence ends with its last operation or its first failure. At that point, returns the
-    /// action to take next and whether the sequence succeeded.
+    /// A sequence ends with its last operation or its first failure. Until then, returns `None`. At
+    /// the end, returns the next action and whether the sequence succeeded.
     pub(super) fn handle_result(
         &mut self,
         generation: u64,

@@ -21,8 +21,10 @@ const AVERAGE_WINDOW: u32 = 8;
 const FAST_FSYNC: Duration = Duration::from_millis(1);
 /// The longest time that an fsync is delayed to wait for more clients.
 const WAIT_MAX: Duration = Duration::from_millis(1);
-/// The upper limit of `n` in the group commit backoff. Group commit delays an fsync to wait for
-/// more clients. If that wait times out `n` times in a row, the next 2^`n` fsyncs are not delayed.
+/// The maximum exponent of the group commit backoff.
+///
+/// Group commit delays an fsync to wait for more clients. If that wait times out `n` times in a
+/// row, the next 2^`n` fsyncs are not delayed. This constant caps `n`.
 const BACKOFF_EXPONENT_MAX: u32 = 6;
 
 /// Decides whether to delay the next fsync, so that it also covers the writes of more clients.
@@ -34,7 +36,8 @@ pub(super) struct GroupCommit {
     until: Option<Instant>,
     /// The number of waiting clients at which the delayed fsync starts without further delay.
     expected: usize,
-    /// The number of consecutive fsync delays that expired before the expected clients had written.
+    /// The number of consecutive times that a delayed fsync timed out while waiting for more
+    /// clients.
     timeouts: u32,
     /// The number of upcoming fsyncs that start without a delay, because an earlier delay timed
     /// out.
@@ -57,11 +60,11 @@ impl GroupCommit {
         self.average.is_some_and(|average| average < FAST_FSYNC)
     }
 
-    /// Handles a completed fsync by briefly delaying the next one. During the delay, the clients
-    /// that have just received their replies can send more writes for the next fsync to cover.
+    /// Handles a completed fsync by briefly delaying the next one. The clients that have just
+    /// received their replies can then send more writes in time for the next fsync.
     ///
-    /// `clients` counts the clients that were waiting for either of the two fsyncs. The delay ends
-    /// early once that many clients are waiting again.
+    /// `clients` is the number of clients that were waiting for the completed fsync or the next
+    /// one. The delay ends early once that many clients are waiting again.
     pub(super) fn sync_ended(&mut self, now: Instant, clients: usize) {
         if self.is_fast() {
             return;

@@ -54,8 +54,8 @@ impl From<AofLoadError> for AofOutcome {
 }
 
 impl AofLoadError {
-    /// Formats the error as two messages: a detailed line for the server log, and the fatal error
-    /// message.
+    /// Formats the error as two messages. The first has the details for the server log. The second
+    /// is the fatal error message.
     ///
     /// `old` is whether `file` is a single-file AOF from before Redis 7.0.
     pub(super) fn describe(self, file: &str, old: bool) -> (String, String) {
@@ -162,8 +162,8 @@ pub(crate) struct AofLoader {
     /// The selected database.
     db: usize,
     transaction: Transaction,
-    /// The number of commands and RDB keys loaded from this file. The keys are added all at once,
-    /// at the end of the RDB data.
+    /// The number of commands and RDB keys loaded from this file. The count includes the RDB keys
+    /// only after the whole RDB part has been read.
     done: u64,
 }
 
@@ -216,10 +216,11 @@ impl AofLoader {
         }
     }
 
-    /// Starts parsing the file as a sequence of commands rather than RDB data. Does nothing if a
-    /// parser has already been chosen.
+    /// Starts parsing the file as a sequence of commands rather than RDB data. Does nothing if the
+    /// file's format is already known.
     ///
-    /// Also called at the end of a file, in case the file was too short to detect its format.
+    /// This is also called at the end of a file, so that a file too short for format detection is
+    /// parsed as commands.
     pub(crate) fn begin_commands(&mut self) {
         if let Stage::Start(start) = &self.stage {
             let mut reader = AofReader::new(self.limits());

@@ -59,13 +59,15 @@ pub(crate) enum AofPurpose {
         target: u64,
     },
     /// One operation in a sequence that changes the set of AOF files (see [`chain`]). The `u64` is
-    /// a generation number, which identifies late results from a canceled sequence.
+    /// the sequence's generation number. If that number is outdated when the result arrives, the
+    /// sequence was canceled.
     Step(u64),
     /// An operation that finds, checks or repairs the AOF files before they are loaded.
     Start(StartStep),
 }
 
-/// The node state outside the AOF that affects its behavior.
+/// The state of the rest of the node that the AOF depends on, such as whether a snapshot is
+/// running.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AofContext {
     /// A snapshot is being written.
@@ -89,7 +91,7 @@ impl AofContext {
 /// Whether the state of the AOF allows a shutdown.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum AofShutdown {
-    /// The process can exit.
+    /// The AOF needs no more work, so the shutdown can continue.
     Safe,
     /// The shutdown must wait for a write or fsync. [`Followup::ContinueShutdown`] resumes it
     /// afterward.
@@ -305,7 +307,8 @@ impl Aof {
             .begin_if_due(growth, &self.appender, &mut self.files, outbox);
     }
 
-    /// Returns the growth since the last rewrite in percent, if it triggers an automatic rewrite.
+    /// Returns the percentage by which the AOF has grown since the last rewrite. Returns `None`
+    /// unless that growth triggers an automatic rewrite.
     fn growth(&self) -> Option<u64> {
         let options = self.files.options();
         let (base, current) = self.appender.sizes();
@@ -360,9 +363,9 @@ impl Aof {
         }
     }
 
-    /// Handles the result of a disk operation that changes the set of AOF files. Such operations
-    /// run in sequences ([`chain`]). When a sequence ends, the rewrite or startup that queued it
-    /// continues.
+    /// Handles the result of one disk operation in a sequence that changes the set of AOF files
+    /// ([`chain`]). After the last operation or a failure, continues the AOF rewrite or the startup
+    /// that was waiting for the sequence.
     fn step_done(&mut self, chain: u64, result: DiskResult, outbox: &mut Outbox) {
         if let Some((then, done)) = self.files.chain().handle_result(chain, result, outbox) {
             let (appender, files) = (&mut self.appender, &mut self.files);
@@ -370,8 +373,8 @@ impl Aof {
                 Continuation::Rewrite(phase) => {
                     self.rewrite.step_done(phase, done, appender, files, outbox)
                 }
-                // A failure needs no handling: obsolete AOF files that are still listed in the
-                // manifest are deleted at the next startup.
+                // Ignore a failure to delete the obsolete AOF files. The manifest still lists them,
+                // so the next startup deletes them.
                 Continuation::HistoryRemoved => {}
                 Continuation::Moved => self.advance_start(outbox, |start, files, outbox| {
                     start.moved(done, files, outbox)
@@ -470,10 +473,10 @@ impl Aof {
             return AofShutdown::Safe;
         }
         if self.appender.has_discarded() {
-            // Refuse to shut down a primary whose AOF lacks the commands that were discarded after
-            // a write error. It would restart without them, and a full resync would then erase them
-            // from its replicas too. A replica may exit, because it gets the commands from its
-            // primary again.
+            // The AOF lacks commands that were discarded after a write error, so a primary must not
+            // shut down. It would restart without those writes, and a full resync would then erase
+            // them from its replicas too. A replica may shut down, because it gets the writes from
+            // its primary again.
             if !force && !context.replica {
                 let text = "The AOF is out of date and has not been rewritten yet, can't exit. \
                             Free disk space and try again, or use SHUTDOWN FORCE to lose the data.";
@@ -610,8 +613,9 @@ impl Aof {
     }
 
     /// Logs a message if a data file exists but was not loaded because of the `appendonly` setting.
-    /// `result` is the result of a disk operation from [`Self::check_ignored_files`]. `empty` is
-    /// whether this node is a primary without keys.
+    ///
+    /// `result` comes from the disk operation with which [`Self::check_ignored_files`] looked for
+    /// the file. If this node is a primary without keys (`empty`), the message is a warning.
     pub(crate) fn report_ignored_file(
         &self,
         what: IgnoredFile,
@@ -623,7 +627,8 @@ impl Aof {
         what.report(result, &self.files, snapshot, empty, outbox);
     }
 
-    /// Counts a command that failed to replay. Returns the current file name and the total count.
+    /// Records that a command from the AOF failed to replay. Returns the name of the file being
+    /// loaded, and the number of failed commands so far.
     pub(crate) fn count_unapplied(&mut self) -> (&str, u64) {
         let start = self.start.as_mut();
         start.map_or(("", 0), |start| start.count_unapplied())

@@ -279,7 +279,8 @@ impl Output {
         Some((file, rest))
     }
 
-    /// Records that a file that is no longer appended to is synced up to AOF position `target`.
+    /// Marks the AOF as synced up to position `target`. Used for a file that is being closed and is
+    /// no longer the current AOF file.
     pub(super) fn note_detached_synced(&mut self, target: u64) {
         self.synced = self.synced.max(target);
         if self.syncing == Some(target) {

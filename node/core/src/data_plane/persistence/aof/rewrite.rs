@@ -28,8 +28,8 @@ const BACKOFF_MINUTES_MAX: u64 = 60;
 /// The minimum delay between attempts to repair a replica's AOF with a rewrite. The AOF needs
 /// repair after write errors have forced the replica to discard buffered commands.
 const RECOVERY_DELAY_MIN: Duration = Duration::from_secs(5);
-/// After a failed rewrite to repair a replica's AOF, the next attempt waits at least this many
-/// times as long as the failed one took.
+/// Sets the minimum delay before a failed repair of a replica's AOF is retried. The delay is this
+/// factor times the duration of the failed rewrite.
 const RECOVERY_DELAY_FACTOR: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -66,8 +66,8 @@ pub(super) struct Rewrite {
     total: u64,
     failures: u32,
     backoff: Backoff,
-    /// The earliest time for the next rewrite that repairs the AOF. The AOF needs repair after a
-    /// write error has forced buffered commands to be discarded.
+    /// The earliest time at which a rewrite may start to repair the AOF. A repair is needed when
+    /// buffered commands were discarded after a write error.
     recovery_retry_at: Instant,
     /// The newly created incremental file, until commands start being appended to it.
     next: Option<FileKey>,
@@ -98,8 +98,10 @@ impl Rewrite {
         self.failures = 0;
     }
 
-    /// Starts an AOF rewrite if one is scheduled or the AOF has grown too much. `growth` is the
-    /// AOF's growth in percent, or `None` if it does not call for an automatic rewrite.
+    /// Starts an AOF rewrite if one is scheduled, or if the AOF has grown too much or needs repair.
+    ///
+    /// `growth` is the AOF's growth in percent. It is `None` unless the AOF has grown enough for an
+    /// automatic rewrite.
     pub(super) fn begin_if_due(
         &mut self,
         growth: Option<u64>,
@@ -253,8 +255,9 @@ impl Rewrite {
         }
     }
 
-    /// Handles a failed AOF write or fsync. Fails the rewrite if it is still switching from the old
-    /// incremental file to the new one, because the old file must be complete for that.
+    /// Handles a failed AOF write or fsync. If the rewrite is still switching to the new
+    /// incremental file, the rewrite fails too. The switch is safe only if the old incremental file
+    /// is complete.
     pub(super) fn fail_if_old_file_incomplete(
         &mut self,
         appender: &mut Appender,
@@ -387,8 +390,9 @@ impl Rewrite {
             outbox.submit_disk_op(Lane::Log, close, DiskPurpose::Cleanup);
         }
         if matches!(self.phase, Phase::Listing | Phase::Finishing) {
-            // The abandoned rewrite's manifest may already be on disk. Reserve its sequence
-            // numbers, so that no later file gets a name that it lists.
+            // The abandoned rewrite may already have written its manifest to disk. Reserve the file
+            // sequence numbers in that manifest, so that no later AOF file reuses one of the listed
+            // names.
             let mut manifest = files.manifest().clone();
             manifest.reserve_seqs_of(&self.manifest);
             files.set_manifest(manifest);

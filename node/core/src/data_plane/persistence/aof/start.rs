@@ -73,8 +73,8 @@ pub(super) struct AofLoad {
     files: Vec<(String, u64)>,
     /// The index of the file being loaded.
     at: usize,
-    /// If the last AOF file ends in an incomplete command or transaction, holds the offset at which
-    /// to truncate the file and the time that loading it took.
+    /// Set if the last AOF file ends in an incomplete command or transaction. Holds the offset at
+    /// which to truncate the file, and the file's load time.
     torn: Option<(TruncatedAof, Duration)>,
     /// The number of commands that failed to replay.
     unapplied: u64,
@@ -195,8 +195,8 @@ impl AofLoad {
         }
     }
 
-    /// Continues after the attempt to move a single-file AOF from before Redis 7.0 into the AOF
-    /// directory.
+    /// Handles the result of moving a legacy AOF (a single file, from before Redis 7.0) into the
+    /// AOF directory. Loading continues if the move succeeded. A failed move is a fatal error.
     pub(super) fn moved(&mut self, succeeded: bool, files: &Files, outbox: &mut Outbox) -> Outcome {
         if succeeded {
             self.measure(0, files, outbox)
@@ -388,8 +388,8 @@ impl AofLoad {
     }
 }
 
-/// Submits a disk operation for loading the AOF. It runs in order with AOF fsyncs and changes to
-/// the set of AOF files, because all of them use the `Lane::Log` queue.
+/// Submits a disk operation for loading the AOF. The operation uses the `Lane::Log` disk queue, so
+/// it runs after any earlier AOF fsync or change to the set of AOF files.
 fn submit(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
     let purpose = DiskPurpose::Aof(AofPurpose::Start(step));
     outbox.submit_disk_op(Lane::Log, operation, purpose);

@@ -45,8 +45,8 @@ impl IgnoredFile {
     /// Logs that startup ignored this data file. Does nothing if the file is missing or has no
     /// data.
     ///
-    /// `empty` is whether this node is a primary without keys. If so, the message is a warning that
-    /// explains how to load the file.
+    /// If this node is a primary without keys (`empty`), the message is a warning that explains how
+    /// to load the file.
     pub(super) fn report(
         self,
         result: &DiskResult,

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 
 use shoal_slots::{Instant, ReplOffset};
 
-/// Changes that are appended within this interval share one timestamp.
+/// The resolution with which the age of unsynced AOF data is tracked. All data appended within one
+/// such interval shares a timestamp.
 const STEP: Duration = Duration::from_millis(50);
 
 /// The AOF bytes that were appended within one [`STEP`] interval, and so share a timestamp.
@@ -22,8 +23,8 @@ struct Batch {
 pub(super) struct UnsyncedAges(VecDeque<Batch>);
 
 impl UnsyncedAges {
-    /// Records that the AOF has grown to position `end` at time `now`, and forgets the changes up
-    /// to position `synced`, which are durable.
+    /// Records that the AOF has grown to position `end` at time `now`. Also stops tracking the age
+    /// of the data up to position `synced`, because that data is now durable.
     pub(super) fn note(&mut self, now: Instant, end: u64, synced: u64) {
         while self.0.pop_front_if(|batch| batch.end <= synced).is_some() {}
         match self.0.back_mut() {
@@ -40,8 +41,8 @@ impl UnsyncedAges {
         oldest.map_or(Duration::ZERO, |batch| now.since(batch.since))
     }
 
-    /// Clears the recorded ages. Called while fsync delays are not monitored, for example because
-    /// `appendfsync` is not `everysec`.
+    /// Stops tracking the age of the unsynced AOF data. Called while the node does not check for
+    /// late fsyncs, for example because `appendfsync` is not `everysec`.
     pub(super) fn forget(&mut self) {
         self.0.clear();
     }
@@ -63,9 +64,8 @@ struct Mark {
 #[derive(Debug, Default)]
 pub(super) struct SyncedOffsetTracker {
     synced: ReplOffset,
-    /// Pairs of an AOF position and its replication offset, for data that is not durable yet. At
-    /// most two pairs are kept: the newest one that the running fsync covers, and the newest one
-    /// overall.
+    /// AOF positions that are not durable yet, each with its replication offset. There are at most
+    /// two: the last position that the running fsync covers, and the last position recorded.
     marks: VecDeque<Mark>,
 }
 

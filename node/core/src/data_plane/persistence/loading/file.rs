@@ -111,8 +111,8 @@ impl LoadOutcome {
     }
 }
 
-/// Relates one file of a multi-part AOF to the whole AOF, so that `INFO` can report the loading
-/// progress across all files.
+/// The totals that let `INFO` report the loading progress of a whole multi-part AOF while one of
+/// its files is being loaded.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LoadedPart {
     /// When loading of the first file began, or `None` if this is the only file.
@@ -309,11 +309,11 @@ impl FileLoad {
         })
     }
 
-    /// Completes a load step. `content` is the file's parser, and `more` is whether it has buffered
-    /// input left.
+    /// Finishes loading one chunk of the file, and takes back the file's parser, `content`. `more`
+    /// is whether the parser still has buffered input.
     ///
-    /// Returns the parser if the whole file has been parsed. Until then, keeps the parser for the
-    /// next step and returns `None`.
+    /// Returns the parser once the whole file has been parsed. Until then, keeps the parser for the
+    /// next chunk and returns `None`.
     pub(super) fn loaded(
         &mut self,
         content: Content,

@@ -28,7 +28,8 @@ use crate::disk::FileKey;
 
 /// A snapshot of up to this many bytes is buffered and then loaded all at once.
 const SMALL_SNAPSHOT_MAX: usize = 1024 * 1024;
-/// The number of buffered bytes at which reading from the primary is paused.
+/// The limit on snapshot bytes that are received but not yet processed. At this limit, the replica
+/// stops reading from the primary.
 const WAITING_MAX: usize = 1024 * 1024;
 /// The number of bytes parsed at a time when `key-load-delay` is set.
 const DELAYED_STEP_LEN: usize = 16 * 1024;
@@ -40,8 +41,8 @@ pub(crate) struct ResyncPlan {
     pub(crate) len: Option<u64>,
     pub(crate) started: Now,
     pub(crate) mode: DisklessLoad,
-    /// Whether the primary's replication ID is the one that this node already has. Only then may
-    /// clients read the old dataset during the load.
+    /// Whether the snapshot has the same replication ID as this replica's old dataset. Clients may
+    /// read the old dataset during the load only if this is `true`.
     pub(crate) same_history: bool,
     pub(crate) accepted: Accepted,
     pub(crate) databases: usize,
@@ -111,8 +112,8 @@ pub(crate) enum ResyncStep {
     /// Discard the old dataset and its replication history.
     DiscardDataset,
     /// Check that these function libraries can be loaded, and then call
-    /// [`IncomingSnapshot::functions_accepted`]. The `u64` is the snapshot's byte offset for the
-    /// error message, in case a library fails to load.
+    /// [`IncomingSnapshot::functions_accepted`]. If a library fails to load, the error message
+    /// reports the `u64` as the byte offset in the snapshot.
     ValidateFunctions(Vec<Bytes>, u64),
     /// Discard the old dataset and load this file.
     LoadFile(String),
@@ -415,8 +416,8 @@ impl IncomingSnapshot {
         Ok(ResyncStep::ValidateFunctions(functions, offset))
     }
 
-    /// Starts the final fsync and rename of the snapshot file. Called after the caller has checked
-    /// that the snapshot's function libraries load.
+    /// Starts the final fsync and rename of the snapshot file. The caller must first check that the
+    /// snapshot's function libraries can be loaded.
     pub(crate) fn functions_accepted(&self, outbox: &mut Outbox) {
         if let Destination::Stored(stored) = &self.destination {
             stored.file.finish(outbox);
@@ -483,8 +484,10 @@ impl IncomingSnapshot {
         }
     }
 
-    /// Logs `why` and discards the incoming snapshot. Returns `true` if the `live` keyspace may
-    /// contain part of the snapshot instead of the old data, so that the caller must flush it.
+    /// Logs `why` and discards the incoming snapshot.
+    ///
+    /// Returns `true` if the caller must flush `live`, the keyspace that serves clients, because it
+    /// may already hold part of the snapshot.
     pub(crate) fn discard(self, why: &str, live: &mut Keyspace, outbox: &mut Outbox) -> bool {
         let why = match &self.destination {
             Destination::Parsed(parsed) => {

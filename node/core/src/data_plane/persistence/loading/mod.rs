@@ -51,7 +51,8 @@ pub(crate) struct Loading {
 }
 
 impl Loading {
-    /// Marks startup as in progress. In a cluster, loading waits until the role is known.
+    /// Marks startup as in progress. If `awaits_role` is set, the dataset is not loaded until this
+    /// cluster node knows whether it is a primary or a replica.
     pub(crate) const fn begin_start(&mut self, awaits_role: bool) {
         self.starting = true;
         self.awaits_role = awaits_role;
@@ -138,11 +139,11 @@ impl Loading {
         self.file.as_mut()?.next_chunk(saving)
     }
 
-    /// Completes the load step that [`Self::next_chunk`] began. Returns the file if loading it has
-    /// finished or failed.
+    /// Finishes loading the chunk that [`Self::next_chunk`] returned, and takes back the file's
+    /// parser, `content`. `more` is the result of parsing the chunk: `Ok(true)` if the parser still
+    /// has buffered input.
     ///
-    /// `content` is the file's parser, which the caller gives back. `more` is the parser's result
-    /// for the chunk, and is `Ok(true)` if the parser has buffered input left.
+    /// Returns the file once its load has completed or failed.
     pub(crate) fn chunk_loaded(
         &mut self,
         content: Content,

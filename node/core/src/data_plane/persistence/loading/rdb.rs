@@ -208,9 +208,8 @@ pub(crate) struct RdbLoader {
     duplicates: Duplicates,
     pub(crate) metadata: Metadata,
     pub(crate) counts: LoadCounts,
-    /// The keys that were skipped because they had expired, with their databases. Their deletion
-    /// must be propagated, because a replica that continues from the file's replication offset
-    /// still has them.
+    /// The database and name of each key that was skipped because it had expired. The deletion of
+    /// these keys must be propagated, because a replica still has them after a partial resync.
     pub(crate) expired: Vec<(usize, Bytes)>,
     ended: bool,
 }
@@ -247,8 +246,8 @@ impl RdbLoader {
         self.reader.feed(bytes);
     }
 
-    /// Loads up to about `budget` items from the buffered RDB data. An item is a key or one part of
-    /// a large value. Returns `false` once the buffered data is used up or the RDB has ended.
+    /// Loads about `budget` items from the buffered RDB data. An item is a key, or one part of a
+    /// large value. Returns whether more items can be loaded from the buffered data.
     pub(crate) fn advance(
         &mut self,
         keyspace: &mut Keyspace,
@@ -492,7 +491,8 @@ pub(crate) fn writer_of(name: &[u8], version: &[u8]) -> String {
     format!("{server} {}", version.escape_ascii())
 }
 
-/// Formats `writer` as a suffix for messages, or returns an empty string if it is unknown.
+/// Returns the message suffix ` (written by <writer>)`, where `writer` is the server that wrote the
+/// RDB file. Returns an empty string if that server is unknown.
 fn written_by(writer: &str) -> String {
     match writer {
         "" => String::new(),

@@ -27,8 +27,8 @@ context! {
         mut {
             upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
             replica_ttl_keys: ReplicaTtlKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
-            // A full resync cancels any background save of the old dataset. It needs the fields
-            // below to build the snapshot `Scheduler` that does so.
+            // The fields below are needed to build a snapshot `Scheduler`. A full resync uses the
+            // `Scheduler` to cancel any background save of the old dataset.
             snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
             effects: Effects, clients: Clients, outbox: Outbox,
         }
@@ -230,11 +230,13 @@ impl FullResync<'_> {
         };
         link.link
             .snapshot_loaded(self.outbox.now, loader.metadata.stream_db);
-        // Adopt the primary's replication ID, except in two cases: the ID is unknown (legacy
-        // `SYNC`), or keys were skipped so that this dataset differs from the primary's.
+        // Adopt the primary's replication ID. Use a random ID instead in two cases:
         //
-        // In those cases, take a random ID. Neither this node after a restart nor its own replicas
-        // can then do a partial resync with the primary's stream.
+        // - The primary's ID is unknown (legacy `SYNC`).
+        // - Keys were skipped, so that this dataset differs from the primary's.
+        //
+        // The random ID rules out a partial resync with the primary's stream, both for this node
+        // after a restart and for this node's replicas.
         let history = match link.link.history() {
             Some(history) if !link.has_skipped_keys => history,
             known => History {
@@ -244,9 +246,9 @@ impl FullResync<'_> {
         };
         self.primary.adopt(history);
         if self.settings.cluster_enabled {
-            // Notify the control plane that the full resync is complete. Then pass on the migrating
-            // and importing slots that a Valkey primary lists in its RDB file. Other primaries send
-            // those slots in the replication stream instead.
+            // Notify the control plane that the full resync is complete, and send it the primary's
+            // migrating and importing slots. Only Valkey lists those slots in its RDB file. Other
+            // primaries send them in the replication stream.
             self.outbox.send_to_control(ToControl::Copied);
             for args in open_slots(&core::mem::take(&mut loader.metadata.open_slots)) {
                 self.outbox.send_to_control(ToControl::SlotChange { args });

@@ -61,9 +61,9 @@ pub(crate) enum ShutdownStep {
     Wait,
     /// Instruct this replica to start an election.
     OrderFailover(NodeId, ReplicaKey),
-    /// A replica was promoted: redirect the paused clients, then save.
+    /// A replica has been promoted. Redirect the paused clients, and then continue with `Save`.
     TakenOver,
-    /// Start saving.
+    /// Stop waiting for replicas, and start saving the dataset before the process exits.
     Save,
     /// Write and sync the AOF. With `force`, the process exits even if the AOF does not contain the
     /// whole dataset.
@@ -142,7 +142,8 @@ impl Shutdown {
     /// Returns the next shutdown step. The step is `Wait` until the replicas have caught up, a
     /// replica has been promoted, or the deadline has passed.
     ///
-    /// If `may_fail_over` is `false`, no replica is instructed to fail over before the deadline.
+    /// Passing `false` for `may_fail_over` postpones the start of a failover, at most until the
+    /// deadline.
     pub(crate) fn poll(
         &mut self,
         primary: &Primary,
@@ -287,8 +288,8 @@ impl Shutdown {
         // the meantime.
         if let Stage::FailingOver(until) = &mut active.stage {
             if !core::mem::replace(&mut active.aborted, true) {
-                // Wait longer for the election. The replica's election timer started later than
-                // this node's timer, so the replica could still win after the original deadline.
+                // Extend the deadline, because the replica could still win its election after the
+                // original one. The replica started its election timer later than this node did.
                 *until += ELECTION_MAX;
             }
             return Some(ShutdownStep::Wait);
@@ -311,18 +312,20 @@ fn failover_candidates(primary: &Primary) -> impl Iterator<Item = (NodeId, Repli
     })
 }
 
-/// Returns whether a replica is about to become a failover candidate: it has been sent its whole
-/// snapshot, but has not acknowledged it yet.
+/// Returns whether a replica will soon be eligible for the failover. Such a replica has been sent
+/// the whole snapshot of a full resync, but has not acknowledged it yet.
 ///
-/// The shutdown waits for such a replica, because its `INFO` may already show the link as up.
+/// The shutdown waits for this replica, because the replica's `INFO` may already show its
+/// link to this primary as up.
 fn expects_candidate(primary: &Primary) -> bool {
     primary.replicas().any(|info| {
         info.stage == ReplicaStage::WaitingForAck && !info.snapshot_only && info.node_id.is_some()
     })
 }
 
-/// Returns whether `args` is `CLUSTER FAILOVER FORCE REPLICAID <id>` for this node `id`. The
-/// command reaches all replicas through the replication stream, and only the named one acts on it.
+/// Returns whether `args` is `CLUSTER FAILOVER FORCE REPLICAID <id>` with the given node `id`.
+/// Every replica receives this command in the replication stream, but only the named replica acts
+/// on it.
 pub(crate) fn is_failover_command_for(args: Args<'_>, id: NodeId) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(2, "force") && is(3, "replicaid") && args.get(4) == Some(id.as_bytes().as_slice())

@@ -40,9 +40,11 @@ impl DataPlane {
 
     /// Advances the shutdown after an acknowledgment, a role change or a timeout.
     pub(crate) fn poll_shutdown(&mut self) {
-        // Do not start a failover while a manual failover is running. Also wait for a suspended
-        // script, because the failover command must be last in the replication stream and the
-        // script's writes would follow it.
+        // Postpone the shutdown's failover in two cases:
+        //
+        // - A manual failover is already running.
+        // - A long-running script is unfinished. Its writes would follow the failover command,
+        //   which must be the last command in the replication stream.
         let may_fail_over = !self.pause.for_failover() && !self.scripts.is_suspended();
         let (is_replica, outbox) = (self.is_replica(), &mut self.outbox);
         let step = self

@@ -32,11 +32,11 @@ const LIMIT_MIN: usize = 16 * 1024 * 1024;
 /// Writes are paused once the old values buffered for a snapshot exceed
 /// `dataset size / DATASET_DIVISOR` bytes, or [`LIMIT_MIN`] if that is larger.
 const DATASET_DIVISOR: usize = 16;
-/// The minimum progress, in bytes, of a disk or replica that is receiving a snapshot while writes
-/// are paused. A receiver that accepts less within [`STALL_TIMEOUT`] counts as stalled.
+/// The minimum number of snapshot bytes that a disk or replica must accept per [`STALL_TIMEOUT`]
+/// while writes are paused. A slower disk or replica counts as stalled.
 ///
-/// To end the pause, the buffered data must also fall this many bytes below its limit. The pause
-/// therefore lasts long enough to detect a very slow receiver.
+/// Writes resume only when the buffered data is this many bytes below its limit. This makes the
+/// pause long enough to detect a very slow disk or replica.
 const PROGRESS_MIN: usize = 1024 * 1024;
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -45,13 +45,15 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(super) struct CowBuffer {
     limit: usize,
-    /// The number of bytes of old values that write commands have added to the snapshot's output
-    /// queue. It is reset to 0 whenever the snapshot's keyspace scan adds to that queue.
+    /// The bytes that write commands have added to the snapshot's output queue, by saving the old
+    /// values of keys. Reset to 0 whenever the snapshot's own scan of the keyspace adds data to the
+    /// queue.
     from_writes: usize,
     /// The size of the buffered old values at the previous check.
     previous: usize,
-    /// The largest increase in buffered bytes between two consecutive checks. The check that aborts
-    /// a snapshot ignores this many bytes, so that a write to one huge value cannot cause an abort.
+    /// The largest increase in buffered bytes between two consecutive checks. These bytes do not
+    /// count toward the limit that aborts the snapshot, so that a write to one huge value cannot
+    /// cause an abort.
     largest_step: usize,
 }
 
@@ -65,19 +67,20 @@ impl CowBuffer {
         }
     }
 
-    /// Resets the count of bytes that write commands have added to the snapshot's output queue.
-    /// Called when the snapshot's keyspace scan has added data. The scan runs only while the queue
-    /// is short, so most of the counted bytes have left the queue by then.
+    /// Resets `from_writes`, the count of queued bytes that came from write commands. Called when
+    /// the snapshot's scan of the keyspace has queued more data.
+    ///
+    /// The scan runs only while the output queue is short, so most of the counted bytes have
+    /// already left the queue.
     pub(super) const fn scan_advanced(&mut self) {
         self.from_writes = 0;
     }
 
-    /// Returns whether the snapshot must be aborted, given that `len` bytes of old values are
-    /// buffered for it.
+    /// Returns whether the snapshot must be aborted because too many old values are buffered for
+    /// it. `len` is their size in bytes.
     ///
-    /// Writes are paused at `self.limit`, and the snapshot is aborted at twice that. `overflows` is
-    /// the number of consecutive snapshots aborted before this one. Each of them doubles the abort
-    /// threshold.
+    /// The abort threshold starts at twice `self.limit`, the size at which writes are paused. It
+    /// doubles for each of the `overflows` consecutive snapshots that were aborted before this one.
     fn overflows(&mut self, len: usize, overflows: u32) -> bool {
         let step = len.saturating_sub(core::mem::replace(&mut self.previous, len));
         self.largest_step = self.largest_step.max(step);
@@ -90,12 +93,12 @@ impl CowBuffer {
 /// state outlives a single snapshot.
 #[derive(Debug, Default)]
 pub(super) struct Throttle {
-    /// While writes are paused, the last measured progress of the disk or replica that receives the
-    /// snapshot. `None` if writes are not paused for a snapshot.
+    /// The state for detecting a stalled disk or replica. Present only while writes are paused for
+    /// a snapshot.
     wait: Option<Wait>,
     /// The number of consecutive snapshots that were aborted because a transaction or script
-    /// buffered too many old values. Each abort doubles the allowed amount, so that a recurring
-    /// large transaction cannot prevent snapshots forever.
+    /// buffered too many old values. Each abort doubles the next snapshot's abort threshold, so
+    /// that a recurring large transaction cannot prevent snapshots forever.
     overflows: u32,
 }
 
@@ -109,8 +112,10 @@ impl Throttle {
     }
 }
 
-/// Detects a stalled disk or replica while writes are paused for a snapshot. The receiver had
-/// accepted `consumed` bytes at its last recorded progress, and must accept more by `deadline`.
+/// Detects a stalled disk or replica while writes are paused for a snapshot.
+///
+/// `consumed` is the number of snapshot bytes that the disk or replica had accepted when the timer
+/// started. Without enough further progress by `deadline`, the disk or replica counts as stalled.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     consumed: u64,
@@ -120,8 +125,8 @@ struct Wait {
 impl DataPlane {
     /// Pauses client writes if too many old values are buffered for the running snapshot.
     ///
-    /// Must not be called within a transaction. Expired keys are not deleted during a pause, so
-    /// expiry would behave differently in the rest of the transaction.
+    /// Must not be called within a transaction. A pause stops the deletion of expired keys, so the
+    /// commands before and after this call would treat expired keys differently.
     #[inline]
     pub(crate) fn throttle_for_snapshot(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT)
@@ -195,8 +200,9 @@ impl<'a> CowGauge<'a> {
         let queued = job.queued(self.primary).min(job.cow_buffer.from_writes);
         let flushed = self.keyspace.snapshot_flushed_memory();
         let serialized = self.keyspace.snapshot_memory() - flushed;
-        // After `FLUSHALL`, the snapshot keeps the old hash tables alive. They need no more memory
-        // than before the flush, so count only the part of them that exceeds `maxmemory`.
+        // After `FLUSHALL`, the snapshot still holds the flushed keys. The node already used that
+        // memory before the flush, so count only the part that takes the total usage above
+        // `maxmemory`.
         let displaced = match usize::try_from(self.settings.maxmemory) {
             Ok(max @ 1..) if flushed > 0 => {
                 let used = self.keyspace.memory_used() + flushed;
@@ -233,9 +239,10 @@ context! {
 }
 
 impl CowLimiter<'_> {
-    /// Aborts the running snapshot if the old values buffered for it exceed the hard limit, which
-    /// is at least twice the limit for pausing writes. This function never pauses writes, so it is
-    /// safe to call within a transaction.
+    /// Aborts the running snapshot if the old values buffered for it exceed the hard limit. The
+    /// hard limit is at least twice the size at which writes are paused.
+    ///
+    /// This function never pauses writes, so it is safe to call within a transaction.
     #[inline]
     pub(crate) fn enforce_hard_limit(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT) {
@@ -246,8 +253,11 @@ impl CowLimiter<'_> {
     /// Returns whether writes must be paused because too many old values are buffered for the
     /// snapshot.
     ///
-    /// First moves the serialized old values to the output queue of the disk or the replicas. If
-    /// the buffered amount exceeds the hard limit, aborts the snapshot and returns `false`.
+    /// This check has two side effects:
+    ///
+    /// - It moves the serialized old values to the output queue of the disk or the replicas.
+    /// - Above the hard limit, it aborts the snapshot. No pause is needed then, so it returns
+    ///   `false`.
     fn exceeds_limit(&mut self) -> bool {
         let Some(job) = self.snapshots.job.as_mut().filter(|job| job.writing) else {
             return false;
@@ -358,8 +368,8 @@ impl CowLimiter<'_> {
 impl Scheduler<'_> {
     /// Cleans up an aborted snapshot, and then either reports its failure or retries it.
     ///
-    /// The cleanup may start another snapshot. It is therefore postponed while a script is
-    /// suspended or a dataset is loading, when a snapshot would capture incomplete data.
+    /// Does nothing while a long-running script is unfinished or a dataset is loading. The cleanup
+    /// may start another snapshot, which would then capture incomplete data.
     pub(crate) fn end_aborted_snapshot(&mut self) {
         if !CowGauge::of(self).is_aborted_and_idle()
             || self.scripts.is_suspended()

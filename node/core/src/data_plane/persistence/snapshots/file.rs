@@ -9,7 +9,8 @@ use crate::data_plane::persistence::files::DiskPurpose;
 use crate::data_plane::settings::PersistenceSettings;
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
-/// The number of bytes queued for the disk at which the snapshot pauses.
+/// The limit on snapshot bytes that wait to be written to disk. At this limit, the snapshot stops
+/// serializing keys until the disk catches up.
 const OUTSTANDING_MAX: usize = 8 * 1024 * 1024;
 /// The number of bytes between incremental fsyncs (`rdb-save-incremental-fsync`,
 /// `aof-rewrite-incremental-fsync`), which keep the final fsync short.

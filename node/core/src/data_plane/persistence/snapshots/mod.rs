@@ -169,7 +169,8 @@ struct Job {
     /// The complete RDB data of a snapshot for a replica that asked for no keys
     /// (`REPLCONF RDB-FILTER-ONLY`). Empty for other snapshots.
     without_keys: Vec<u8>,
-    /// The number of serialized keys for which the `rdb-key-save-delay` wait is already scheduled.
+    /// The number of keys that the snapshot had serialized after its previous step. The next
+    /// `rdb-key-save-delay` wait covers only the keys serialized since then.
     paced: u64,
     pace: Pace,
     /// The peak memory overhead, in bytes.
@@ -228,18 +229,19 @@ impl Job {
 
 /// Tracks write commands that wait until the running snapshot has saved a large value.
 ///
-/// A write to an unsaved value must first serialize the old value, which would block all clients if
-/// the value is large. The command therefore waits while the snapshot saves the value in parts. The
-/// value is still serialized all at once in two cases:
+/// A write must first serialize the key's old value if the snapshot has not saved it yet. Doing
+/// that at once for a large value would block all clients. The command therefore waits while the
+/// snapshot saves the value in parts.
 ///
-/// - The wait exceeds [`WRITE_DELAY_MAX`].
-/// - The write cannot wait: an undeclared key in a script, an expiry, or the primary's stream.
+/// The value is still serialized at once if the wait exceeds [`WRITE_DELAY_MAX`], or if the write
+/// cannot wait. Expiry, commands from the primary, and a script's writes to undeclared keys cannot
+/// wait.
 #[derive(Debug, Default)]
 struct DelayedWrites {
     /// When the first of the waiting commands was delayed.
     since: Option<Instant>,
-    /// The number of large values that the snapshot had saved when a command was last delayed. Once
-    /// the snapshot has saved more than this, the delayed commands are retried.
+    /// The number of large values that the snapshot had saved when a write command last had to wait
+    /// for one. The waiting commands are retried as soon as the snapshot has saved one more.
     written: u64,
     /// Whether a command has waited longer than [`WRITE_DELAY_MAX`] for a large value to be saved.
     /// After that, this snapshot delays no more commands.
@@ -332,16 +334,18 @@ impl Snapshots {
         self.job.as_ref().map_or(0, |job| job.memory_peak)
     }
 
-    /// Returns the number of unsaved changes to report, given `changes` since the last completed
-    /// save. While the save that follows `FLUSHALL` is running, the changes that it covers already
-    /// count as saved.
+    /// Returns the number of changes to report as unsaved. `changes` is the number of changes since
+    /// the last completed save.
+    ///
+    /// The save that follows `FLUSHALL` is special: its changes are reported as saved while it is
+    /// still running.
     pub(crate) fn unsaved(&self, changes: u64) -> u64 {
         let flushed = self.job.as_ref();
         let flushed = flushed.filter(|job| job.purpose == Purpose::Flush);
         changes.saturating_sub(flushed.map_or(0, |job| job.unsaved))
     }
 
-    /// Counts a `SAVE` in the number of saves started.
+    /// Increments `rdb_saves` in `INFO` for a `SAVE` command.
     pub(crate) const fn count_save(&mut self) {
         self.status.saves += 1;
     }
@@ -380,8 +384,8 @@ impl Snapshots {
         self.unschedule()
     }
 
-    /// Queues a snapshot and returns `true` if another snapshot is running or queued. Returns
-    /// `false` if the caller can start the snapshot now.
+    /// Queues a snapshot for `purpose` if another snapshot is running or queued. Returns whether it
+    /// was queued. If not, the caller can start the snapshot now.
     pub(crate) fn enqueue_if_busy(&mut self, purpose: Purpose) -> bool {
         let busy = self.is_busy();
         if busy {
@@ -592,8 +596,10 @@ impl Snapshots {
     }
 
     /// Returns whether the running snapshot is needed only by replicas, and so can be canceled when
-    /// they disconnect. That is true of a diskless full resync. It is true of a disk-based one only
-    /// if no save points are configured, because its file doubles as a regular save.
+    /// they disconnect.
+    ///
+    /// This is always true for a diskless full resync. For a disk-based full resync, it is true
+    /// only without save points. With save points, the RDB file also serves as a regular save.
     pub(crate) fn is_only_for_replicas(&self, saving: &PersistenceSettings) -> bool {
         let purpose = self.job.as_ref().map(|job| job.purpose);
         match purpose {

@@ -78,8 +78,8 @@ impl StepSize {
         self.bytes
     }
 
-    /// Adjusts the number of bytes serialized per snapshot step. `time` is the duration of the last
-    /// call into the data plane. It is ignored if that call ran no snapshot step.
+    /// Adjusts the number of bytes that one snapshot step serializes. `time` is the duration of the
+    /// last call into the data plane. Does nothing if that call ran no snapshot step.
     pub(super) fn took(&mut self, time: Duration) {
         if !core::mem::take(&mut self.taken) {
             return;
@@ -96,7 +96,8 @@ impl StepSize {
 mod tests {
     use super::*;
 
-    /// A negative value is a fraction of a microsecond per key.
+    /// A positive `rdb-key-save-delay` is in microseconds per key. A negative one is in keys per
+    /// microsecond.
     #[test]
     fn rdb_key_save_delay_adds_up_over_the_saved_keys() {
         let mut pace = Pace::from(Instant::from_micros(1000));

@@ -188,11 +188,12 @@ impl Scheduler<'_> {
         self.begin_sync_if_wanted();
     }
 
-    /// Starts any snapshot that is queued, or that a save point or `BGSAVE SCHEDULE` requires.
+    /// Starts the next queued snapshot, or a background save that is due because of a save point or
+    /// `BGSAVE SCHEDULE`.
     ///
-    /// Does nothing while a long-running script is suspended partway. A snapshot would contain the
-    /// script's writes so far. The AOF and the replicas would receive those writes again when the
-    /// script ends, and apply them twice.
+    /// Does nothing while a long-running script is unfinished. A snapshot taken then would contain
+    /// some of the script's writes. The AOF and the replicas would receive the same writes again
+    /// when the script ends, and apply them twice.
     pub(crate) fn begin_due_snapshots(&mut self) {
         if self.scripts.is_suspended() || self.stream.is_open() {
             return;
@@ -280,8 +281,8 @@ impl Scheduler<'_> {
         if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(self.outbox);
-            // The first rewrite after `appendonly yes` is the point at which appending begins. Make
-            // commands record their writes from now on, so that the AOF misses none.
+            // After `appendonly yes`, the AOF starts to accept commands here, when its first
+            // rewrite begins. Enable the recording of writes at once, so that the AOF misses none.
             self.effects.enabled |= self.aof.is_appending();
         }
     }

@@ -124,9 +124,10 @@ impl Client {
         self.tail.extend_from_slice(b"\r\n");
     }
 
-    /// Returns whether the caller should queue more commands. This client must hold only a partly
-    /// filled write of less than [`WRITE_LEN_MAX`] bytes, and the I/O driver must hold less than
-    /// [`UNWRITTEN_MAX`] unwritten bytes.
+    /// Returns whether the caller should queue more commands. Two conditions must hold:
+    ///
+    /// - The only output buffered here is `tail`, and it is shorter than [`WRITE_LEN_MAX`] bytes.
+    /// - The I/O driver has fewer than [`UNWRITTEN_MAX`] bytes left to write.
     pub(super) fn has_room(&self) -> bool {
         self.unwritten < UNWRITTEN_MAX && self.queue.is_empty() && self.tail.len() < WRITE_LEN_MAX
     }

@@ -58,9 +58,9 @@ impl DataPlane {
     pub(crate) fn end_migrations_for_reload(&mut self) {
         self.migrations
             .fail_slots("Data was reloaded", &mut self.outbox);
-        // Delete the partly imported keys now, so that the reload does not preserve them. The
-        // control plane also requests their deletion after an abort, but its request would arrive
-        // too late.
+        // Delete the keys of the aborted slot imports now, so that they do not survive the reload.
+        // The control plane will also request their deletion, but that request would arrive too
+        // late.
         let aborted = self.migrations.imports.aborted_slots();
         let is_copy = |slot: &Slot| self.view.importing(*slot).is_some();
         let copies: SlotSet = aborted.iter().filter(is_copy).collect();

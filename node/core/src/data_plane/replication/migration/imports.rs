@@ -30,8 +30,10 @@ struct Import {
     slots: SlotSet,
     /// Whether the control plane was asked to abort the import.
     aborted: bool,
-    /// Whether `CLUSTER SLOTIMPORT COMMIT` was passed to the control plane before any abort. If so,
-    /// this node may already own the slots, so a later abort must not delete their keys.
+    /// Whether the source's `CLUSTER SLOTIMPORT COMMIT` has been passed to the control plane. An
+    /// import that is already aborted never sets this flag.
+    ///
+    /// Once the flag is set, this node may own the slots, so an abort must not delete their keys.
     committing: bool,
 }
 
@@ -61,8 +63,9 @@ impl Imports {
         if self.running.contains_key(name) || self.of(client).is_some() {
             return Err("ERR Slot import in progress.".into());
         }
-        // Skip the check for existing keys if this node is a replica or already owns the slot. The
-        // control plane refuses those cases with a more precise error.
+        // Refuse to import a slot that already has keys. Skip this check if this node is a replica
+        // or owns the slot, because the control plane refuses those cases with a more precise
+        // error.
         let is_foreign = |slot| view.my_role() == Role::Primary && !view.is_mine(slot);
         let has_keys = |slot: &Slot| is_foreign(*slot) && keyspace.count_keys_in_slot(*slot) > 0;
         if let Some(slot) = slots.difference(&self.slots()).iter().find(has_keys) {
@@ -90,8 +93,9 @@ impl Imports {
         }
     }
 
-    /// Removes an import that the control plane has refused, committed or rolled back. After a
-    /// `failure`, further commands on the source's connection are rejected with that reason.
+    /// Removes a slot import that the control plane has refused, committed or rolled back. If
+    /// `failure` is given, all further commands from the source node's connection are rejected with
+    /// that text.
     pub(crate) fn end(&mut self, name: &str, failure: Option<String>, keyspace: &mut Keyspace) {
         let client = self.running.remove(name).and_then(|import| import.client);
         if let (Some(client), Some(reason)) = (client, failure) {

@@ -1,8 +1,10 @@
 //! The state machine of one `MIGRATE` command.
 //!
-//! No key is sent until the target has accepted the handshake (`AUTH`, `SELECT`). Redis pipelines
-//! everything, so a refused `SELECT` puts the keys into the wrong database. After the handshake,
-//! keys are serialized one at a time and pipelined.
+//! No key is sent until the target has accepted the handshake (`AUTH`, `SELECT`). The keys are then
+//! serialized one at a time and pipelined.
+//!
+//! Redis does not wait for the handshake. If the target refuses its `SELECT`, the keys end up in
+//! the wrong database.
 
 use bytes::Bytes;
 use shoal_keyspace::Keyspace;
@@ -138,9 +140,9 @@ impl KeyMigration {
                 Response::HandshakeDone => self.stage = Stage::Moving,
                 Response::Key(key, Outcome::Migrated) => self.migrated.push(key),
                 Response::Key(_, Outcome::Refused(text)) => self.record_error(text),
-                // The target rejected a command that extends a large value, because it is an old
-                // version or restricts commands. Send the whole value with a single `RESTORE`
-                // instead.
+                // The target rejected one of the commands that send a large value in parts. It may
+                // be an old version, or may restrict commands. Send the whole value with a single
+                // `RESTORE` instead.
                 Response::Key(key, Outcome::PartRejected(_)) => {
                     self.spec.restore.split_large_values = false;
                     self.resend.push(key);
@@ -270,8 +272,8 @@ impl KeyMigration {
         wanted.then_some(Migrated { client, db, keys })
     }
 
-    /// Returns the result of the `MIGRATE`, once it has ended and the caller has taken all migrated
-    /// keys for deletion.
+    /// Returns the result of the `MIGRATE`. Returns `None` while it is running, and until the
+    /// caller has collected the migrated keys with `take_migrated`.
     pub(super) fn outcome(&self) -> Option<&Result<(), String>> {
         self.end.as_ref().filter(|_| self.migrated.is_empty())
     }

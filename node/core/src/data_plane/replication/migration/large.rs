@@ -6,9 +6,9 @@
 //! key has a temporary TTL, so that it expires if the source fails. The last command replaces the
 //! temporary TTL with the real one and completes the migration.
 //!
-//! If the incomplete key expires too early, later pieces recreate it with only part of the value
-//! and without a TTL. The missing TTL reveals the problem: commands set the TTL only if the key
-//! already has one (`XX`), and the transfer fails if the last command finds no TTL.
+//! The incomplete key could expire during the transfer. Later pieces would then recreate it with
+//! only part of the value, and without a TTL. To detect this, the transfer sets a TTL only if the
+//! key already has one (`XX`). If the last command finds no TTL, the transfer fails.
 
 use shoal_keyspace::{ChunkCursor, Keyspace, NextChunk};
 use shoal_slots::UnixMillis;

@@ -221,7 +221,8 @@ impl Migrations {
         }
     }
 
-    /// Cancels all slot exports, except those whose target may already own the slots.
+    /// Cancels all outgoing slot migrations that have not sent `COMMIT` yet. After `COMMIT`, a
+    /// migration cannot be canceled, because its target may already own the slots.
     pub(crate) fn cancel_exports(
         &mut self,
         state: &'static str,
@@ -261,8 +262,8 @@ impl Migrations {
 
     /// Sends each migration's pending data to its target, and completes finished migrations.
     ///
-    /// `may_pause` is whether an outgoing slot migration may pause writes to its slots now. It must
-    /// be `false` while a script is suspended partway.
+    /// `may_pause` allows an outgoing slot migration to pause writes to its slots now. It must be
+    /// `false` while a long-running script is unfinished.
     pub(crate) fn advance(&mut self, keyspace: &Keyspace, may_pause: bool, outbox: &mut Outbox) {
         for (&link, migration) in &mut self.keys {
             loop {
@@ -354,8 +355,8 @@ impl Migrations {
 
     /// Replies to the clients that are waiting in `CLUSTER MIGRATESLOTS`.
     ///
-    /// The reply is an error as soon as one target node refuses. The reply is `OK` once no target
-    /// is left to wait for. A target that takes too long to answer is no longer waited for.
+    /// A client gets an error as soon as one of its target nodes refuses. It gets `OK` once each
+    /// target has either accepted or taken too long to answer.
     fn answer_requesters(&mut self, outbox: &mut Outbox) {
         let links: Vec<DataLinkId> = self.slots.keys().copied().collect();
         for link in links {

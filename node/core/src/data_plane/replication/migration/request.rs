@@ -146,8 +146,8 @@ impl SlotRequest {
     }
 }
 
-/// Checks for a keyword. Like Valkey, compares only up to the first NUL byte: valkey-cli 9.1 sends
-/// one after `SLOTSRANGE`.
+/// Checks that argument `index` is the keyword `word`. Like Valkey, ignores everything from the
+/// first NUL byte on, because valkey-cli 9.1 sends a NUL byte after `SLOTSRANGE`.
 fn expect(args: Args<'_>, index: usize, word: &str) -> Result<(), String> {
     let arg = args.get(index).unwrap_or_default();
     let keyword = arg.split(|byte| *byte == 0).next();

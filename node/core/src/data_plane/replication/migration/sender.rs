@@ -108,8 +108,8 @@ impl Sender {
         self.large.is_none()
     }
 
-    /// Queues a `RESTORE` of `key`, or starts transferring it with several commands if its value is
-    /// large. Returns `false` if the key does not exist.
+    /// Queues a `RESTORE` of `key`. For a large value, starts a transfer in several parts instead.
+    /// Returns `false` if the key does not exist.
     pub(super) fn send(
         &mut self,
         keyspace: &Keyspace,
@@ -245,7 +245,7 @@ impl Sender {
         self.large.is_none() && self.client.is_written()
     }
 
-    /// Returns whether a command can be sent to the target now. `keys` is whether the caller has
+    /// Returns whether a command can be sent to the target now. The caller sets `keys` if it has
     /// keys left to send.
     pub(super) fn has_work(&self, keys: bool) -> bool {
         self.client.has_room()
