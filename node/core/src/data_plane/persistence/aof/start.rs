@@ -235,7 +235,7 @@ impl AofLoad {
             Ok(DiskDone::Length { len: 0 }) if at == 0 && name.ends_with(".base.rdb") => {
                 outbox.log(
                     LogLevel::Warning,
-                    format!("{name}: the RDB base file is empty"),
+                    format!("{name}: empty RDB file, no header at offset 0"),
                 );
                 Err(format!(
                     "Error reading the RDB base file {name}, AOF loading aborted"
