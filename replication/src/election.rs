@@ -136,8 +136,8 @@ struct Attempt {
     rank: u32,
     shard_rank: u32,
     requested: Option<Epoch>,
-    /// The time at which to send the vote request again. The request uses a new epoch if the
-    /// missing votes may have gone to another candidate.
+    /// The time at which to send the vote request again. The request moves to a new epoch if other
+    /// candidates may have taken the missing votes of the current one.
     resend_at: Option<Instant>,
     /// Number of times that a repeat of the vote request has been scheduled. The delay doubles each
     /// time.
@@ -306,10 +306,10 @@ impl Election {
         self.refusal
     }
 
-    /// Cancels an election attempt that has not requested votes yet.
+    /// Cancels the election attempt, unless it has already requested votes.
     ///
-    /// An attempt that has requested votes is kept, with its epoch and retry time. This prevents a
-    /// flapping primary from triggering a new vote request each time it fails.
+    /// Keeping such an attempt preserves its epoch and retry time. A primary that repeatedly fails
+    /// and recovers therefore cannot trigger a new vote request each time.
     fn withdraw(&mut self) {
         if self
             .attempt
@@ -337,8 +337,8 @@ impl Election {
             if now.instant < attempt.effective_due {
                 return;
             }
-            // An early start requests votes before `due`. Move `due` back to now in that case,
-            // because the election timeout counts from `due`.
+            // The election timeout counts from `due`. If the candidate skips the election delay,
+            // `due` is still in the future, so set it to now.
             attempt.due = attempt.due.min(now.instant);
         }
         if now.instant - attempt.due > timing.election_timeout() {
@@ -466,12 +466,12 @@ impl Election {
 }
 
 impl Attempt {
-    /// Returns `true` if the vote request has been repeated too often in this epoch, so that a new
-    /// epoch is needed.
+    /// Returns `true` if the candidate should stop repeating its vote request in this epoch and
+    /// start a new epoch.
     ///
     /// A few repeats recover from lost packets. Votes that are still missing after that probably
-    /// went to a candidate that this node cannot reach. A node that already has some votes gets
-    /// more repeats, because a new epoch would discard those votes.
+    /// went to a rival that this node cannot reach. A candidate that already has some votes repeats
+    /// more often, because a new epoch would discard those votes.
     fn resends_exhausted(&self) -> bool {
         let max_repeats = if self.votes.is_empty() { 1 } else { 3 };
         self.repeats > max_repeats
@@ -486,9 +486,9 @@ impl Attempt {
         if self.manual {
             return;
         }
-        // Never lower `shard_rank`, this shard's position in the election order of the failed
-        // shards. If it could fall, the recovery of one shard would move the elections of all
-        // waiting shards earlier at once.
+        // Never lower `shard_rank`, the number of failed shards whose elections come before this
+        // one. If it fell whenever a shard recovered, all waiting shards would move their elections
+        // earlier at the same moment.
         let (rank, shard_rank) = (
             context.rank(),
             context.shard_rank(self.primary).max(self.shard_rank),

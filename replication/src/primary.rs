@@ -83,8 +83,8 @@ pub struct Primary {
     snapshot: Option<Snapshot>,
     /// Whether the dataset has hash fields with a TTL, which not every replica version can load.
     has_field_ttls: bool,
-    /// Prevents duplicate `SnapshotWanted` events. Holds the start time of the snapshot that the
-    /// last event requested. The field is cleared once a second, so that the event repeats until
+    /// The planned start time of the snapshot that the last `SnapshotWanted` event requested. Used
+    /// to suppress duplicate events. It is cleared once a second, so that the event repeats until
     /// the caller starts the snapshot.
     snapshot_asked: Option<Instant>,
     paused: bool,
@@ -182,9 +182,8 @@ impl Primary {
         previous.map_or(ReplId::NONE, |(replid, _)| replid)
     }
 
-    /// Returns the offset at which this node switched to its current replication ID
-    /// (`second_repl_offset`). This is the first offset that the previous ID does not cover.
-    /// Returns `None`, shown as -1 in INFO, if there is no previous ID.
+    /// Returns `second_repl_offset`, the first offset that the previous replication ID does not
+    /// cover. Returns `None` if there is no previous ID, which INFO shows as -1.
     #[must_use]
     pub fn second_offset(&self) -> Option<ReplOffset> {
         let previous = self.stream.previous();
@@ -257,11 +256,11 @@ impl Primary {
         self.adopt(History { replid, offset });
     }
 
-    /// Restores the replication ID and offset that were stored in an RDB file, after a restart.
+    /// Restores the replication ID and offset from an RDB file after a restart.
     ///
-    /// If `as_replica` is `true`, this node keeps the ID, and the caller must also call
-    /// [`Primary::become_replica`]. If it is `false`, this node switches to a new ID but still
-    /// accepts partial resyncs with the restored one.
+    /// A replica (`as_replica`) keeps the restored ID, and the caller must also call
+    /// [`Primary::become_replica`]. A primary switches to a new ID, but still accepts partial
+    /// resyncs that name the restored one.
     pub fn restore(&mut self, now: Now, history: History, as_replica: bool) {
         self.adopt(history);
         self.following = as_replica;
@@ -326,10 +325,10 @@ impl Primary {
         }
     }
 
-    /// Advances this primary's replication offset if it is still zero.
+    /// Makes this primary's replication offset nonzero, if it is still zero.
     ///
-    /// A replica that has never synced also reports offset zero. With equal offsets, that empty
-    /// replica would appear up to date and could be promoted.
+    /// A replica that has never synced reports offset zero. If its primary were also at zero, that
+    /// empty replica would appear up to date and could be promoted.
     pub fn begin_stream(&mut self) {
         if self.following || self.offset().0 > 0 {
             return;
@@ -502,9 +501,9 @@ impl Primary {
         };
         let Some(front) = peer.queue.front_mut() else {
             peer.cursor = peer.cursor.advance(written as u64);
-            // The backlog grows beyond its configured size to keep the data that a slow replica
-            // still needs. Free the part that has now been sent. The next write command would also
-            // trim the backlog, but it may not come for a long time.
+            // Free the backlog data that has now been sent. The backlog may have grown beyond its
+            // configured size to keep that data for a slow replica. The next write command would
+            // also trim it, but may not come for a long time.
             if self.stream.is_overfull() {
                 self.stream.trim(self.slowest());
             }
@@ -566,8 +565,9 @@ impl Primary {
         self.writers_paused && !self.is_near_limit(now, 2)
     }
 
-    /// Returns `true` if any replica lags by more than `quarters / 4` of the hard output buffer
-    /// limit. Ignores replicas that have been silent for the `writer_patience` timeout.
+    /// Returns `true` if any replica's lag exceeds a fraction of the hard output buffer limit. The
+    /// fraction is `quarters / 4`. Ignores replicas that have been inactive for longer than the
+    /// `writer_patience` timeout.
     fn is_near_limit(&self, now: Now, quarters: u64) -> bool {
         let timeout = self.config.writer_patience;
         let (end, bound) = match self.hard_limit() {
@@ -583,9 +583,9 @@ impl Primary {
     /// Returns the lag in bytes above which a replica is disconnected, or `None` if there is no
     /// limit.
     ///
-    /// The base value is the configured hard output buffer limit, but at least the backlog size.
-    /// The length of the longest unsent command is added to it, so that one huge value cannot force
-    /// every replica into a full resync.
+    /// This is the hard output buffer limit or the backlog size, whichever is larger, plus the
+    /// length of the longest unsent command. That allowance keeps one huge value from forcing every
+    /// replica into a full resync.
     fn hard_limit(&self) -> Option<u64> {
         let hard = self.config.lag_limit.hard_len;
         (hard > 0).then(|| {
@@ -768,9 +768,9 @@ impl Primary {
             .map(|since| since + ttl)
     }
 
-    /// Returns the time at which client writes resume if the lagging replicas stay silent. Writes
-    /// are paused for a replica only until it has been silent for the `writer_patience` timeout.
-    /// Returns `None` if writes are not paused.
+    /// Returns when the write pause for lagging replicas expires, or `None` if client writes are
+    /// not paused. The pause expires once all replicas have been inactive for the `writer_patience`
+    /// timeout.
     fn writer_pause_deadline(&self) -> Option<Instant> {
         let reading = self.peers.values().filter(|peer| peer.reads_stream());
         let silent = reading.map(|peer| peer.last_activity + self.config.writer_patience);

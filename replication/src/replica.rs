@@ -264,9 +264,8 @@ impl Replica {
         self.down_since = None;
     }
 
-    /// Sets the time at which the replication link went down, as returned by
-    /// [`Replica::down_since`]. A node that switches to a new primary uses this to keep the time at
-    /// which it lost the link to its previous primary.
+    /// Sets the time that [`Replica::down_since`] returns. When a node switches primaries, call
+    /// this on the new `Replica` with the time at which the old link was last up.
     pub const fn set_down_since(&mut self, since: Instant) {
         self.down_since = Some(since);
     }
@@ -512,8 +511,8 @@ impl Replica {
     /// Temporarily moves the buffer of replicated commands out of this replica. Returns `None` if
     /// the link is not up.
     ///
-    /// Unlike a command from `Replica::next_command`, a command from [`Received::next_command`]
-    /// does not borrow the replica, so the caller can use both at once. Return the buffer with
+    /// This lets the caller use the `Replica` while holding a command, because a command from
+    /// [`Received::next_command`] borrows only the buffer. Return the buffer with
     /// [`Replica::take_back`] before the next call to `handle_bytes`.
     #[must_use]
     pub fn lend_received(&mut self) -> Option<Received> {
@@ -540,9 +539,9 @@ impl Replica {
         while matches!(self.phase, Phase::Streaming) {
             match stream.advance() {
                 Ok(Advance::Command) => {
-                    // Add any PING or SELECT that preceded this command to the replication offset
-                    // now. `applied` would also count them, but the caller may not call it right
-                    // away.
+                    // Advance the replication offset past any PING or SELECT that preceded this
+                    // command. Do not leave that to `applied`, which the caller may call much
+                    // later.
                     self.update_offset(stream.offset());
                     return true;
                 }

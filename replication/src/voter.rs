@@ -19,7 +19,7 @@ pub struct VoteRequest {
     pub from: NodeId,
     /// The current epoch in the packet header, which is the epoch of the election.
     pub current_epoch: Epoch,
-    /// The config epoch in the packet header, which is that of the candidate's primary.
+    /// The config epoch of the candidate's primary, as sent in the packet header.
     pub config_epoch: Epoch,
     /// Whether the request has the FORCEACK flag, which asks for a vote even if the primary has not
     /// failed. Manual failovers set it.
@@ -82,7 +82,7 @@ pub enum VoteError {
     /// The candidate's primary is not flagged FAIL, and this is not a manual failover.
     #[error("the candidate's primary has not failed")]
     PrimaryAlive,
-    /// This node recently voted for a replica of the same primary.
+    /// This node recently voted for a replica of the candidate's primary.
     #[error("already voted for a replica of the same primary {ago:?} ago")]
     VotedRecently {
         /// The time since that vote.
@@ -184,10 +184,10 @@ impl Voter {
         }
         let pause = self.timing.vote_pause();
         self.voted.retain(|_, (at, ..)| now.instant - *at < pause);
-        // After a vote, this node refuses the shard's other replicas for `vote_pause`. Another vote
-        // for the same candidate must not restart that period, so keep the time of the earlier
-        // vote. If the period restarted, no voter could ever switch candidates, and a split vote
-        // could last forever.
+        // After a vote, this node refuses the shard's other replicas for `vote_pause`. When it
+        // votes for the same candidate again, that period still counts from the earlier vote. If
+        // every vote restarted the period, no voter could switch candidates, and a split vote could
+        // last forever.
         let before = self.voted.get(&primary);
         let before = before.filter(|(_, epoch, candidate)| {
             *candidate == request.from && request.config_epoch <= *epoch
@@ -259,15 +259,15 @@ impl Voter {
         Ok(())
     }
 
-    /// Refuses the request if this node recently voted for a replica of the same primary. This
-    /// gives that replica time to win and announce its promotion.
+    /// Refuses the request if this node recently voted for a replica of `primary`. This gives that
+    /// replica time to win and announce its promotion.
     ///
-    /// The request is still allowed in two cases:
+    /// There are two exceptions:
     ///
-    /// - It belongs to a later failover. The primary's config epoch is then newer than the earlier
-    ///   vote, which shows that the primary was itself elected after that vote.
-    /// - It comes from the same candidate, and `contest_pause` enables retries. A candidate retries
-    ///   when it lost votes to a candidate of another shard.
+    /// - The request belongs to a later failover: `primary` was itself elected after the vote, so
+    ///   its config epoch is higher than the vote's epoch.
+    /// - The request comes from the replica that got the vote, and `contest_pause` enables retries.
+    ///   A replica retries when it has lost votes to a candidate of another shard.
     fn check_recent_vote(
         &self,
         now: Now,

@@ -241,7 +241,7 @@ impl Primary {
         self.request_if_due(now);
     }
 
-    /// Aborts the running snapshot and disconnects its receivers.
+    /// Aborts the running snapshot, and disconnects the replicas that were receiving it.
     pub fn snapshot_failed(&mut self, now: Now) {
         let Some(snapshot) = self.snapshot.take() else {
             return;
@@ -291,8 +291,9 @@ impl Primary {
         }
     }
 
-    /// Returns the start time and parameters of the snapshot that the waiting replicas need, or
-    /// `None` if no replica is waiting. Does not check whether another snapshot is still running.
+    /// Plans the next snapshot for the replicas that are waiting for a full resync. Returns when it
+    /// should start and its parameters, or `None` if no replica is waiting. Does not check whether
+    /// another snapshot is still running.
     fn next_snapshot(&self) -> Option<(Instant, SnapshotRequest)> {
         let waiting = || self.peers.values().filter(|peer| peer.is_waiting());
         let first = waiting().min_by_key(|peer| peer.waiting_since)?;

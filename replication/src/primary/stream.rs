@@ -69,8 +69,7 @@ impl Stream {
         self.backlog.as_ref()
     }
 
-    /// Returns the length in bytes of the longest command that at least one replica has not been
-    /// sent yet.
+    /// Returns the length in bytes of the longest command not yet sent to every replica.
     pub(super) const fn longest(&self) -> u64 {
         self.longest.len
     }
@@ -83,7 +82,7 @@ impl Stream {
         }
     }
 
-    /// Frees the backlog and freezes the offset.
+    /// Frees the backlog. The replication offset keeps its value, and stops advancing.
     pub(super) fn close(&mut self) {
         self.frozen_offset = self.offset();
         self.backlog = None;

@@ -194,9 +194,8 @@ impl Primary {
 
     fn start_timers(&mut self, now: Now) {
         self.no_replicas_since = None;
-        // Shift the PING schedule by half a second. Other once-per-second timers, such as the
-        // replica's ACKs, also start now, and every PING would coincide with them without the
-        // shift.
+        // Shift the PING schedule by half a second, so that PINGs do not always coincide with the
+        // once-per-second timers that also start now, such as the replica's ACK timer.
         let (ping, tick) = (now.instant + TICK / 2, now.instant + TICK);
         self.ping_base.get_or_insert(ping);
         self.next_tick.get_or_insert(tick);

@@ -95,8 +95,8 @@ impl Default for Stream {
 }
 
 impl Stream {
-    /// Copies the replication offset and selected database from `other`. `Replica::lend_received`
-    /// temporarily replaces the real stream with an empty one, which must report the same values.
+    /// Copies the replication offset and selected database from `other`. This initializes the empty
+    /// placeholder that stands in for the real stream during `Replica::lend_received`.
     pub(super) const fn copy_position(&mut self, other: &Self) {
         self.offset = other.offset;
         self.db = other.db;
