@@ -151,9 +151,8 @@ impl Builder {
 
     fn context(&mut self) -> Result<Arc<Context>, StartError> {
         let dir = std::mem::take(&mut self.dir);
-        // Apply the `dir` option if the node has its own working directory. If the node uses the
-        // process's working directory instead, reading the configuration has already applied the
-        // option.
+        // If the node has its own working directory, set it from the `dir` option. A node that uses
+        // the process's working directory has already changed it while reading the configuration.
         if matches!(dir, WorkingDir::Private(_)) {
             let path = self.config.dir();
             dir.change(Path::new(&path)).map_err(|error| {

@@ -32,8 +32,9 @@ use crate::outbox::Outbox;
 use crate::tls::Purpose;
 use crate::{log, socket};
 
-/// Maximum total bytes of partial packets and unsent replies buffered for unknown peers. Above it,
-/// the link with the most bytes is closed.
+/// Memory limit in bytes for all peers that are not yet identified as cluster members. It covers
+/// their partial packets and unsent replies. When the limit is exceeded, the link that buffers the
+/// most bytes is closed.
 const UNKNOWN_BYTES_MAX: usize = 32 << 20;
 
 /// Time allowed for an inbound connection to complete TLS and deliver its first valid packet.
@@ -70,8 +71,8 @@ struct Link {
 
 /// The state of an inbound link whose peer is not yet identified as a cluster member.
 ///
-/// The number of such links is limited, and each one holds a `Permit`. A watchdog task closes the
-/// link if the permit times out or is evicted.
+/// Each such link holds a `Permit`, which counts it toward a connection limit. A watchdog task
+/// closes the link if it times out, or if its permit is revoked to admit a new connection.
 #[derive(Debug)]
 struct Unknown {
     permit: Rc<Permit>,
@@ -196,9 +197,9 @@ impl Bus {
     /// Returns the maximum number of inbound links whose peer is not yet identified as a cluster
     /// member.
     ///
-    /// The limit is a fixed base, plus one for each member that has no inbound link yet. The extra
-    /// room is needed because a member's new link also starts out unidentified. Without it, members
-    /// that connect at the same time would evict each other's links.
+    /// Even a member's link is unidentified at first. The limit is therefore a fixed base, plus one
+    /// for each member that has no inbound link yet. Without that extra room, members that connect
+    /// at the same time would evict each other's links.
     fn unknown_max(&self, control: &Control) -> usize {
         let links = self.links.borrow();
         let is_member =
@@ -220,9 +221,10 @@ impl Bus {
         }
     }
 
-    /// Records the bytes buffered for the link of an unknown peer. If the total over all links
-    /// exceeds [`UNKNOWN_BYTES_MAX`], returns the link with the most bytes, which the caller must
-    /// close.
+    /// Records how many bytes are buffered for an unidentified peer's link.
+    ///
+    /// If all such links together exceed [`UNKNOWN_BYTES_MAX`], returns the link that buffers the
+    /// most bytes. The caller must close that link.
     fn set_buffered_bytes(&self, link: LinkId, bytes: usize) -> Option<LinkId> {
         let links = self.links.borrow();
         let before = links.get(&link)?.buffered_bytes.replace(bytes);
@@ -365,7 +367,7 @@ impl Session {
 }
 
 impl Protocol for Session {
-    /// Large enough for several packets of a large cluster.
+    /// The read size in bytes. One read can hold several packets, even in a large cluster.
     const READ_LEN: usize = 32 * 1024;
 
     fn is_open(&self) -> bool {
@@ -415,8 +417,9 @@ impl Protocol for Session {
         let now = control.clock.now();
         let mut large = false;
         loop {
-            // Look up the packet size limit for each packet, because the limit rises once a packet
-            // has identified the peer as a cluster member.
+            // Look up the link's maximum packet size again on every iteration. The previous packet
+            // may have identified the peer as a cluster member, and members may send larger
+            // packets.
             let max = control.plane.lock().gossip().packet_max(link);
             let result = match Framer::with_max(Dialect::default(), max).next(pending) {
                 Ok(Some(packet)) => {

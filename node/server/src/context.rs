@@ -1,7 +1,7 @@
-//! The state that all threads of one node share, and the spawning of those threads and their tasks.
+//! The state that all threads of one node share, and functions that spawn its threads and tasks.
 //!
-//! Each thread has a current [`Context`], as it has a current runtime in tokio. State that a server
-//! would otherwise keep in statics or in the process lives here, so that nodes can share a process.
+//! Several nodes can run in one process, so per-node state cannot be global. It lives in a
+//! [`Context`] instead. Each thread has a current context, much as it has a current tokio runtime.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -135,7 +135,8 @@ pub(crate) fn unwind() -> ! {
 /// distinguish a deliberate stop from a real panic.
 struct Halted;
 
-/// Runs `work`. If it panics or halts, stops the node and returns `None`.
+/// Runs `work` and returns its result. Returns `None` if `work` panics or calls `halt`, both of
+/// which stop the node.
 pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Option<T> {
     let report = |payload: Box<dyn Any + Send>| {
         if !payload.is::<Halted>() {

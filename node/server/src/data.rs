@@ -123,8 +123,8 @@ impl Plane for DataPlane {
         data.plane.lock().record_timeout_duration(took);
     }
 
-    /// Serves the clients that became ready while the driver was waiting for the next deadline.
-    /// Their commands therefore run before the data plane handles that deadline.
+    /// Serves the clients whose input arrived while the driver was waiting for a timer deadline.
+    /// Their commands therefore run before the timer's work.
     fn after_yield(data: &Rc<Data>) {
         clients::serve_ready(data);
     }
@@ -148,8 +148,10 @@ impl Data {
         }
     }
 
-    /// Calls `take` to read client output from the locked data plane. First completes any work that
-    /// I/O threads left to the data thread when they executed commands inline.
+    /// Locks the data plane and calls `take`, which reads client output from it.
+    ///
+    /// Commands that an I/O thread executed may need follow-up work on the data thread. That work
+    /// is done first.
     pub(crate) fn take_output<R>(self: &Rc<Self>, take: impl FnOnce(&mut DataPlane) -> R) -> R {
         let mut plane = self.plane.lock();
         if plane.needs_catch_up() {

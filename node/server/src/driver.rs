@@ -35,11 +35,12 @@ pub(crate) trait Plane: Sized + 'static {
 
     /// A hook that runs at the start of each [`Driver::call`].
     ///
-    /// - The data plane records that the node is not idle.
-    /// - The control plane reads the time at which the data thread last reported that it is alive.
+    /// - The data plane uses it to mark the node as active.
+    /// - The control plane uses it to read the time of the data thread's last heartbeat.
     fn before_call(&mut self, io: &Self::Io);
 
-    /// Executes all pending events and sends all pending messages.
+    /// Executes the events that the state machine has queued, and sends its queued messages to the
+    /// other plane.
     fn drain(&mut self, driver: &Rc<Driver<Self>>);
 
     /// Handles an expired deadline.

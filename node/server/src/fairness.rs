@@ -51,14 +51,14 @@ struct YieldBackoff {
 }
 
 impl YieldBackoff {
-    /// A yield that returns within this time causes no backoff. A slower yield means that the CPU
-    /// went to a CPU-bound process, not to a client that was waiting for a reply.
+    /// The longest CPU yield that counts as fast. After a slower one, the thread stops yielding for
+    /// a while, because the CPU went to a CPU-bound process instead of a waiting client.
     const CHEAP: Duration = Duration::from_micros(250);
     /// After a slow yield, the thread does not yield again for `FACTOR` times the duration of that
     /// yield.
     const FACTOR: u32 = 32;
-    /// Upper bound of the backoff. Without it, suspending the process during a yield would disable
-    /// yielding for a very long time.
+    /// The longest time for which a slow yield disables yielding. Without this cap, a process that
+    /// was suspended during a yield would not yield again for a very long time.
     const MAX: Duration = Duration::from_secs(1);
 
     fn allows(self, now: Instant) -> bool {

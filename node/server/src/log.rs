@@ -18,7 +18,8 @@ use shoal_platform::{clock, error_text};
 use crate::working_dir::WorkingDir;
 use crate::{context, syslog};
 
-/// The log settings of a node. The functions of this module use those of the current node.
+/// The log settings of one node. The logging functions use the settings of the node that the
+/// calling thread belongs to.
 #[derive(Debug)]
 pub(crate) struct Log {
     /// The path of the log file (`logfile`), or `None` for standard output.

@@ -1,5 +1,7 @@
-//! DNS lookups for the control plane. Each blocks a thread, for up to 30 seconds if no DNS server
-//! responds, so their concurrency is limited.
+//! DNS lookups for the control plane.
+//!
+//! The number of concurrent lookups is limited, because each one blocks a thread. A lookup takes up
+//! to 30 seconds if no DNS server responds.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -195,7 +195,8 @@ impl Drop for DataThread {
     }
 }
 
-/// Runs a future that only waits on channels. Unlike tokio's `block_on`, it works inside a runtime.
+/// Blocks the calling thread until `future` completes. The future may only wait on channels. Unlike
+/// tokio's `block_on`, this function can be called inside a runtime.
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     struct Unpark(Thread);
 
@@ -206,9 +207,9 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
-    // Disable tokio's cooperative scheduling budget. The caller may be a tokio task that has used
-    // up its budget. That task cannot yield to renew the budget while it blocks here, so the future
-    // would never make progress.
+    // Disable tokio's cooperative scheduling budget. If the caller is a tokio task that has used up
+    // its budget, the future would never make progress: only yielding renews the budget, and the
+    // task cannot yield while it blocks here.
     let mut future = pin!(unconstrained(future));
     loop {
         match future.as_mut().poll(&mut task::Context::from_waker(&waker)) {

@@ -16,8 +16,8 @@ use crate::context::spawn_local;
 use crate::data::Data;
 use crate::{neighbors, socket};
 
-/// Time after which a TLS handshake can be evicted in favor of a new client. It is long enough that
-/// real clients that connect in a burst do not evict each other.
+/// Minimum time that a TLS handshake gets before it can be dropped to make room for a new client.
+/// It is long enough that legitimate clients in a connection burst do not displace each other.
 const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
 /// The text that identifies the kind of connection in the log line for a failed `accept`.
 const CLIENT: &str = "a client connection";

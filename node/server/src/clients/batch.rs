@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use shoal_core::{ClientId, ClientInput};
 
-/// Input size in bytes at which a batch stops reading. It is large enough for deep pipelines, and
-/// small enough to stay in the CPU cache.
+/// A batch is full once it holds this many bytes of input. The limit is large enough for deep
+/// pipelines, and small enough that a batch fits in the CPU cache.
 const BYTES_MAX: usize = 48 * 1024;
 /// Number of reads at which a batch is full.
 pub(super) const INPUTS_MAX: usize = 128;
@@ -42,9 +42,11 @@ impl Batch {
         self.inputs.iter().any(is_disconnect)
     }
 
-    /// Splits the inputs at each disconnection. Yields each group of inputs with the client, if
-    /// any, that disconnected after it. The caller must close that client before it executes the
-    /// next group, so that later commands see the client as gone.
+    /// Splits the batch at each client disconnection. Each item is a group of inputs, and the
+    /// client that disconnected after them, if any.
+    ///
+    /// The caller must close that client before executing the next group, so that later commands
+    /// see the client as gone.
     pub(crate) fn split_at_disconnects(
         &self,
     ) -> impl Iterator<Item = (&[ClientInput], Option<ClientId>)> {

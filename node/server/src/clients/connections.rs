@@ -27,11 +27,11 @@ use crate::log;
 const READ_PER_POLL: usize = 16 * 1024;
 /// Maximum bytes read from one connection at a time while its client is sending a large argument.
 ///
-/// Larger reads would delay other clients. Storing the bytes touches new memory pages, and each
-/// page fault can take 15 µs in a virtual machine.
+/// Larger reads would delay other clients, because storing the bytes causes page faults. Each fault
+/// can take 15 µs in a virtual machine.
 const READ_PER_POLL_MAX: usize = 64 * 1024;
-/// Buffer size in bytes of each io_uring read. The buffers are adjacent in memory, so a power of
-/// two would map all of them to the same CPU cache sets.
+/// Buffer size in bytes of each io_uring read. It is deliberately not a power of two: the buffers
+/// are adjacent in memory, and would then all compete for the same CPU cache sets.
 const SHORT_READ: usize = 1024 + 64;
 /// Minimum number of sockets for which io_uring beats one system call per socket.
 const RING_SOCKETS_MIN: usize = 3;
@@ -53,7 +53,7 @@ pub(crate) trait Outputs {
 pub(crate) enum Close {
     /// After all pending output is written.
     AfterOutput,
-    /// After one more write attempt, even if output remains.
+    /// Close after one more write attempt, even if output remains.
     Now,
 }
 
@@ -148,7 +148,8 @@ impl Connections {
         }
     }
 
-    /// Stops reading from a client. [`Self::next_closed`] returns the client once it is closed.
+    /// Stops reading from a client, and schedules its connection to be closed.
+    /// [`Self::next_closed`] returns the client once the connection is closed.
     pub(crate) fn close(&mut self, client: ClientId, close: Close) {
         if let Some(connection) = self.table.get_mut(client) {
             connection.close = connection.close.max(Some(close));
@@ -164,8 +165,8 @@ impl Connections {
         }
     }
 
-    /// Moves the connections that tokio has reported ready since the last call to the read queue.
-    /// Those with blocked output also go to the write queue.
+    /// Adds the connections that tokio has reported as ready to the read queue. A ready connection
+    /// also goes to the write queue if its last write left output pending.
     pub(crate) fn queue_ready(&mut self) {
         self.woken.drain_into(&mut self.to_read, |client| {
             self.table.get_mut(*client).is_some_and(|connection| {
@@ -190,9 +191,10 @@ impl Connections {
         !self.to_write.is_empty()
     }
 
-    /// Reads from the queued connections in order until the batch is full. `missing` returns the
-    /// number of bytes that a client has yet to send to complete its current argument, which allows
-    /// larger reads for large arguments.
+    /// Reads from the queued connections in order until the batch is full.
+    ///
+    /// `missing` returns how many bytes of a client's current argument have not arrived yet. A
+    /// client that is sending a large argument gets larger reads.
     pub(crate) fn read(&mut self, batch: &mut Batch, missing: impl Fn(ClientId) -> usize) {
         while batch.reads_left() > 0 {
             if self.read_with_ring(batch) {
@@ -403,8 +405,8 @@ impl Connection {
         };
         let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
         let _ = tcp.try_io(Interest::READABLE, drained);
-        // Register the waker for the next input. If the socket is still readable, the client has
-        // half-closed it. Schedule another read in that case, to detect the EOF.
+        // Register the waker for the next input. If tokio still reports the socket as readable, the
+        // client has closed its sending side. Schedule another read to detect that EOF.
         let ready = tcp.poll_read_ready(&mut Context::from_waker(&self.waker));
         if ready.is_ready() {
             self.waker.wake_by_ref();

@@ -30,9 +30,9 @@ pub(crate) struct NodesFile {
     path: PathBuf,
     /// The current file, kept open because closing it would release the `flock`.
     locked: File,
-    /// Two spare file descriptors for saving nodes.conf, because a node that cannot save it has to
-    /// exit. If the process runs out of descriptors, the save closes these two so that it can open
-    /// the new file and its directory.
+    /// Two spare file descriptors. If the process runs out of descriptors, a save closes these so
+    /// that it can open the new nodes.conf and its directory. They are reserved because a node that
+    /// cannot save nodes.conf has to exit.
     reserve: Option<(UnixStream, UnixStream)>,
 }
 
@@ -104,8 +104,8 @@ impl NodesFile {
             // Closing the spare descriptors did not help, because another thread took them first.
             // Overwrite the file in place, which needs no new descriptor.
             Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
-            // Assigning to `self.locked` closes the old nodes.conf. `save` needs the freed
-            // descriptor to reopen the spare descriptors in `self.reserve`.
+            // Replacing `self.locked` closes the old nodes.conf. That frees a descriptor, which
+            // `save` needs to refill `self.reserve`.
             result => result.map(|new| self.locked = new),
         }
     }
@@ -156,18 +156,19 @@ fn open_locked(path: &str) -> Result<Option<File>, StartError> {
         )
     })?;
     match lock(&file) {
-        // Check that the locked file is still the one at `path`. After it was opened here, another
-        // process may have renamed a new, locked file over it.
+        // Check that the locked file is still the one at `path`. Between the open and the lock,
+        // another process may have renamed its own locked nodes.conf to `path`.
         Ok(()) => Ok((!is_replaced(&file, path)).then_some(file)),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
         Err(error) => Err(failed(format!("Impossible to lock {path}"), error)),
     }
 }
 
-/// Returns whether another file has replaced the open `file` at `path`.
+/// Returns whether `path` now names a different file than the open `file`.
 ///
-/// That requires both that the link count of `file` is zero and that `path` has a different inode
-/// number. One check is not enough, because shared folders may report either value incorrectly.
+/// The file counts as replaced only if its link count is zero and `path` has a different inode
+/// number. Both are checked because some file systems, such as a virtual machine's shared folders,
+/// may report either value incorrectly.
 fn is_replaced(file: &File, path: &str) -> bool {
     let (Ok(ours), Ok(named)) = (file.metadata(), resolve(path).metadata()) else {
         return true;

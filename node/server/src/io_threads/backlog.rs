@@ -36,7 +36,8 @@ pub(super) enum Progress {
     /// The socket is full. The value is the number of bytes that the I/O thread still buffers.
     Blocked(usize),
     /// The I/O thread has written all of the client's buffered output. The value is the number of
-    /// bytes that no longer count toward the client's flow control limit, [`OUTPUT_WINDOW`].
+    /// bytes written since the last `Done`, counting only output from the data thread. The data
+    /// thread may now send that many more (see [`OUTPUT_WINDOW`]).
     Done(usize),
 }
 
@@ -65,7 +66,8 @@ impl Backlogs {
         }
     }
 
-    /// Appends output from the data thread, and counts it against the client's [`OUTPUT_WINDOW`].
+    /// Appends client output that came from the data thread. The bytes count toward the client's
+    /// flow control limit, [`OUTPUT_WINDOW`].
     pub(super) fn push_counted(&mut self, client: ClientId, bytes: Bytes) {
         if let Some(backlog) = self.table.get_mut(client) {
             backlog.unreported_bytes += bytes.len();
@@ -98,10 +100,10 @@ impl Outputs for Backlogs {
             chunk.advance(len);
             chunk.is_empty()
         });
-        // Each report wakes the data thread, so report that all output is written only in two
-        // cases:
+        // Once the client's buffered output is written, send `Done` to the data thread. Each report
+        // wakes that thread, so send it only in these cases:
         // - The previous report said that the client's socket was full.
-        // - At least a quarter of `OUTPUT_WINDOW` has been written since the last `Done` report.
+        // - At least a quarter of `OUTPUT_WINDOW` has been written since the last `Done`.
         if chunks.is_empty()
             && (std::mem::take(reported) > 0 || *unreported_bytes >= OUTPUT_WINDOW / 4)
         {

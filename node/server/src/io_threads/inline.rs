@@ -20,8 +20,10 @@ use crate::driver::Shared;
 /// pays off because the lock is usually held for less time than it takes to wake a thread.
 const LOCK_SPINS: u32 = 100;
 
-/// Wakes the data thread when an idle node becomes active, and when an I/O thread has executed
-/// commands that need follow-up work on the data thread.
+/// Wakes the data thread in two cases:
+///
+/// - An idle node becomes active.
+/// - An I/O thread has executed commands that need follow-up work on the data thread.
 #[derive(Debug, Default)]
 pub(crate) struct Notifier {
     /// Whether the data plane has been active since memory statistics were last read.
@@ -67,14 +69,14 @@ pub(crate) struct InlineExecutor {
 }
 
 impl InlineExecutor {
-    /// Executes a batch of client input on the calling I/O thread. Returns `false` if it could not.
+    /// Executes a batch of client input on the calling I/O thread. Returns `false` if the data
+    /// thread must execute the batch instead.
     ///
-    /// The replies are moved to `backlogs`, the thread's output buffers, unless they must wait for
-    /// the AOF or a replica.
+    /// Moves the replies to `backlogs`, the thread's output buffers. Replies that must wait for the
+    /// AOF or a replica stay in the data plane.
     ///
-    /// `pending_replies` counts the reply messages in transit from the data thread to this I/O
-    /// thread. The batch is not executed while there are any, because its replies would overtake
-    /// them.
+    /// `pending_replies` counts the messages with earlier replies that the data thread is sending
+    /// to this thread. The batch runs only if that count is zero, so that replies stay in order.
     pub(super) fn execute(
         &self,
         batch: &Batch,
@@ -98,9 +100,9 @@ impl InlineExecutor {
         let mut has_deferred = plane.handle_inputs_inline(now, batch.buffer(), batch.inputs());
         let may_reply = plane.may_reply_inline();
         for client in batch.inputs().iter().map(|input| input.client) {
-            // Take the client's replies, up to `OUTPUT_WINDOW` bytes. Take none if this thread
-            // still has unsent output for the client. The data thread later sends any replies that
-            // are left, subject to flow control.
+            // Move up to `OUTPUT_WINDOW` bytes of the client's replies to this thread, provided
+            // that the client's earlier output has been written. The data thread sends any
+            // remaining replies later, subject to flow control.
             if may_reply
                 && backlogs.output(client).is_empty()
                 && let Some(bytes) = plane.take_output(client, OUTPUT_WINDOW)

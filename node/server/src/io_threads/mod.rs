@@ -46,8 +46,8 @@ enum FromWorker {
     Progress(ClientId, Progress),
     /// The worker's recent CPU usage, in percent.
     Load(usize),
-    /// The client should migrate to another I/O thread. Its assigned thread depends on the number
-    /// of active I/O threads, and that number has changed.
+    /// The client's connection should move to another I/O thread. The number of active I/O threads
+    /// has changed, and clients are assigned to threads modulo that number.
     NeedsMigration(ClientId),
     /// The reply to [`ClientAction::Release`]. It carries the connection to migrate, or `None` if
     /// the worker keeps the connection.
@@ -92,7 +92,8 @@ enum ClientAction {
     ReleaseIfDrained(Handle),
 }
 
-/// A migrating connection, already registered with the runtime of its destination.
+/// A client connection that is moving to another thread. Its socket is already registered with that
+/// thread's tokio runtime.
 struct MovedConnection {
     stream: Box<dyn ClientStream>,
     backlog: Backlog,

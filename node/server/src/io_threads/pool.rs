@@ -253,8 +253,9 @@ impl IoThreads {
 
     /// Handles an I/O thread's report on how much of a client's output it has written.
     ///
-    /// Returns the number of bytes that the I/O thread still buffers, which the caller must pass to
-    /// the data plane. Returns `None` if the client's socket is not full and was not full before.
+    /// If the client's socket is full, returns the number of bytes that the I/O thread still
+    /// buffers. Returns 0 when that buffer has drained. The caller must pass this number to the
+    /// data plane. Returns `None` if there is nothing to pass on.
     fn record_progress(&mut self, client: ClientId, progress: Progress) -> Option<usize> {
         let remote = self.clients.get_mut(client)?;
         match progress {
@@ -285,7 +286,8 @@ impl IoThreads {
         }
     }
 
-    /// Completes a connection migration. If `moved` is `None`, the client stays with its worker.
+    /// Completes the move of a client's connection to another thread. `moved` is `None` if the old
+    /// I/O thread kept the connection.
     ///
     /// `local` holds the data thread's own connections.
     fn finish_migration(
@@ -399,10 +401,10 @@ impl Thread {
 
     /// Adds client output or an instruction to the next message for this I/O thread.
     ///
-    /// The first addition increments `pending_replies`, which keeps each client's replies in order:
-    /// the I/O thread does not execute commands itself while that counter is nonzero. Output is
-    /// added with the data plane locked, so the thread sees the increment as soon as it takes the
-    /// lock.
+    /// Starting a new message increments `pending_replies`. While that counter is nonzero, the I/O
+    /// thread executes no commands itself, so newer replies cannot overtake this output. The thread
+    /// cannot miss the increment, because it checks the counter under the same data plane lock that
+    /// is held while output is added.
     fn push(&mut self, client: ClientId, action: ClientAction) {
         if self.actions.is_empty() {
             self.pending_replies.fetch_add(1, Ordering::Relaxed);

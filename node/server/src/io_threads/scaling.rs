@@ -1,8 +1,10 @@
 //! Scales the number of active I/O threads (workers) with the load.
 //!
-//! Clients are packed onto as few workers as possible. A lightly loaded worker sleeps after each
-//! request, and waking it costs as much as the request itself. With a single worker, commands from
-//! different clients also execute in the order in which they arrived.
+//! Clients are packed onto as few workers as possible, for two reasons:
+//!
+//! - A lightly loaded worker sleeps after each request, and waking it costs as much as the request
+//!   itself.
+//! - With a single worker, commands from different clients execute in their order of arrival.
 
 use std::time::Duration;
 
@@ -16,9 +18,9 @@ const PERIOD: Duration = Duration::from_millis(100);
 const IDLE_AFTER: Duration = Duration::from_millis(300);
 /// Average CPU percentage above which another worker is activated.
 const SCALE_UP: usize = 75;
-/// The CPU percentage below which an I/O thread is deactivated. It is compared with the average
-/// load that the remaining threads would have. It is well below [`SCALE_UP`], so that the number of
-/// active threads does not oscillate.
+/// An I/O thread is deactivated if the remaining threads would average less than this CPU
+/// percentage. The value is well below [`SCALE_UP`], so that the number of active threads does not
+/// oscillate.
 const SCALE_DOWN: usize = 50;
 
 /// Returns the index of the worker that should serve a client when `size` workers are active, or
@@ -39,13 +41,14 @@ pub(super) struct ActiveWorkers {
 }
 
 impl ActiveWorkers {
-    /// Returns the number of active workers, or 0 if the data thread serves new clients.
+    /// Returns the number of active I/O threads. If it is 0, the data thread serves new clients
+    /// itself.
     pub(super) const fn size(&self) -> usize {
         self.size
     }
 
-    /// Enables automatic scaling of the number of active I/O threads. At most `workers` threads
-    /// become active, or fewer if that is necessary to leave one of the `cpus` to the data thread.
+    /// Makes the number of active I/O threads follow the load, up to `workers`. The number also
+    /// stays below `cpus` where possible, so that the data thread keeps a CPU.
     pub(super) fn scale_with_load(&mut self, workers: usize, cpus: usize) {
         self.min = workers.min(1);
         self.max = workers.min(cpus.saturating_sub(1)).max(self.min);

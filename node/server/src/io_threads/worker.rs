@@ -113,9 +113,10 @@ impl Worker {
         // large argument. However, only the data plane can detect such a client, and locking it for
         // that check costs too much.
         self.connections.read(&mut batch, |_| 0);
-        // Execute the batch on this thread only if no earlier batch is still waiting on the data
-        // thread, because its commands would be overtaken. A batch that reports a client's
-        // disconnection always goes to the data thread.
+        // Execute the batch on this thread if possible. The data thread must execute it in two
+        // cases:
+        // - The data thread still has an earlier batch, whose commands must run first.
+        // - The batch reports a client's disconnection.
         let may_inline = self.spare.len() + 1 == BATCHES && !batch.has_disconnect();
         let pending_replies = &self.queues.pending_replies;
         if batch.is_empty()
@@ -226,8 +227,9 @@ impl Worker {
         self.report(FromWorker::Released(client, moved));
     }
 
-    /// Queues a write to the client, and requests its migration if it is now assigned to another
-    /// worker. Only clients with output migrate, because idle ones add no load.
+    /// Queues a write to the client. If the client is now assigned to another I/O thread, also asks
+    /// the data thread to move the connection there. Idle clients add no load, so they are not
+    /// moved until they have output.
     fn schedule_write(&mut self, client: ClientId) {
         self.connections.schedule_write(client);
         if assigned_worker(client, self.active_count)

@@ -11,8 +11,8 @@ const FILE: &str = "/proc/self/oom_score_adj";
 /// node has not changed that value.
 static BEFORE: Mutex<Option<i32>> = Mutex::new(None);
 
-/// Sets `oom_score_adj` to the value configured for a primary or a replica, or restores the
-/// original value if `scores` is `None`. Lowering the score requires privileges.
+/// Sets the process's `oom_score_adj` to the value in `scores` for its role, primary or replica. If
+/// `scores` is `None`, restores the original value. Lowering the value requires privileges.
 pub(super) fn set_score(scores: Option<OomScores>, is_replica: bool) -> io::Result<()> {
     let mut before = BEFORE.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(scores) = scores else {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use shoal_platform::error_text;
 
-/// The running binary, even if it has been unlinked. Exists only on Linux.
+/// A path to the running binary that works even after the file has been deleted. Linux only.
 const RUNNING_BINARY: &str = "/proc/self/exe";
 
 /// The binary's path and the working directory at process startup, which `DEBUG RESTART` needs to

@@ -14,7 +14,8 @@ use shoal_platform::error_text;
 use crate::ProcessControl;
 use crate::context::controls;
 
-/// Size of the title buffer in bytes, including the title's NUL terminator and a nonzero last byte.
+/// Size of the process title buffer in bytes. Two bytes are reserved: the title's NUL terminator,
+/// and the buffer's last byte, which must be nonzero (see `TITLE`).
 const LEN: usize = 2048;
 
 /// The buffer that holds the NUL-terminated process title.
