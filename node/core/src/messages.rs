@@ -64,14 +64,14 @@ pub enum ToData {
     ImportEnded {
         /// The name of the migration.
         name: String,
-        /// The reason why a running import was undone. `None` if the import succeeded, or was
-        /// rejected before it began.
+        /// The reason why the import was undone. `None` if it was committed, or was rejected before
+        /// it began.
         failure: Option<String>,
     },
-    /// Reply with [`ToControl::Loaded`], listing the slots that contain keys.
+    /// Asks the data plane which slots contain keys. It replies with [`ToControl::Loaded`].
     ///
-    /// Sent after this node is promoted, because it may have replicated keys in slots that the old
-    /// primary did not own.
+    /// Sent after this node is promoted, because the old primary may have replicated keys of slots
+    /// that it did not own.
     NameSlots,
     /// Some slots are marked as migrating, but nodes.conf may not record that durably yet. Before
     /// moving a key of such a slot, the data plane must request an fsync with
@@ -95,9 +95,9 @@ pub enum ToData {
     #[deprecated = "the control plane sends `TellSlotChange` instead"]
     #[expect(deprecated, reason = "kept for compatibility")]
     TellReplicas(Box<AdminRequest>),
-    /// Send this `CLUSTER SETSLOT` to the replicas. The control plane has validated the command but
-    /// not executed it. Once the replicas have acknowledged it, send it back to the control plane
-    /// for execution.
+    /// Asks the data plane to send a `CLUSTER SETSLOT` to the replicas. The control plane has
+    /// validated the command but not executed it. Once the replicas have acknowledged the command,
+    /// the data plane returns it to the control plane for execution.
     TellSlotChange {
         /// The ticket of the blocked client.
         ticket: Ticket,
@@ -181,8 +181,8 @@ pub enum ToControl {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// A `CLUSTER SETSLOT` was sent to the replicas but will not be executed on this node. To undo
-    /// it on the replicas, the control plane sends them the slot's actual state.
+    /// A `CLUSTER SETSLOT` was sent to the replicas, but this primary will not execute it. The
+    /// control plane must undo it on the replicas by sending them the slot's actual state.
     ToldInVain {
         /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
@@ -194,23 +194,24 @@ pub enum ToControl {
     /// created there. Without the fsync, this node could forget the migration in a power failure.
     /// It would then report the key as missing instead of redirecting the client to the target.
     SaveMoves,
-    /// Undo an atomic slot migration to this node (`CLUSTER SLOTIMPORT`). Sent when some imported
-    /// keys or the connection from the source node were lost. Ignored if the import has already
-    /// ended.
+    /// Asks the control plane to undo an incoming atomic slot migration (`CLUSTER SLOTIMPORT`).
+    /// Sent when this node has lost some imported keys, or its connection from the source node.
+    /// Ignored if the import has already ended.
     AbortImport {
         /// The name of the migration.
         name: String,
         /// The reason, as `CLUSTER GETSLOTMIGRATIONS` reports it.
         reason: String,
     },
-    /// This replica has completed a full resync. The primary's migrating and importing slots are
-    /// reported afterward, as `SlotChange` messages.
+    /// This replica has completed a full resync. A `SlotChange` message follows for each slot that
+    /// its primary is migrating or importing.
     Copied,
     /// Shows that the data plane is responsive. Sent on each cron tick. If no heartbeat arrives for
     /// `cluster-node-timeout`, the control plane stops responding on the cluster bus.
     Heartbeat,
-    /// Asks for proof that the replication link leads to this replica's primary. The control plane
-    /// pings the primary on the bus and replies with [`ToData::PrimaryConfirmed`] if it answers.
+    /// Asks the control plane to verify that the replication link leads to this replica's primary.
+    /// The control plane pings the primary on the cluster bus. If the primary answers, the control
+    /// plane replies with [`ToData::PrimaryConfirmed`].
     ConfirmPrimary {
         /// Identifies the request in the reply.
         ticket: Ticket,
@@ -253,8 +254,8 @@ pub enum PrimaryLinkStatus {
         /// The time at which the link went down, or `None` if it has not been up since this node
         /// became a replica.
         since: Option<Instant>,
-        /// Whether this replica's dataset may be a copy of the primary's. `false` before the first
-        /// sync, and while a full resync replaces the data.
+        /// Whether this replica holds data from its primary, however stale. `false` before the
+        /// first sync, and while a full resync replaces the data.
         has_data: bool,
     },
 }

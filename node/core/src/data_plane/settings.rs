@@ -84,9 +84,9 @@ impl Settings {
         let cluster_enabled = config.cluster_enabled();
         let mut limits = Limits::default();
         limits.bulk_len_max = config.proto_max_bulk_len();
-        // Disable the parser's size limit, which counts both parsed arguments and unparsed input.
-        // `client-query-buffer-limit` must apply to unparsed input only. Parsed arguments count
-        // toward the client's memory usage instead.
+        // Disable the parser's own size limit, because it also counts arguments that are already
+        // parsed. `client-query-buffer-limit` must apply only to unparsed input. Parsed arguments
+        // count toward the client's memory usage instead.
         limits.query_buffer_max = usize::MAX;
         let clients_memory_max =
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
@@ -235,8 +235,8 @@ pub(crate) fn primary_config(config: &Config) -> PrimaryConfig {
     settings.diskless_sync_max_replicas = config.read(options::REPL_DISKLESS_SYNC_MAX_REPLICAS);
     settings.writer_patience = config.repl_lag_patience();
     settings.accept_node_id = config.cluster_enabled();
-    // Accept `REPLCONF version` from replicas, because a replica's version determines which formats
-    // it can read.
+    // Accept `REPLCONF version`, because a replica's version determines which RDB formats it can
+    // read.
     settings.accept_version = true;
     let [_, limit, _] = config.output_buffer_limits();
     settings.lag_limit = LagLimit {
@@ -263,9 +263,9 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
         password,
     });
     settings.timeout = config.repl_timeout();
-    // Report a Valkey version to the primary. A Valkey 9 primary falls back to an older RDB format
-    // for a replica without a version, and sends no snapshot at all if that format cannot represent
-    // some value.
+    // Announce a Valkey version to the primary. If a replica announces none, a Valkey 9 primary
+    // falls back to an older RDB format. It then sends no snapshot at all if that format cannot
+    // represent one of its values.
     settings.announce_version =
         Some(super::replication::slot_changes::ANNOUNCED_VERSION.to_owned());
     settings

@@ -29,8 +29,8 @@ pub use memory::MemoryDisk;
 pub enum Lane {
     /// Runs the operation immediately on the data plane's thread, without queueing.
     ///
-    /// Small writes use this lane because they only reach the page cache. Fast fsyncs use it when
-    /// all clients must wait for the fsync anyway.
+    /// Small writes use this lane, because they only reach the page cache. An fsync uses it if
+    /// fsyncs are fast and all clients must wait for the result anyway.
     Now,
     /// The queue for AOF fsyncs, and for changes to the set of AOF files.
     Log,

@@ -43,8 +43,9 @@ pub(crate) struct PrimaryLink {
     /// Whether the I/O driver was asked to stop reading from the primary, because too much input is
     /// buffered.
     paused: bool,
-    /// When the last connection to the primary was established, and when its snapshot began to
-    /// arrive. Used to detect clock skew.
+    /// Two times from the latest sync: when the connection was established, and when the snapshot
+    /// began to arrive. They are compared with the snapshot's creation time to detect clock skew
+    /// between this node and the primary.
     sync_times: Option<(Now, Now)>,
     /// The local and remote addresses.
     addresses: PeerInfo,

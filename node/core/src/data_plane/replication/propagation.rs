@@ -31,9 +31,9 @@ impl DataPlane {
         }
         if self.effects.flushed_all {
             Scheduler::of(self).save_flushed();
-            // `FLUSHALL` canceled any background save, so a snapshot that replicas were waiting for
-            // may have started instead. Update the flag that makes commands check for a running
-            // snapshot.
+            // Update the flag that makes commands check for a running snapshot. `FLUSHALL` has just
+            // canceled any background save, which may have allowed a snapshot for waiting replicas
+            // to start.
             self.update_slow_path();
         }
         if self.effects.enabled && (changed || !self.effects.expired.is_empty()) {

@@ -52,8 +52,8 @@ enum SaveState {
     Requested,
 }
 
-/// Tracks the `CLUSTER SETSLOT` commands in progress, and whether nodes.conf records the slots that
-/// they have marked as migrating.
+/// Tracks the `CLUSTER SETSLOT` commands in progress. Also tracks whether the slots' migrating
+/// state has been saved to nodes.conf.
 #[derive(Debug, Default)]
 pub(crate) struct SlotChanges {
     waiting: Vec<SlotChange>,
@@ -118,9 +118,9 @@ impl SlotChanges {
         self.waiting.push(SlotChange {
             ticket,
             args,
-            // Record the offset before `request_acks` adds `REPLCONF GETACK` to the stream.
-            // Replicas acknowledge only the bytes before that `GETACK`, so their replies would fall
-            // short of a later offset.
+            // Record the offset before `request_acks` adds `REPLCONF GETACK` to the stream. A
+            // replica's ACK excludes the `GETACK` itself, so it would not reach an offset recorded
+            // afterward.
             offset: primary.offset(),
             until: now + timeout,
         });
@@ -218,8 +218,8 @@ context! {
 impl SlotReplicator<'_> {
     /// Returns whether there are replicas and all of them accept `CLUSTER SETSLOT`.
     pub(crate) fn can_replicate_setslot(&self) -> bool {
-        // During a manual failover the replication offset must stay fixed, so nothing may be added
-        // to the stream.
+        // A primary that is paused for a manual failover cannot replicate the command, because its
+        // replication offset must stay fixed.
         self.upstream.is_none()
             && !self.pause.for_failover()
             && SlotChanges::replicas_accept_setslot(self.primary)
@@ -227,8 +227,8 @@ impl SlotReplicator<'_> {
 
     /// Sends a `CLUSTER SETSLOT` that the control plane has accepted to the replicas.
     pub(crate) fn replicate(&mut self, ticket: Ticket, args: Vec<Bytes>) {
-        // Check again: while the control plane was validating the command, the replicas may have
-        // disconnected or a failover may have begun.
+        // If the command can no longer be replicated, apply it immediately. The replicas may have
+        // disconnected, or a failover may have begun, while the control plane was validating it.
         if !self.can_replicate_setslot() {
             return self.commit(ticket, args);
         }

@@ -60,8 +60,9 @@ pub(crate) fn status(
     keyspace: &Keyspace,
 ) -> ReplicationStatus {
     let link = match upstream {
-        // This node is a replica, but has no link because its primary's address is unknown. It may
-        // still hold the data. Report `Down`, because `PrimaryLinkStatus::None` denotes a primary.
+        // This node is a replica, but has no link because its primary's address is unknown. Report
+        // `Down`, because `PrimaryLinkStatus::None` would mean that this node is a primary. The
+        // node may still hold its shard's data.
         None if has_lost_primary(view) => PrimaryLinkStatus::Down {
             since: None,
             has_data: keyspace.total_keys() > 0,

@@ -251,7 +251,8 @@ impl Stream {
         core::mem::replace(&mut self.has_grown, false)
     }
 
-    /// Frees the buffer if it is unused and its capacity exceeds `kept_max` bytes.
+    /// Frees the command buffer if its capacity exceeds `kept_max` bytes. Does nothing during a
+    /// transaction or script, whose commands are still in the buffer.
     pub(crate) fn shrink_buffer(&mut self, kept_max: usize) {
         if !self.is_open && self.bytes.capacity() > kept_max {
             self.bytes = Vec::new();

@@ -158,7 +158,8 @@ impl OnError {
 mod tests {
     use super::*;
 
-    /// After a divergence, `OnError` selects whether the replica resyncs, panics or continues.
+    /// If the data has diverged, the `propagation-error-behavior` option selects whether the
+    /// replica resyncs, panics or continues.
     #[test]
     fn replica_ignores_a_failed_command_unless_the_error_shows_that_its_data_diverged() {
         let cases = [

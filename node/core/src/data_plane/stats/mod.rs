@@ -106,7 +106,8 @@ impl Rate {
     }
 }
 
-/// The ratio between the increments of two counters, averaged over the last 16 samples.
+/// A moving average of a cost per event, such as nanoseconds per event-loop iteration. Each of the
+/// last 16 samples is the growth of the total cost divided by the number of new events.
 #[derive(Debug, Default)]
 pub(crate) struct Quotient {
     samples: [u64; 16],

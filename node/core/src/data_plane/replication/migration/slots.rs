@@ -23,7 +23,8 @@ use crate::slot_migration::SlotMigration;
 
 /// The migration fails if nothing is sent to or received from the target for this long.
 const IO_TIMEOUT: Duration = Duration::from_secs(10);
-/// The keepalive interval. The target aborts the import after ten intervals of silence.
+/// Interval between keepalives to the migration target. The target aborts the import if it receives
+/// nothing for ten intervals.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum time that the source spends resending modified keys while it still accepts writes.
 /// After this time, it pauses writes to the slots so that the migration can finish.
@@ -44,7 +45,8 @@ pub(crate) struct SlotExportSpec {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) credentials: Option<Credentials>,
-    /// The `CLUSTER MIGRATESLOTS` request to answer once the target accepts or refuses.
+    /// The ticket of the `CLUSTER MIGRATESLOTS` command that started the migration. The command
+    /// gets its reply once the target accepts or refuses the migration.
     pub(crate) requester: Ticket,
     pub(crate) node_timeout: Duration,
 }
@@ -191,15 +193,16 @@ impl SlotExport {
             match response {
                 Response::HandshakeDone => self.enter(Stage::Sending, "snapshotting", now),
                 Response::Key(_, Outcome::Migrated) => {}
-                // A large value was modified while it was being sent in parts, so send its key
-                // again later. `selected` is still the key's database, because no `SELECT` is sent
-                // between the parts.
+                // The transfer of a large value was abandoned, because the value changed while it
+                // was being sent in parts. Send the key again later. Its database is still
+                // `selected`, because no `SELECT` is sent between the parts.
                 Response::Key(key, Outcome::Skipped) => {
                     self.remaining.mark_dirty(self.selected, key)
                 }
-                // Fail the migration on any refusal. Unlike `MIGRATE`, do not retry a rejected
-                // payload in another format. The target is also a Shoal node, so it rejects the
-                // format only if it runs an older version.
+                // Fail the migration if the target refuses anything. `MIGRATE` would retry a
+                // rejected value in another serialization format. That is not done here, because
+                // the target is a Shoal node and rejects the format only if it runs an older
+                // version.
                 Response::Key(
                     _,
                     Outcome::Refused(text)
@@ -271,7 +274,8 @@ impl SlotExport {
     /// Pauses writes once the target has nearly caught up. Sends `COMMIT` once the target has
     /// acknowledged every key.
     ///
-    /// Pass `false` for `may_pause` to postpone the write pause while a script is partway through.
+    /// If `may_pause` is `false`, the write pause is postponed. Pass `false` while a script is
+    /// running.
     pub(super) fn advance(&mut self, now: Now, may_pause: bool) {
         if !matches!(self.stage, Stage::Sending | Stage::Paused)
             || self.sender.is_sending_large_value()
@@ -349,8 +353,8 @@ impl SlotExport {
                 self.deadline.min(self.next_keepalive)
             }
             None if self.requester.is_some() => self.deadline.min(self.reply_deadline),
-            // Only the I/O timeout applies here, because keepalives start once the target has
-            // accepted the import.
+            // Wait only for the I/O timeout. No keepalive is due, because keepalives start only
+            // after the target has accepted the import.
             None => self.deadline,
         }
     }

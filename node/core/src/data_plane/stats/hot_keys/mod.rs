@@ -62,7 +62,7 @@ pub(crate) struct Sample {
     pub(crate) bytes: u64,
 }
 
-/// The cumulative cost of all commands.
+/// The node's running totals of command time, network traffic and CPU time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Totals {
     pub(crate) command_nanos: u64,

@@ -1,11 +1,11 @@
-//! Per-slot usage for `CLUSTER SLOT-STATS` (`cluster-slot-stats-enabled`), as in Valkey 8.
+//! Per-slot usage for `CLUSTER SLOT-STATS`, as in Valkey 8.
 //!
 //! Each command is charged to the slot of its keys. The charge consists of its duration and the
 //! bytes of its request, reply and replication output.
 //!
-//! While the option is on, every command takes the slow execution path and is timed individually.
-//! While it is off, it costs nothing, because its flag is in a bit set that every command tests
-//! anyway.
+//! With `cluster-slot-stats-enabled`, every command takes the slow execution path and is timed
+//! individually. Without it there is no overhead, because the option is one bit in a set of flags
+//! that every command checks anyway.
 
 mod command;
 

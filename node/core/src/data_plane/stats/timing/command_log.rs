@@ -112,8 +112,9 @@ pub(crate) fn reset(timing: &mut Timing, call: &Call<'_>) -> Outcome {
 /// Handles `SLOWLOG GET [count]` and `COMMANDLOG GET count type`. A count of -1 returns all
 /// entries.
 pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
-    // Reject a `SLOWLOG GET` with an argument after the count. Its variable arity lets it pass the
-    // general arity check, and the code below would parse the argument as a `COMMANDLOG` type.
+    // Reject extra arguments after `SLOWLOG GET count`. The general arity check allows them,
+    // because the count is optional. The code below would mistake the extra argument for the log
+    // type of `COMMANDLOG GET`.
     if call.args.len() > 3 && call.spec.arity < 0 {
         return cx.clients.wrong_arity(call).into();
     }

@@ -97,8 +97,8 @@ impl CommandStats {
         }
     }
 
-    /// Returns a command's mean duration in nanoseconds, for a script's call to use instead of
-    /// reading the clock. Returns `None` if the caller must time this call.
+    /// Estimates the duration of a command that a script calls, to avoid reading the clock. Returns
+    /// the command's mean duration in nanoseconds, or `None` if the caller must time this call.
     pub(crate) fn estimate(&mut self, spec: &'static CommandSpec) -> Option<u64> {
         let stat = self.stat(spec)?;
         stat.estimates = (stat.estimates + 1) % TIMED_ONE_IN;
@@ -198,7 +198,7 @@ impl CommandStats {
 mod tests {
     use super::*;
 
-    /// A command that was timed individually keeps its own duration.
+    /// A command that was timed individually gets no share of the batch's duration.
     #[test]
     fn duration_of_a_batch_is_split_equally_among_its_commands_in_the_command_stats() {
         let mut stats = CommandStats::default();
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(durations.map(Durations::calls), Some(2));
     }
 
-    /// The other calls use an estimate.
+    /// The other six calls are charged the command's mean duration.
     #[test]
     fn duration_of_a_frequent_command_is_measured_for_only_one_call_in_seven() {
         let get = shoal_keyspace::command::lookup(b"get").unwrap();

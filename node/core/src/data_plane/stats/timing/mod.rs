@@ -48,8 +48,8 @@ context! {
 /// A monotonic clock that the driver supplies. Returns nanoseconds since an arbitrary origin.
 pub type Stopwatch = Box<dyn FnMut() -> u64 + Send>;
 
-/// The lowest `slowlog-log-slower-than`, in nanoseconds, at which consecutive fast commands share
-/// one time measurement. With a lower setting, every command is timed individually.
+/// If `slowlog-log-slower-than` is below this many nanoseconds, every command is timed
+/// individually. At or above it, consecutive fast commands share one time measurement.
 const FINE_THRESHOLD: u64 = 1_000_000;
 /// Requests of at least this many bytes are timed individually.
 const LARGE_REQUEST: usize = 16 * 1024;
@@ -135,7 +135,7 @@ pub(crate) struct Thresholds {
     /// The maximum number of entries in the slow, large-request and large-reply logs, indexed by
     /// [`LogKind`].
     log_lens: [usize; 3],
-    /// `latency-monitor-threshold`, in milliseconds.
+    /// `latency-monitor-threshold` in milliseconds, or `None` if latency monitoring is off.
     spike: Option<u64>,
     /// Whether to keep a latency histogram for each command (`latency-tracking`).
     pub(crate) distributions: bool,
@@ -250,8 +250,8 @@ impl Timing {
         failed: bool,
     ) -> Option<Slow> {
         let now = self.read();
-        // This command may have run nested commands, as `EXEC` does. The fast ones among them were
-        // timed together, so divide the elapsed time among those now.
+        // A command such as `EXEC` runs nested commands, and consecutive fast ones share one time
+        // measurement. Finish that measurement now, and divide it among them.
         self.end_fast_group(at.instant, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
         self.count(at, spec, nanos, failed)
@@ -393,12 +393,11 @@ impl Timing {
         core::mem::replace(&mut self.slept, Duration::ZERO)
     }
 
-    /// Ends the current group of consecutive fast commands, and charges each an equal share of the
-    /// group's elapsed time.
+    /// Finishes the shared time measurement of consecutive fast commands, and charges each an equal
+    /// part of it.
     ///
-    /// If the elapsed time exceeds the slow log threshold, the group may have hidden a slow
-    /// command. Later commands are then timed individually, so that the slow log can catch the next
-    /// one.
+    /// If the total exceeds the slow log threshold, one of those commands may have been slow. Later
+    /// commands are then timed individually, so that the slow log can catch the next slow one.
     fn end_fast_group(&mut self, at: Instant, now: Option<u64>) {
         let since = core::mem::replace(&mut self.group_start, now);
         if !self.commands.has_untimed() {
