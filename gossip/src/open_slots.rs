@@ -275,7 +275,8 @@ impl OpenSlots {
     }
 
     /// Returns whether the claim of `claimant` to `slot` is stale: this node recently imported the
-    /// slot, and `claimant` has not learned of the migration yet.
+    /// slot, and `claimant` has not learned of the migration yet. Returns `false` while this node
+    /// is migrating the slot away.
     ///
     /// No claim is stale once a node timeout has passed since the import. Only a partition of this
     /// node keeps a peer uninformed for that long. A replica may have replaced this node during the

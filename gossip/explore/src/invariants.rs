@@ -110,7 +110,8 @@ pub(crate) fn ranges(slots: &SlotSet) -> String {
 
 /// Checks a node after the cluster has stopped changing. Returns an error message in these cases:
 ///
-/// - The node's shard owns no slots.
+/// - The node's shard owns no slots. This is allowed if `CLUSTER FAILOVER TAKEOVER` made the node a
+///   primary without slots.
 /// - The node has lost a slot that was migrated to it.
 /// - A slot that the node won in an election now belongs to an owner with an older epoch.
 fn final_violation(node: NodeName, gossip: &Gossip, record: &Record) -> Option<String> {

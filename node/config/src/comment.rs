@@ -37,8 +37,10 @@ impl ParsedLine {
 /// Returns the index of the token that starts a trailing comment, if any.
 ///
 /// A value can also start with `#`, as in `requirepass #secret`. A `#` token therefore starts a
-/// comment only in a position where Redis would reject the line as invalid. Every file that Redis
-/// accepts thus keeps its meaning.
+/// comment only in a position where Redis would reject the line as invalid.
+///
+/// Lines for modules and Sentinel are an exception. In `loadmodule a.so #x`, Redis passes `#x` to
+/// the module, but this function treats it as a comment. Shoal rejects such lines anyway.
 fn comment_index(found: &Split) -> Option<usize> {
     let name = found.tokens.first()?.bytes.to_ascii_lowercase();
     let first_possible = match name.as_slice() {
