@@ -138,7 +138,7 @@ async fn wait_async_returns_exit_reason_for_shutdown_restart_and_panic() {
         ("DEBUG CRASH-AND-RECOVER", Exit::Restart(Duration::ZERO)),
         (
             "DEBUG PANIC",
-            Exit::Crashed("DEBUG PANIC was asked for".into()),
+            Exit::Crashed("Crash requested by DEBUG PANIC".into()),
         ),
     ] {
         let node = test.builder("a", "").start_async().await.unwrap();
