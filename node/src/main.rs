@@ -28,6 +28,18 @@ Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
        shoal -v or --version
        shoal -h or --help
 
+Subcommands (each has its own --help, except the two check commands):
+       local       Run a cluster on this machine
+       simulate    Run a cluster through a failure in virtual time
+       create      Form a cluster from running nodes
+       ping        Check that nodes are ready
+       doctor      List the problems of a cluster and their remedies
+       top         Show ops/sec, memory and replication lag per node
+       dashboard   Serve a web dashboard for a cluster
+       import      Copy the data of a server or an RDB file into a cluster
+       check-aof   Verify or repair an AOF
+       check-rdb   Verify an RDB file
+
 Examples:
        shoal (run the server with the defaults)
        echo 'maxmemory 128mb' | shoal -

@@ -11,7 +11,7 @@ use crate::terminal::{options, print, run_with_exit_code};
 /// Diagnose a cluster and suggest fixes. The exit code is 0 if the cluster is healthy, 1 if there
 /// are warnings or errors, and 2 if no node can be queried.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "shoal doctor", version)]
+#[command(name = "shoal doctor", bin_name = "shoal doctor", version)]
 struct Options {
     #[command(flatten)]
     seeds: Seeds,

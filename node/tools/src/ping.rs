@@ -18,7 +18,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// primary. A new cluster node that knows of no assigned slot also passes, so that scripts can wait
 /// for it before `shoal create`.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "shoal ping", version)]
+#[command(name = "shoal ping", bin_name = "shoal ping", version)]
 struct Options {
     /// The nodes [default: 127.0.0.1:6379].
     #[arg(

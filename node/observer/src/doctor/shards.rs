@@ -130,7 +130,8 @@ pub(super) fn majority(cluster: &ClusterView, _: Instant, findings: &mut Finding
             ),
             format!(
                 "Failover needs a majority of the primaries, so run at least {PRIMARIES_MIN}. \
-                 Until then, fail over manually with CLUSTER FAILOVER TAKEOVER on a replica"
+                 Until then, fail over manually with CLUSTER FAILOVER TAKEOVER on a replica, \
+                 which loses any writes that the replica has not received"
             ),
         ));
         return;

@@ -27,7 +27,7 @@ const MAJORITY_FROM: usize = 3;
 /// Create a cluster from nodes running with 'cluster-enabled yes'. If some of the nodes already
 /// form a cluster, add the others to it.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "shoal create", version)]
+#[command(name = "shoal create", bin_name = "shoal create", version)]
 struct Options {
     /// The nodes, at addresses that are also reachable from the other nodes.
     #[arg(value_name = "HOST:PORT", required = true)]

@@ -25,7 +25,7 @@ const PORTS: u16 = 100;
 
 /// Serve a web dashboard for monitoring and operating a cluster. Press Ctrl-C to exit.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "shoal dashboard", version)]
+#[command(name = "shoal dashboard", bin_name = "shoal dashboard", version)]
 struct Options {
     /// Address to listen on. Non-loopback addresses require the token in the printed URL [default:
     /// 127.0.0.1:7980, or the next free port].

@@ -25,7 +25,7 @@ use crate::terminal::{self, print};
 
 /// Run a whole cluster on this machine until Ctrl-C.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "shoal local", version)]
+#[command(name = "shoal local", bin_name = "shoal local", version)]
 pub(crate) struct Options {
     /// Number of primaries.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]

@@ -23,7 +23,7 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 /// Show each shard's primary, replicas and replication lag, and the latest cluster events. Press
 /// Ctrl-C to exit.
 #[derive(Clone, Debug, Parser)]
-#[command(name = "shoal top", version)]
+#[command(name = "shoal top", bin_name = "shoal top", version)]
 struct Options {
     /// Print once and exit. This is the default if the output is not a terminal.
     #[arg(long)]
