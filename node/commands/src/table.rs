@@ -1878,7 +1878,7 @@ macro_rules! full_table {
         group: Server, since: "5.0.0", flags: "readonly fast",
     }
     /// Shuts down the server, optionally after a snapshot or a failover.
-    node Shutdown "SHUTDOWN nosave_save=[NOSAVE | SAVE] [NOW] [FORCE] [FAILOVER] [ABORT]" => server::shutdown {
+    node Shutdown "SHUTDOWN nosave_save=[NOSAVE | SAVE] [NOW] [FORCE] [SAFE] [FAILOVER] [ABORT]" => server::shutdown {
         group: Server, since: "1.0.0", cost: "O(N) if data is saved, where N is the number of keys",
         flags: "admin noscript loading stale no_multi allow_busy", added: "7.0.0 NOW FORCE ABORT",
         history: &[("7.0.0", "Added `NOW`, `FORCE` and `ABORT`.")],

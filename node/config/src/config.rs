@@ -1,11 +1,12 @@
 //! The current configuration: one value per option, plus the directives that are not options.
 
 use crate::error::{FatalError, SetError};
+use crate::format::SHUTDOWN_SAFE;
 use crate::load::Host;
 use crate::options::{self, Definition, Id, Key};
 use crate::set::{SetContext, Update};
 use crate::value::{Value, parse, show};
-use crate::{get, load, rewrite, set, title};
+use crate::{ShutdownFlags, get, load, rewrite, set, title};
 
 /// The current configuration of a node.
 ///
@@ -57,6 +58,13 @@ impl Config {
     #[must_use]
     pub fn read_bytes(&self, key: Key<Option<String>>) -> Option<&[u8]> {
         self.raw(key.id()).bytes()
+    }
+
+    /// Returns whether `shutdown-on-sigterm` or `shutdown-on-sigint` includes the keyword `safe`,
+    /// for which [`ShutdownFlags`] has no field.
+    #[must_use]
+    pub fn has_safe_flag(&self, key: Key<ShutdownFlags>) -> bool {
+        self.raw(key.id()).keyword() & SHUTDOWN_SAFE != 0
     }
 
     /// Returns the stored, untyped value of an option.

@@ -37,8 +37,6 @@ const VALUES: &[(Id, &str, &str)] = &[
     (Id::RDBCOMPRESSION, "lz4", "yes"),
     (Id::RDBCOMPRESSION, "zstd", "yes"),
     (Id::REPL_DISKLESS_LOAD, "flushdb", "flush-before-load"),
-    (Id::SHUTDOWN_ON_SIGINT, "safe", "default"),
-    (Id::SHUTDOWN_ON_SIGTERM, "safe", "default"),
 ];
 
 /// The handling of an option that Shoal does not implement.

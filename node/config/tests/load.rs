@@ -434,10 +434,6 @@ fn redis_8_and_valkey_9_values_load_as_closest_supported_value_with_warning() {
             "repl-diskless-load flush-before-load",
         ),
         (
-            "shutdown-on-sigterm safe save",
-            "shutdown-on-sigterm default save",
-        ),
-        (
             "cluster-slot-stats-enabled cpu net",
             "cluster-slot-stats-enabled yes",
         ),
@@ -448,6 +444,19 @@ fn redis_8_and_valkey_9_values_load_as_closest_supported_value_with_warning() {
         let expected = format!("'{new}' is not supported; using '{value}' instead");
         assert_eq!(warnings, [expected]);
     }
+}
+
+#[test]
+fn safe_shutdown_flag_loads_and_survives_rewrite() {
+    use shoal_config::options::{SHUTDOWN_ON_SIGINT, SHUTDOWN_ON_SIGTERM};
+    let (config, warnings) = load("shutdown-on-sigterm failover safe save").unwrap();
+    assert_eq!(warnings, [""; 0]);
+    assert!(config.has_safe_flag(SHUTDOWN_ON_SIGTERM));
+    assert!(!config.has_safe_flag(SHUTDOWN_ON_SIGINT));
+    let flags = config.shutdown_on_sigterm();
+    assert!(flags.save && flags.failover && !flags.force);
+    let rewritten = String::from_utf8(config.rewrite(b"", None)).unwrap();
+    assert!(rewritten.contains("shutdown-on-sigterm save safe failover\n"));
 }
 
 /// An ignored option can also cause a warning.

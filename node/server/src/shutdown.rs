@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use shoal_config::{Config, ShutdownFlags};
+use shoal_config::{Config, ShutdownFlags, options};
 use shoal_core::ShutdownRequest;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
@@ -57,12 +57,14 @@ fn request_of(flags: ShutdownFlags) -> ShutdownRequest {
 }
 
 /// Returns the current value of `shutdown-on-sigint` or `shutdown-on-sigterm`, depending on
-/// `signal`. `CONFIG SET` can change both options at run time.
-fn flags_of(signal: &str, config: &Config) -> ShutdownFlags {
-    match signal {
-        "SIGINT" => config.shutdown_on_sigint(),
-        _ => config.shutdown_on_sigterm(),
-    }
+/// `signal`, and whether that value includes `safe`. `CONFIG SET` can change both options at run
+/// time.
+fn flags_of(signal: &str, config: &Config) -> (ShutdownFlags, bool) {
+    let option = match signal {
+        "SIGINT" => options::SHUTDOWN_ON_SIGINT,
+        _ => options::SHUTDOWN_ON_SIGTERM,
+    };
+    (config.read(option), config.has_safe_flag(option))
 }
 
 /// Turns signals into shutdown requests. A SIGINT during a shutdown exits immediately.
@@ -88,9 +90,13 @@ pub(crate) async fn handle_signals(data: Rc<Data>) {
             }
             context::halt(Exit::Failed("SIGINT interrupted the shutdown".into()));
         }
-        let flags = flags_of(name, data.plane.lock().config());
+        let (flags, safe) = flags_of(name, data.plane.lock().config());
         log::warning(&format!("Received {name} scheduling shutdown..."));
         let now = data.clock.now();
-        data.call(|plane| plane.request_shutdown(now, request_of(flags)));
+        if safe {
+            data.call(|plane| plane.request_safe_shutdown(now, request_of(flags)));
+        } else {
+            data.call(|plane| plane.request_shutdown(now, request_of(flags)));
+        }
     }
 }

@@ -203,6 +203,20 @@ fn failover_on_sigterm_loses_no_acknowledged_write() {
     assert_acknowledged_writes_are_kept(&cluster, &report);
 }
 
+#[test]
+fn sigterm_with_safe_stops_primary_only_after_failover() {
+    let mut cluster = Cluster::start(&[CONF[0], CONF[1], "shutdown-on-sigterm safe"]);
+    let (primary, replica) = cluster.shard_of(0);
+    let node = &mut cluster.nodes[primary];
+    node.signal("-TERM");
+    wait_long("the refusal", || node.log().contains("Can't exit"));
+    node.ok(&["CONFIG", "SET", "shutdown-on-sigterm", "safe failover"]);
+    node.signal("-TERM");
+    node.wait_for_exit();
+    assert_contains!(node.log(), "A replica has taken over");
+    cluster.nodes[replica].wait_until_promoted();
+}
+
 /// Checks `CLUSTER FAILOVER` with `FORCE` or `TAKEOVER`, which do not coordinate with the primary.
 fn take_over_with(option: &str) {
     let cluster = Cluster::start(&CONF);

@@ -709,11 +709,23 @@ impl DataPlane {
     /// Starts a shutdown on a signal. Acts like `SHUTDOWN` without a client to reply to. The
     /// shutdown is deferred while `DEBUG PAUSE-CRON` is on.
     pub fn request_shutdown(&mut self, now: Now, request: ShutdownRequest) {
+        self.request_shutdown_with(now, request.into());
+    }
+
+    /// Like [`Self::request_shutdown`], but acts like `SHUTDOWN SAFE`: a cluster primary that owns
+    /// slots keeps running, unless `request` has `force`, or has `failover` and a replica takes
+    /// over.
+    pub fn request_safe_shutdown(&mut self, now: Now, request: ShutdownRequest) {
+        let safe = true;
+        self.request_shutdown_with(now, shutdown::ShutdownOptions { request, safe });
+    }
+
+    fn request_shutdown_with(&mut self, now: Now, options: shutdown::ShutdownOptions) {
         self.run_call(now, |plane| {
             if plane.cron_paused {
-                plane.shutdown.want(request);
+                plane.shutdown.want(options);
             } else {
-                plane.begin_shutdown(request);
+                plane.begin_shutdown(options);
             }
         });
     }

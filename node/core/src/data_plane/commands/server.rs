@@ -7,6 +7,7 @@ use crate::data_plane::clients::{Clients, blocked::Blocked};
 use crate::data_plane::dataset::scripts::Scripting;
 use crate::data_plane::event::ShutdownRequest;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::persistence::shutdown::ShutdownOptions;
 use crate::data_plane::{ClientId, DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 context! {
@@ -28,10 +29,11 @@ pub(crate) fn time(cx: ServerContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [FAILOVER] [ABORT]`. A successful shutdown has no reply.
+/// `SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [SAFE] [FAILOVER] [ABORT]`. A successful shutdown has no
+/// reply.
 pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let mut request = ShutdownRequest::default();
-    let mut abort = false;
+    let (mut safe, mut abort) = (false, false);
     for n in 1..call.args.len() {
         if call.arg_is(n, "NOSAVE") && request.save != Some(true) {
             request.save = Some(false);
@@ -41,6 +43,8 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             request.now = true;
         } else if call.arg_is(n, "FORCE") {
             request.force = true;
+        } else if call.arg_is(n, "SAFE") {
+            safe = true;
         } else if call.arg_is(n, "FAILOVER") {
             request.failover = true;
         } else if call.arg_is(n, "ABORT") {
@@ -49,10 +53,11 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             return plane.clients.error(call.client, "ERR syntax error");
         }
     }
+    let options = ShutdownOptions { request, safe };
     if !abort {
-        return shut_down(plane, call.client, request);
+        return shut_down(plane, call.client, options);
     }
-    if request != ShutdownRequest::default() {
+    if options != ShutdownOptions::default() {
         return plane.clients.error(call.client, "ERR syntax error");
     }
     let Some(step) = plane.shutdown.abort(&mut plane.outbox) else {
@@ -65,14 +70,14 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// Starts a shutdown and blocks the client until it completes or fails.
-pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, request: ShutdownRequest) -> Flow {
-    if request.save != Some(false)
+pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, options: ShutdownOptions) -> Flow {
+    if options.request.save != Some(false)
         && let Some(text) = plane.scripts.busy_text()
     {
         return plane.clients.error(client, text);
     }
     plane.clients.block(client, Blocked::Shutdown);
-    plane.begin_shutdown(request);
+    plane.begin_shutdown(options);
     Flow::Stop
 }
 

@@ -1,6 +1,32 @@
-//! `SHUTDOWN FAILOVER` in the data plane. Tests with a cluster are in `shoal-sim`.
+//! `SHUTDOWN FAILOVER` and `SHUTDOWN SAFE` in the data plane. Tests with a cluster are in
+//! `shoal-sim`.
 
-use crate::support::{Rig, node, whole_cluster};
+use shoal_core::{ClientId, DataEvent};
+use shoal_slots::SlotSet;
+
+use crate::support::{Rig, encode, node, split_cluster, whole_cluster};
+
+const REFUSED: &str = "-ERR Errors trying to SHUTDOWN. Check logs.\r\n";
+
+fn exits(rig: &Rig) -> bool {
+    rig.has_event(|event| matches!(event, DataEvent::Shutdown(_)))
+}
+
+/// Returns a primary of all slots, a client, and a replica that lacks the last write.
+fn primary_with_lagging_replica() -> (Rig, ClientId, ClientId) {
+    let rig = Rig::cluster(whole_cluster(), "repl-diskless-sync no\nsave \"\"");
+    let (mut rig, [client, replica]) = rig.with_clients();
+    rig.ask(
+        replica,
+        &format!("REPLCONF set-cluster-node-id {}", node(1).id),
+    );
+    rig.ask(replica, "PSYNC ? -1");
+    rig.advance_ms(200);
+    rig.read_bytes(replica);
+    rig.ask(replica, "REPLCONF ACK 0");
+    rig.ask(client, "SET k 1");
+    (rig, client, replica)
+}
 
 /// A replica reports `master_link_status:up` before its primary receives its first `REPLCONF ACK`.
 /// A `SHUTDOWN FAILOVER` in that interval must wait for the replica, not report that there is none.
@@ -22,4 +48,51 @@ fn shutdown_failover_waits_for_a_replica_that_is_just_finishing_its_full_sync() 
     let mut stream = rig.ask(replica, "REPLCONF ACK 0");
     stream += &rig.read(replica);
     assert!(stream.contains("REPLICAID"), "{stream}");
+}
+
+#[test]
+fn shutdown_safe_on_primary_with_slots_is_refused_without_pausing_writes() {
+    let (mut rig, client, _) = primary_with_lagging_replica();
+    let requests = ["SHUTDOWN SAFE", "shutdown nosave safe", "SET k 2"].map(encode);
+    let replies = rig.send(client, &requests.concat());
+    assert_eq!(replies, format!("{REFUSED}{REFUSED}+OK\r\n"));
+    assert!(rig.logged("primary with slots") && !exits(&rig));
+    assert_eq!(
+        rig.ask(client, "SHUTDOWN SAFE ABORT"),
+        "-ERR syntax error\r\n"
+    );
+}
+
+#[test]
+fn shutdown_safe_exits_if_forced_or_node_has_no_slots() {
+    let no_slots = split_cluster(&SlotSet::new(), Some(&SlotSet::full()));
+    for (rig, command) in [
+        (
+            Rig::cluster(whole_cluster(), ""),
+            "SHUTDOWN NOSAVE SAFE FORCE",
+        ),
+        (Rig::cluster(no_slots, ""), "SHUTDOWN NOSAVE SAFE"),
+        (Rig::standalone(""), "SHUTDOWN NOSAVE SAFE"),
+    ] {
+        let (mut rig, [client]) = rig.with_clients();
+        assert_eq!(rig.ask(client, command), "");
+        assert!(exits(&rig), "{command}: {:?}", rig.log);
+    }
+}
+
+/// The replica's election may outlast the primary's usual five seconds of waiting. A write that the
+/// primary accepted in that time would be lost.
+#[test]
+fn shutdown_safe_failover_resumes_writes_only_after_election_cannot_succeed() {
+    let (mut rig, client, replica) = primary_with_lagging_replica();
+    rig.block(client, "SHUTDOWN SAFE FAILOVER NOW");
+    assert!(rig.read(replica).contains("REPLICAID"));
+    let writer = rig.client();
+    rig.block(writer, "SET k 2");
+    rig.advance_ms(9000);
+    assert_eq!(rig.read(writer), "");
+    rig.advance_ms(1100);
+    assert_eq!(rig.read(client), REFUSED);
+    assert_eq!(rig.read(writer), "+OK\r\n");
+    assert!(!exits(&rig));
 }

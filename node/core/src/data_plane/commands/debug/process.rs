@@ -46,7 +46,7 @@ pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     // fails because the node has no configuration file.
     let ticket = plane.outbox.new_ticket();
     plane.outbox.push(DataEvent::RewriteConfig { ticket });
-    shut_down(plane, call.client, request).into()
+    shut_down(plane, call.client, request.into()).into()
 }
 
 /// `DEBUG CRASH-AND-RECOVER [ms]`: executes the binary again without shutting down.

@@ -7,6 +7,9 @@
 //! `CLUSTER FAILOVER FORCE REPLICAID id`. That command is the last one in the replication stream,
 //! so no acknowledged write can be lost. Once this node has been demoted, paused clients are
 //! redirected and the process exits.
+//!
+//! `SHUTDOWN SAFE` is canceled if this node is still a primary with slots when it would start to
+//! save, unless `FORCE` is given too.
 
 mod sequence;
 
@@ -26,17 +29,32 @@ const ELECTION_MAX: Duration = Duration::from_secs(5);
 
 const NO_CANDIDATE: &str = "Unable to find a replica to perform an auto failover on shutdown.";
 
+/// A [`ShutdownRequest`] together with `SAFE`, for which that public type has no field.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(crate) struct ShutdownOptions {
+    pub(crate) request: ShutdownRequest,
+    pub(crate) safe: bool,
+}
+
+impl From<ShutdownRequest> for ShutdownOptions {
+    fn from(request: ShutdownRequest) -> Self {
+        let safe = false;
+        Self { request, safe }
+    }
+}
+
 /// The state machine of a shutdown.
 #[derive(Debug, Default)]
 pub(crate) struct Shutdown {
     /// A shutdown request, for example from a signal, that is acted on at the next cron tick.
-    wanted: Option<ShutdownRequest>,
+    wanted: Option<ShutdownOptions>,
     active: Option<ActiveShutdown>,
 }
 
 #[derive(Debug)]
 struct ActiveShutdown {
     request: ShutdownRequest,
+    safe: bool,
     /// The replication offset at which writes were paused, which replicas must reach.
     end: ReplOffset,
     stage: Stage,
@@ -78,11 +96,11 @@ pub(crate) enum ShutdownStep {
 
 impl Shutdown {
     /// Records a shutdown request, to be acted on at the next cron tick.
-    pub(crate) const fn want(&mut self, request: ShutdownRequest) {
-        self.wanted = Some(request);
+    pub(crate) const fn want(&mut self, options: ShutdownOptions) {
+        self.wanted = Some(options);
     }
 
-    pub(crate) const fn take_wanted(&mut self) -> Option<ShutdownRequest> {
+    pub(crate) const fn take_wanted(&mut self) -> Option<ShutdownOptions> {
         self.wanted.take()
     }
 
@@ -109,7 +127,7 @@ impl Shutdown {
     /// Starts the shutdown. The caller pauses writes, and replicas have `timeout` to catch up.
     pub(crate) fn begin(
         &mut self,
-        mut request: ShutdownRequest,
+        ShutdownOptions { mut request, safe }: ShutdownOptions,
         timeout: Duration,
         primary: &Primary,
         outbox: &mut Outbox,
@@ -125,6 +143,7 @@ impl Shutdown {
         let timeout = if request.now { Duration::ZERO } else { timeout };
         self.active = Some(ActiveShutdown {
             request,
+            safe,
             end: primary.offset(),
             stage: Stage::Waiting(outbox.now.instant + timeout),
             aborted: false,
@@ -181,7 +200,11 @@ impl Shutdown {
         }
         match failover_candidates(primary).max_by_key(|(_, info)| info.acked) {
             Some((id, info)) if over || info.acked >= end => {
-                active.stage = Stage::FailingOver(now + ELECTION_MAX);
+                // If the election fails, `SAFE` resumes writes. Wait as long as after `ABORT`, so
+                // that the replica can no longer win by then.
+                let may_resume = active.safe && !active.request.force;
+                let wait = ELECTION_MAX * if may_resume { 2 } else { 1 };
+                active.stage = Stage::FailingOver(now + wait);
                 ShutdownStep::OrderFailover(id, info.key)
             }
             Some(_) => ShutdownStep::Wait,
@@ -191,6 +214,19 @@ impl Shutdown {
                 ShutdownStep::Save
             }
         }
+    }
+
+    /// Applies `SAFE` on a primary with slots. Returns the next step if that cancels the shutdown.
+    pub(crate) fn refuse_if_safe(&mut self, outbox: &mut Outbox) -> Option<ShutdownStep> {
+        let active = self.active.as_ref().filter(|it| it.safe && !it.aborted)?;
+        let risk = "This node is a primary with slots, which become unavailable if it shuts down.";
+        if active.request.force {
+            outbox.log(LogLevel::Warning, format!("{risk} Exit anyway."));
+            return None;
+        }
+        let text = format!("{risk} Can't exit. Fail over to a replica first, or add FORCE.");
+        outbox.log(LogLevel::Warning, text);
+        Some(self.refuse(outbox))
     }
 
     /// Starts the final save, whose first step is to sync the AOF. Also logs each replica that has
@@ -358,7 +394,7 @@ mod tests {
         let (mut shutdown, mut outbox) = (Shutdown::default(), Outbox::new(Now::default()));
         let primary = Primary::new(PrimaryConfig::default(), 1);
         let timeout = Duration::from_secs(10);
-        shutdown.begin(request, timeout, &primary, &mut outbox);
+        shutdown.begin(request.into(), timeout, &primary, &mut outbox);
         (shutdown, primary, outbox)
     }
 

@@ -1,18 +1,19 @@
 //! Performs the steps that [`Shutdown`](super::Shutdown) decides on.
 
-use super::{ShutdownStep, send_failover_command};
+use super::{ShutdownOptions, ShutdownStep, send_failover_command};
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::persistence::aof::{AofContext, AofShutdown};
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 use crate::data_plane::replication::{client_of, replica_address, replica_name};
-use crate::data_plane::{DataEvent, DataPlane, LogLevel, ShutdownRequest, Unblocker};
+use crate::data_plane::{DataEvent, DataPlane, LogLevel, Unblocker};
 
 impl DataPlane {
     /// Starts the shutdown, unless it is in progress.
-    pub(crate) fn begin_shutdown(&mut self, mut request: ShutdownRequest) {
+    pub(crate) fn begin_shutdown(&mut self, mut options: ShutdownOptions) {
         if self.shutdown.has_begun() {
             return;
         }
+        let request = &mut options.request;
         if self.is_loading() {
             // Do not save during a load. The partly loaded dataset would overwrite the complete
             // file.
@@ -22,12 +23,14 @@ impl DataPlane {
         if saves && (self.scripts.is_suspended() || self.stream.is_open()) {
             // Postpone the shutdown, because the final snapshot must not contain half of a script
             // or transaction.
-            return self.shutdown.want(request);
+            return self.shutdown.want(options);
         }
         request.failover &= self.settings.cluster_enabled && !self.is_replica();
+        // Do not pause writes for lagging replicas if `SAFE` is going to cancel the shutdown.
+        request.now |= options.safe && !request.force && !request.failover && self.serves_slots();
         let timeout = self.settings.saving.shutdown_timeout;
         self.shutdown
-            .begin(request, timeout, &self.primary, &mut self.outbox);
+            .begin(options, timeout, &self.primary, &mut self.outbox);
         self.pause.by_shutdown();
         self.poll_shutdown();
         if self.shutdown.due().is_some() {
@@ -36,6 +39,11 @@ impl DataPlane {
             let text = "Waiting for replicas before shutting down.";
             self.outbox.log(LogLevel::Notice, text);
         }
+    }
+
+    /// Returns whether this node is a cluster primary that owns at least one slot.
+    fn serves_slots(&self) -> bool {
+        !self.is_replica() && !self.view.my_slots().is_empty()
     }
 
     /// Advances the shutdown after an acknowledgment, a role change or a timeout.
@@ -76,6 +84,11 @@ impl DataPlane {
                 self.run_shutdown_step(ShutdownStep::Save);
             }
             ShutdownStep::Save => {
+                if self.serves_slots()
+                    && let Some(step) = self.shutdown.refuse_if_safe(&mut self.outbox)
+                {
+                    return self.run_shutdown_step(step);
+                }
                 let replicas = self.primary.replicas().filter(|_| !self.is_replica());
                 let addresses: Vec<_> = replicas
                     .map(|info| replica_address(&self.clients, &info))
