@@ -1,4 +1,4 @@
-//! Escaping of user-supplied text in `INFO`, and the node's internal queries for metrics.
+//! `INFO` fields, escaping of user-supplied text, and the node's internal queries for metrics.
 
 use shoal_core::PeerInfo;
 
@@ -62,4 +62,47 @@ fn commands_from_an_internal_connection_are_hidden_from_stats_slowlog_and_monito
     );
     assert_eq!(rig.ask(own, "SLOWLOG LEN"), slow);
     assert_eq!(rig.read(monitor), "");
+}
+
+#[test]
+fn info_counts_subscribers_watchers_and_watched_keys() {
+    let (mut rig, [admin, a, b, subscriber]) = Rig::standalone("").with_clients();
+    let fields = ["pubsub_clients", "watching_clients", "total_watched_keys"];
+    let counts = |rig: &mut Rig| fields.map(|field| rig.stat(admin, field));
+    rig.ask(subscriber, "SUBSCRIBE x y");
+    rig.ask(subscriber, "PSUBSCRIBE z*");
+    rig.ask(a, "WATCH k1 k2");
+    rig.ask(b, "WATCH k2 k3");
+    assert_eq!(counts(&mut rig), [1, 2, 3]);
+    rig.ask(admin, "SET k1 changed");
+    rig.ask(subscriber, "UNSUBSCRIBE");
+    assert_eq!(counts(&mut rig), [1, 1, 2]);
+    rig.ask(subscriber, "PUNSUBSCRIBE");
+    rig.disconnect(b);
+    assert_eq!(counts(&mut rig), [0, 0, 0]);
+}
+
+#[test]
+fn info_reports_client_pause_until_it_ends() {
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    let fields = [
+        "paused_reason",
+        "paused_actions",
+        "paused_timeout_milliseconds",
+    ];
+    let pause = |rig: &mut Rig| fields.map(|field| rig.info(client, field));
+    rig.ask(client, "CLIENT PAUSE 1000 WRITE");
+    rig.advance_ms(400);
+    assert_eq!(pause(&mut rig), ["client_pause", "write", "600"]);
+    rig.advance_ms(600);
+    assert_eq!(pause(&mut rig), ["none", "none", "0"]);
+}
+
+#[test]
+fn info_counts_database_denials_without_cluster() {
+    let (mut rig, [admin, client]) = Rig::standalone("").with_clients();
+    rig.ask(admin, "ACL SETUSER u on nopass +@all ~* db=0");
+    rig.ask(client, "AUTH u any");
+    assert!(rig.ask(client, "SELECT 1").starts_with("-NOPERM"));
+    assert_eq!(rig.stat(admin, "acl_access_denied_db"), 1);
 }

@@ -23,6 +23,16 @@ pub(crate) enum PauseKind {
     All,
 }
 
+/// The pause that `INFO clients` reports.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PauseStatus {
+    /// The value of `paused_reason`.
+    pub(crate) reason: &'static str,
+    pub(crate) kind: PauseKind,
+    /// The deadline, if the pause has one.
+    pub(crate) until: Option<Instant>,
+}
+
 /// The active pauses and the clients that they have postponed.
 #[derive(Debug, Default)]
 pub(crate) struct Pause {
@@ -116,6 +126,36 @@ impl Pause {
         self.client.is_some() || self.for_failover() || waits
     }
 
+    /// Returns the strictest active pause. Of equally strict ones, returns the one that ends last.
+    pub(crate) fn status(&self) -> Option<PauseStatus> {
+        const FAILOVER: &str = "failover_in_progress";
+        let status = |reason, kind, until| PauseStatus {
+            reason,
+            kind,
+            until,
+        };
+        let client = self
+            .client
+            .map(|(until, kind)| status("client_pause", kind, Some(until)));
+        let failover = self
+            .failover
+            .map(|until| status(FAILOVER, PauseKind::Writes, Some(until)));
+        // `max_by_key` returns the last of equal elements, so later rows take precedence.
+        let without_deadline = [
+            (self.snapshot, "snapshot_backlog"),
+            (self.disk, "aof_backlog"),
+            (self.replicas, "replica_lag"),
+            (self.handover, FAILOVER),
+            (self.shutdown, "shutdown_in_progress"),
+        ]
+        .map(|(active, reason)| active.then(|| status(reason, PauseKind::Writes, None)));
+        let all = [client, failover]
+            .into_iter()
+            .chain(without_deadline)
+            .flatten();
+        all.max_by_key(|it| (it.kind, it.until.is_none(), it.until))
+    }
+
     /// Returns whether an active pause postpones a command. `writes` is `true` for a command that
     /// writes or that may be propagated to replicas.
     pub(crate) fn holds(&self, writes: bool) -> bool {
@@ -191,6 +231,26 @@ mod tests {
         pause.end_by_client();
         assert!(pause.holds(true) && !pause.holds(false));
         assert_eq!(pause.deadline(), Some(at(20)));
+    }
+
+    #[test]
+    fn status_reports_strictest_then_longest_pause() {
+        let mut pause = Pause::default();
+        let reason = |pause: &Pause| pause.status().map(|status| status.reason);
+        assert_eq!(reason(&pause), None);
+        pause.by_client(at(10), PauseKind::Writes);
+        pause.by_failover(at(20));
+        assert_eq!(reason(&pause), Some("failover_in_progress"));
+        pause.by_snapshot(true);
+        assert_eq!(reason(&pause), Some("snapshot_backlog"));
+        pause.by_disk(true);
+        assert_eq!(reason(&pause), Some("aof_backlog"));
+        pause.by_replicas(true);
+        assert_eq!(reason(&pause), Some("replica_lag"));
+        pause.by_shutdown();
+        assert_eq!(reason(&pause), Some("shutdown_in_progress"));
+        pause.by_client(at(1), PauseKind::All);
+        assert_eq!(reason(&pause), Some("client_pause"));
     }
 
     #[test]

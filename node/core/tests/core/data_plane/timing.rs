@@ -228,3 +228,14 @@ fn commandlog_selects_log_by_type_and_validates_arguments() {
         assert_eq!(rig.ask(client, command), expected, "{command}");
     }
 }
+
+#[test]
+fn active_time_grows_with_commands_and_is_reset() {
+    let (mut rig, client, step) = with_stopwatch_step(1_000_000_000, "");
+    rig.ask(client, "KEYS *");
+    step.store(0, Ordering::Relaxed);
+    let seconds = rig.info(client, "used_active_time_main_thread");
+    assert!(seconds.parse::<f64>().unwrap() >= 1.0, "{seconds}");
+    rig.ask(client, "CONFIG RESETSTAT");
+    assert_eq!(rig.info(client, "used_active_time_main_thread"), "0.000000");
+}

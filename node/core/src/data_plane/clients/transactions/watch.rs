@@ -41,6 +41,11 @@ pub(crate) struct WatchedKeys {
 }
 
 impl WatchedKeys {
+    /// Returns the number of distinct keys that are watched.
+    pub(crate) fn keys(&self) -> usize {
+        self.clients.len()
+    }
+
     fn watch(
         &mut self,
         session: &mut Session,

@@ -50,7 +50,7 @@ static SECTIONS: &[Section] = &[
     ("Persistence", Group::Default, persistence::persistence),
     ("Stats", Group::Default, stats::stats),
     ("Replication", Group::Default, replication::replication),
-    ("CPU", Group::Default, |plane| server::cpu(&plane.process)),
+    ("CPU", Group::Default, |plane| server::cpu(&plane.process, &plane.timing)),
     ("Modules", Group::Default, |_| Lines::new()),
     ("Commandstats", Group::All, |plane| stats::commandstats(&plane.timing)),
     ("Errorstats", Group::Default, |plane| stats::errorstats(&plane.clients)),

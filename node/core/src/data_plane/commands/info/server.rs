@@ -3,8 +3,10 @@
 use shoal_keyspace::Keyspace;
 
 use super::{Lines, lines};
-use crate::data_plane::clients::session::Session;
+use crate::data_plane::clients::pause::PauseKind;
+use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::settings::Settings;
+use crate::data_plane::stats::timing::Timing;
 use crate::data_plane::{DataPlane, ProcessInfo, REDIS_VERSION, SHOAL_VERSION};
 
 pub(super) fn server(plane: &DataPlane) -> Lines {
@@ -62,7 +64,14 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
     let upstream = plane.upstream.as_ref();
     let primary = usize::from(upstream.is_some_and(|primary| primary.is_up()));
     let replicas = plane.primary.replicas().count();
-    lines! {
+    let subscribes = |session: &&Session| session.flags.contains(Flags::SUBSCRIBED);
+    let watches = |session: &&Session| {
+        session
+            .transaction
+            .as_ref()
+            .is_some_and(|it| it.watched() > 0)
+    };
+    let mut lines = lines! {
         "connected_clients": (plane.clients.len() + primary).saturating_sub(replicas),
         // This is an estimate: one inbound and one outbound cluster bus link for each other known
         // node.
@@ -75,10 +84,35 @@ pub(super) fn clients(plane: &DataPlane) -> Lines {
         "clients_in_timeout_table": plane.clients.waiting().deadlines(),
         "total_blocking_keys": plane.blocked_clients.keys(),
         "total_blocking_keys_on_nokey": plane.blocked_clients.keys_even_if_deleted(),
+        "pubsub_clients": plane.clients.iter().filter(subscribes).count(),
+        "watching_clients": plane.clients.iter().filter(watches).count(),
+        "total_watched_keys": plane.watched_keys.keys(),
+    };
+    lines.extend(pause(plane));
+    lines
+}
+
+/// Returns the `paused_*` fields of Valkey.
+fn pause(plane: &DataPlane) -> Lines {
+    let (now, status) = (plane.outbox.now, plane.pause.status());
+    let actions = match status.map(|status| status.kind) {
+        None => "none",
+        Some(PauseKind::Writes) => "write",
+        Some(PauseKind::All) => "all",
+    };
+    let millis_left = status.map_or(0, |status| match status.until {
+        Some(until) => until.since(now.instant).as_millis(),
+        // As in Valkey, a pause without a deadline ends at the largest Unix time.
+        None => i64::MAX.abs_diff(now.unix().0).into(),
+    });
+    lines! {
+        "paused_reason": status.map_or("none", |status| status.reason),
+        "paused_actions": actions,
+        "paused_timeout_milliseconds": millis_left,
     }
 }
 
-pub(super) fn cpu(process: &ProcessInfo) -> Lines {
+pub(super) fn cpu(process: &ProcessInfo, timing: &Timing) -> Lines {
     lines! {
     "used_cpu_sys": format!("{:.6}", process.cpu_sys.as_secs_f64()),
     "used_cpu_user": format!("{:.6}", process.cpu_user.as_secs_f64()),
@@ -86,6 +120,7 @@ pub(super) fn cpu(process: &ProcessInfo) -> Lines {
     "used_cpu_user_children": "0.000000",
     "used_cpu_sys_main_thread": format!("{:.6}", process.cpu_sys_main_thread.as_secs_f64()),
     "used_cpu_user_main_thread": format!("{:.6}", process.cpu_user_main_thread.as_secs_f64()),
+    "used_active_time_main_thread": format!("{:.6}", timing.iterations().nanos as f64 / 1e9),
     }
 }
 

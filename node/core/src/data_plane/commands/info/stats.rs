@@ -11,7 +11,7 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
     let stats = &plane.stats;
     let rates = &stats.rates;
     let keys = plane.keyspace.stats();
-    let mut lines = lines! {
+    lines! {
         "total_connections_received": stats.connections_received,
         "total_commands_processed": stats.commands,
         "instantaneous_ops_per_sec": rates.commands.per_second(),
@@ -77,11 +77,8 @@ pub(super) fn stats(plane: &DataPlane) -> Lines {
         "acl_access_denied_cmd": plane.access.denials().commands,
         "acl_access_denied_key": plane.access.denials().keys,
         "acl_access_denied_channel": plane.access.denials().channels,
-    };
-    if plane.settings.has_cluster_databases() {
-        lines.extend(lines! { "acl_access_denied_db": plane.access.denials().databases });
+        "acl_access_denied_db": plane.access.denials().databases,
     }
-    lines
 }
 
 pub(super) fn debug(timing: &Timing) -> Lines {
