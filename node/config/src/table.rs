@@ -313,7 +313,7 @@ options! {
     (ENABLE_PROTECTED_CONFIGS: Allowed, "enable-protected-configs", "", ACCESS_LEVELS, "no", IMMUTABLE) => enable_protected_configs,
     /// Server version whose encodings Shoal imitates. `7.0` selects the encodings and number
     /// formatting of Redis 7.0, for clients that depend on those. `9.0` writes files and `DUMP`
-    /// payloads for Valkey 9.
+    /// payloads for Valkey 9, and selects its format of `LATENCY LATEST`.
     (ENCODING_VERSION: &str, "encoding-version", "", ENCODING_VERSIONS, "7.2", MUTABLE),
     /// Maximum number of fields in a hash with the compact `listpack` encoding.
     (HASH_MAX_LISTPACK_ENTRIES: u64, "hash-max-listpack-entries", "hash-max-ziplist-entries", int(0, LONG_MAX), "512", MUTABLE) => hash_max_listpack_entries,

@@ -42,6 +42,8 @@ pub(crate) struct Settings {
     pub(crate) min_replicas_lag: Duration,
     pub(crate) on_error: OnError,
     pub(crate) debug_command: Allowed,
+    /// Whether `encoding-version` is `9.0`.
+    pub(crate) imitates_valkey: bool,
     pub(crate) expire_effort: u32,
     /// The `maxmemory` limit in bytes, or zero for no limit.
     pub(crate) maxmemory: u64,
@@ -110,6 +112,7 @@ impl Settings {
             min_replicas_lag: config.min_replicas_max_lag(),
             on_error: OnError::of(config),
             debug_command: config.enable_debug_command(),
+            imitates_valkey: config.read(options::ENCODING_VERSION) == "9.0",
             expire_effort: config.active_expire_effort(),
             tracking_keys_max: config.read(options::TRACKING_TABLE_MAX_KEYS),
             maxmemory: config.maxmemory(),

@@ -239,3 +239,19 @@ fn active_time_grows_with_commands_and_is_reset() {
     rig.ask(client, "CONFIG RESETSTAT");
     assert_eq!(rig.info(client, "used_active_time_main_thread"), "0.000000");
 }
+
+#[test]
+fn latency_latest_with_valkey_encodings_adds_sum_and_count() {
+    let options = "latency-monitor-threshold 100\nencoding-version 9.0";
+    let (mut rig, client, step) = with_stopwatch_step(300_000_000, options);
+    rig.ask(client, "KEYS *");
+    step.store(200_000_000, Ordering::Relaxed);
+    rig.ask(client, "KEYS *");
+    step.store(1, Ordering::Relaxed);
+    let latest = rig.ask(client, "LATENCY LATEST");
+    assert!(latest.starts_with("*1\r\n*6\r\n"), "{latest}");
+    assert!(
+        latest.ends_with(":300\r\n:300\r\n:500\r\n:2\r\n"),
+        "{latest}"
+    );
+}

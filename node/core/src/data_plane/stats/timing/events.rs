@@ -20,6 +20,10 @@ pub(super) struct Series {
     pub(super) samples: VecDeque<Sample>,
     /// The all-time maximum, in milliseconds.
     pub(super) worst: u64,
+    /// The total of all spikes, in milliseconds, including those that `samples` does not keep.
+    pub(super) sum: u64,
+    /// The number of spikes in `sum`.
+    pub(super) count: u64,
 }
 
 /// Statistics of one event type's latency spikes. `average` and `deviation` are in milliseconds.
@@ -34,6 +38,8 @@ pub(super) struct Summary {
 impl Series {
     fn add(&mut self, sample: Sample) {
         self.worst = self.worst.max(sample.millis);
+        self.sum = self.sum.saturating_add(sample.millis);
+        self.count += 1;
         match self.samples.back_mut() {
             Some(last) if last.unix_seconds == sample.unix_seconds => {
                 last.millis = last.millis.max(sample.millis);

@@ -38,19 +38,25 @@ pub(crate) fn history(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// Handles `LATENCY LATEST`.
+/// Handles `LATENCY LATEST`. Valkey appends the sum and the number of all spikes to each entry.
+/// Clients of Redis may expect exactly four elements, so these two need `encoding-version 9.0`.
 pub(crate) fn latest(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     let events = cx.timing.events.iter();
-    let latest = events.filter_map(|(kind, it)| Some((kind, it.samples.back()?, it.worst)));
+    let latest = events.filter_map(|(kind, it)| Some((kind, it.samples.back()?, it)));
     let latest: Vec<_> = latest.collect();
+    let with_totals = cx.settings.imitates_valkey;
     let mut reply = cx.clients.reply(call.client);
     reply.array(latest.len());
-    for (kind, sample, worst) in latest {
-        reply.array(4);
+    for (kind, sample, series) in latest {
+        reply.array(if with_totals { 6 } else { 4 });
         reply.bulk(kind.as_bytes());
         reply.integer(sample.unix_seconds);
         reply.count(sample.millis);
-        reply.count(worst);
+        reply.count(series.worst);
+        if with_totals {
+            reply.count(series.sum);
+            reply.count(series.count);
+        }
     }
     Flow::Next
 }
