@@ -1638,7 +1638,7 @@ macro_rules! full_table {
     acl Deluser "ACL DELUSER username..." => acl::deluser {
         group: Server, since: "6.0.0", cost: "O(1) for each user", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    }
+    } with SECRET_ARGS
     /// Checks whether a user may run a command, without running the command.
     acl Dryrun "ACL DRYRUN username command [arg...]" => acl::dryrun {
         group: Server, since: "7.0.0", cost: "O(1)", flags: "admin noscript loading stale",
@@ -1655,7 +1655,7 @@ macro_rules! full_table {
             ("6.2.0", "Reports channel patterns."),
             ("7.0.0", "Reports selectors, and formats patterns as ACL rules."),
         ],
-    }
+    } with SECRET_ARGS
     /// Lists the subcommands of ACL.
     acl Help "ACL HELP" => help::show(help::ACL) {
         group: Server, since: "6.0.0", cost: "O(1)", flags: "loading stale",

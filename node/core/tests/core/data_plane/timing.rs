@@ -255,3 +255,13 @@ fn latency_latest_with_valkey_encodings_adds_sum_and_count() {
         "{latest}"
     );
 }
+
+#[test]
+fn slowlog_redacts_user_names_of_acl_getuser_and_deluser() {
+    let (mut rig, client, _) = with_stopwatch_step(1000, "slowlog-log-slower-than 0");
+    rig.ask(client, "ACL GETUSER alice");
+    rig.ask(client, "ACL DELUSER alice bob");
+    let log = rig.ask(client, "SLOWLOG GET");
+    assert_eq!(log.matches("(redacted)").count(), 3, "{log}");
+    assert!(!log.contains("alice") && !log.contains("bob"), "{log}");
+}
