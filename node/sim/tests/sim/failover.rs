@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use shoal_sim::{HostId, World};
 
-use crate::support::{WorldExt, formed};
+use crate::support::{C, D, OK, WorldExt, cluster, formed};
 
 /// Runs until `done` holds, and fails with the seed and the log otherwise.
 #[track_caller]
@@ -241,4 +241,28 @@ fn replica_in_single_shard_cluster_is_promoted_only_by_cluster_failover_takeover
     world.command(HostId(1), &["CLUSTER", "FAILOVER", "TAKEOVER"]);
     let promoted = world.run_until(Duration::from_secs(5), is_served);
     promoted.expect("the replica takes over");
+}
+
+#[test]
+fn blocked_readonly_reader_survives_demotion_and_receives_next_entry() {
+    let mut world = cluster(&[C]);
+    let [reader, writer, plain] = [(); 3].map(|()| world.client(C));
+    for (client, command) in [
+        (reader, "XREAD BLOCK 0 STREAMS {a}s $"),
+        (writer, "BLPOP {a}l 0"),
+    ] {
+        assert_eq!(world.ask(client, "READONLY"), OK);
+        assert_eq!(world.ask(client, command), "");
+    }
+    assert_eq!(world.ask(plain, "XREAD BLOCK 0 STREAMS {a}s $"), "");
+    assert_eq!(world.run(D, &["CLUSTER FAILOVER"]), OK);
+    world.wait_for(5000, |world| world.follows(C, D) && world.is_in_sync(C));
+    assert_eq!(world.read(reader), "");
+    for client in [writer, plain] {
+        assert!(world.read(client).starts_with('-'));
+    }
+    world.run(D, &["XADD {a}s 1-1 field value"]);
+    world.advance_ms(100);
+    let received = world.read(reader);
+    assert!(received.contains("1-1"), "{received}");
 }

@@ -68,9 +68,9 @@ impl Unblocker<'_> {
         }
     }
 
-    /// Ends all blocking commands because this node is becoming a replica. A client that sent
-    /// `CLIENT CAPA redirect` receives the error text in `redirect`. Other blocked clients receive
-    /// an `UNBLOCKED` error and are closed.
+    /// Ends the blocking commands that a replica cannot serve, because this node is becoming a
+    /// replica. A client that sent `CLIENT CAPA redirect` receives the error text in `redirect`.
+    /// Other clients receive an `UNBLOCKED` error and are closed.
     pub(crate) fn unblock_all(&mut self, redirect: &str) {
         let waits = |blocked: &Blocked| blocked.is_blocking_command();
         for client in self.clients.ids() {
@@ -80,19 +80,21 @@ impl Unblocker<'_> {
             if !session.blocked.as_ref().is_some_and(waits) {
                 continue;
             }
+            // A replica serves the reads of a `READONLY` client. If this node does not replicate
+            // the slot of the keys, `redirect_blocked` ends the wait.
+            let waiter = session.waiter.as_ref();
+            let reads =
+                waiter.is_some_and(|it| it.request.spec.flags.contains(CommandFlags::READONLY));
+            if reads && session.flags.contains(Flags::READONLY) {
+                continue;
+            }
             let follows =
                 session.flags.contains(Flags::CAPA_REDIRECT) && !self.settings.cluster_enabled;
-            match session.waiter.as_ref().filter(|_| follows) {
-                None => {
-                    self.end_wait(client, Some(ROLE_CHANGED));
-                    self.clients.close_after_reply(client);
-                }
-                // Leave a `READONLY` client blocked in a read-only command, because this node can
-                // still serve that command as a replica.
-                Some(waiter)
-                    if session.flags.contains(Flags::READONLY)
-                        && waiter.request.spec.flags.contains(CommandFlags::READONLY) => {}
-                Some(_) => self.end_wait(client, Some(redirect)),
+            if follows && waiter.is_some() {
+                self.end_wait(client, Some(redirect));
+            } else {
+                self.end_wait(client, Some(ROLE_CHANGED));
+                self.clients.close_after_reply(client);
             }
         }
     }
