@@ -52,7 +52,7 @@ fn redis_cli_database_commands_work_and_cluster_commands_fail() {
             "ERR This instance has cluster support disabled",
         ),
         (
-            &["READONLY"],
+            &["ASKING"],
             "ERR This instance has cluster support disabled",
         ),
     ] {

@@ -201,26 +201,7 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
 
 /// `ASKING`: the next command may use a slot that is being imported.
 pub(crate) fn asking(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
-    set_flag(cx, call, Flags::ASKING, true)
-}
-
-/// `READONLY`: lets a replica serve this client's reads.
-pub(crate) fn readonly(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
-    set_flag(cx, call, Flags::READONLY, true)
-}
-
-/// `READWRITE`: reverts `READONLY`.
-pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
-    set_flag(cx, call, Flags::READONLY, false)
-}
-
-/// The error reply of cluster commands in standalone mode.
-pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
-
-fn set_flag(cx: SlotContext<'_>, call: &Call<'_>, flag: Flags, on: bool) -> Outcome {
-    // In standalone mode, allow the command only for a client that sent `CLIENT CAPA REDIRECT`.
-    // Such a client needs `READONLY` to read from a replica without being redirected to the
-    // primary.
+    // For compatibility with earlier releases, accept it after `CLIENT CAPA redirect` too.
     let follows = cx
         .clients
         .flags_of(call.client)
@@ -228,6 +209,21 @@ fn set_flag(cx: SlotContext<'_>, call: &Call<'_>, flag: Flags, on: bool) -> Outc
     if !cx.settings.cluster_enabled && !follows {
         return Err(NO_CLUSTER.into());
     }
-    cx.clients.set_flag(call.client, flag, on);
+    cx.clients.set_flag(call.client, Flags::ASKING, true);
     Ok(Reply::Ok)
 }
+
+/// `READONLY`: lets a replica serve this client's reads. As in Valkey, no cluster is needed.
+pub(crate) fn readonly(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    cx.clients.set_flag(call.client, Flags::READONLY, true);
+    Ok(Reply::Ok)
+}
+
+/// `READWRITE`: reverts `READONLY`.
+pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    cx.clients.set_flag(call.client, Flags::READONLY, false);
+    Ok(Reply::Ok)
+}
+
+/// The error reply of cluster commands in standalone mode.
+pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";

@@ -215,9 +215,7 @@ fn failover_to_unreachable_target_retries_until_success_or_abort() {
 fn replica_redirects_clients_with_capa_redirect_to_primary() {
     let mut net = servers(2);
     let sent = "-REDIRECT 127.0.0.1:7000\r\n";
-    let disabled = "-ERR This instance has cluster support disabled\r\n";
     for (command, reply) in [
-        ("READONLY", disabled),
         ("GET before", "$1\r\n1\r\n"),
         ("CLIENT CAPA nosuch", "+OK\r\n"),
         ("SET a 1", READ_ONLY),
@@ -260,6 +258,20 @@ fn failover_redirects_blocked_clients_except_those_that_sent_readonly() {
     net.ask(1, "XADD s 1-1 a b");
     net.advance_ms(40);
     let received = net.rigs[0].read(staying);
+    assert!(received.contains("1-1"), "{received}");
+}
+
+#[test]
+fn failover_keeps_readonly_reader_without_capa_redirect_blocked() {
+    let mut net = servers(2);
+    let reader = net.rigs[0].client();
+    assert_eq!(net.ask_as(0, reader, "READONLY"), "+OK\r\n");
+    assert_eq!(net.ask_as(0, reader, "XREAD BLOCK 0 STREAMS s $"), "");
+    net.ask(0, "FAILOVER");
+    net.advance_ms(2500);
+    net.ask(1, "XADD s 1-1 a b");
+    net.advance_ms(40);
+    let received = net.rigs[0].read(reader);
     assert!(received.contains("1-1"), "{received}");
 }
 

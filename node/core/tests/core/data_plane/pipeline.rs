@@ -87,10 +87,8 @@ fn invalid_commands_return_errors_and_keep_connection() {
             "CLUSTER INFO",
             "-ERR This instance has cluster support disabled\r\n",
         ),
-        (
-            "READONLY",
-            "-ERR This instance has cluster support disabled\r\n",
-        ),
+        ("READONLY", "+OK\r\n"),
+        ("READWRITE", "+OK\r\n"),
         (
             "ASKING",
             "-ERR This instance has cluster support disabled\r\n",
