@@ -1800,12 +1800,12 @@ macro_rules! full_table {
     memory MallocStats "MEMORY MALLOC-STATS" => memory::ask_allocator(AllocatorRequest::Stats) {
         group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    } with DENY_REPLAYED_SCRIPT
+    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
     /// Makes the allocator return unused pages to the operating system.
     memory Purge "MEMORY PURGE" => memory::ask_allocator(AllocatorRequest::Purge) {
         group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    } with DENY_REPLAYED_SCRIPT
+    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
     /// Returns a breakdown of the server's memory usage.
     memory Stats "MEMORY STATS" => memory::stats {
         group: Server, since: "4.0.0", cost: "O(1)",

@@ -50,6 +50,20 @@ fn commands_return_loading_until_rdb_is_loaded() {
 }
 
 #[test]
+fn memory_subcommands_that_ignore_the_dataset_are_allowed_while_loading() {
+    let (mut rig, [client]) = Rig::from_disk("key-load-delay 1000", saved("", 500)).with_clients();
+    rig.advance_ms(100);
+    assert!(rig.ask(client, "MEMORY HELP").starts_with('*'));
+    assert!(rig.ask(client, "MEMORY STATS").starts_with("-LOADING"));
+    for command in ["MEMORY PURGE", "MEMORY MALLOC-STATS"] {
+        let client = rig.client();
+        rig.events.clear();
+        rig.block(client, command);
+        assert!(rig.has_event(|event| matches!(event, DataEvent::Allocator { .. })));
+    }
+}
+
+#[test]
 fn cluster_topology_commands_are_allowed_while_loading() {
     let text = "cluster-enabled yes\nkey-load-delay 1000";
     let mut rig = Rig::from_disk(text, saved("", 500));
