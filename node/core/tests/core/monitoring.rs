@@ -1,8 +1,8 @@
 //! `INFO` fields, escaping of user-supplied text, and the node's internal queries for metrics.
 
-use shoal_core::PeerInfo;
+use shoal_core::{PeerInfo, ToData};
 
-use crate::support::Rig;
+use crate::support::{Rig, whole_cluster};
 
 #[test]
 fn errorstats_with_script_error_codes_match_redis() {
@@ -105,4 +105,26 @@ fn info_counts_database_denials_without_cluster() {
     rig.ask(client, "AUTH u any");
     assert!(rig.ask(client, "SELECT 1").starts_with("-NOPERM"));
     assert_eq!(rig.stat(admin, "acl_access_denied_db"), 1);
+}
+
+#[test]
+fn memory_stats_match_info_for_bus_links_scripts_and_functions() {
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
+    rig.control(ToData::BusBuffers(4096));
+    rig.ask(client, "SCRIPT LOAD return(1)");
+    let library = b"#!lua name=lib\nredis.register_function('f', function() end)";
+    rig.call(client, &[b"FUNCTION", b"LOAD", library]);
+    let stats = rig.ask(client, "MEMORY STATS");
+    for (name, field) in [
+        ("cluster.links", "mem_cluster_links"),
+        ("lua.caches", "used_memory_scripts_eval"),
+        ("functions.caches", "used_memory_functions"),
+    ] {
+        let bytes = rig.stat(client, field);
+        assert_ne!(bytes, 0, "{field}");
+        assert!(
+            stats.contains(&format!("{name}\r\n:{bytes}\r\n")),
+            "{stats}"
+        );
+    }
 }

@@ -62,7 +62,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "mem_total_replication_buffers": overhead.backlog + overhead.replicas,
         "mem_clients_slaves": overhead.replicas,
         "mem_clients_normal": overhead.clients,
-        "mem_cluster_links": plane.bus_buffers + plane.outbox.queued_publish_bytes(),
+        "mem_cluster_links": overhead.cluster_links,
         "mem_aof_buffer": plane.aof.buffered(),
         "mem_allocator": plane.process.allocator,
         "active_defrag_running": 0,

@@ -18,6 +18,12 @@ pub(crate) struct Overhead {
     pub(crate) clients: u64,
     /// The AOF write buffer.
     pub(crate) log: u64,
+    /// The buffers of cluster bus links, and Pub/Sub messages that are queued for them.
+    pub(crate) cluster_links: u64,
+    /// The cache of `EVAL` scripts, excluding the Lua state.
+    pub(crate) scripts: u64,
+    /// The function libraries, excluding the Lua state.
+    pub(crate) functions: u64,
     pub(crate) keys: u64,
     /// All memory other than the dataset.
     pub(crate) total: u64,
@@ -39,7 +45,11 @@ impl Overhead {
             .map(|db| keyspace.table_memory(db) as u64)
             .sum();
         let log = plane.aof.buffered() as u64;
-        let known = startup + usage.stream + clients + log + tables + usage.snapshot;
+        let cluster_links = (plane.bus_buffers + plane.outbox.queued_publish_bytes()) as u64;
+        let caches = plane.scripts.stats();
+        let (scripts, functions) = (caches.scripts_memory as u64, caches.functions_memory as u64);
+        let buffers = usage.stream + clients + log + cluster_links + usage.snapshot;
+        let known = startup + buffers + tables + scripts + functions;
         Self {
             used,
             peak: plane.memory.peak().max(used),
@@ -48,6 +58,9 @@ impl Overhead {
             replicas: usage.replicas,
             clients,
             log,
+            cluster_links,
+            scripts,
+            functions,
             keys: keyspace.total_keys() as u64,
             total: known.min(used),
         }

@@ -19,10 +19,10 @@ pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ("replication.backlog", overhead.backlog),
         ("clients.slaves", overhead.replicas),
         ("clients.normal", overhead.clients),
-        ("cluster.links", 0),
+        ("cluster.links", overhead.cluster_links),
         ("aof.buffer", overhead.log),
-        ("lua.caches", 0),
-        ("functions.caches", 0),
+        ("lua.caches", overhead.scripts),
+        ("functions.caches", overhead.functions),
     ];
     let databases = (0..keyspace.database_count()).filter(|db| keyspace.db_size(*db) > 0);
     let dataset = [
