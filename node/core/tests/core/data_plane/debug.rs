@@ -327,3 +327,18 @@ fn debug_cluster_subcommands_are_forwarded_to_control_plane() {
     ];
     assert_eq!(asked, expected);
 }
+
+#[test]
+fn debug_help_lists_every_switch() {
+    let (mut rig, [client]) = open().with_clients();
+    let help = rig.ask(client, "DEBUG HELP");
+    for name in [
+        "PAUSE-CRON",
+        "SET-ACTIVE-EXPIRE",
+        "SET-DISABLE-DENY-SCRIPTS",
+        "SET-SKIP-CHECKSUM-VALIDATION",
+    ] {
+        assert_eq!(rig.ask(client, &format!("DEBUG {name} 0")), "+OK\r\n");
+        assert!(help.contains(&format!("+{name} <0|1>\r\n")), "{name}");
+    }
+}

@@ -120,6 +120,10 @@ pub(super) const LINES: Lines = &[
         "Disable (0) or enable (1) the background deletion of expired keys.",
     ),
     (
+        "SET-DISABLE-DENY-SCRIPTS <0|1>",
+        "Allow (1) or forbid (0) the commands with the noscript flag in scripts.",
+    ),
+    (
         "SET-SKIP-CHECKSUM-VALIDATION <0|1>",
         "Make RESTORE skip (1) or perform (0) the checksum validation of its payload.",
     ),
