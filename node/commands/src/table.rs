@@ -207,7 +207,7 @@ macro_rules! full_table {
         keys: "RO access", deprecated: Some(("2.0.0", "`GETRANGE`")),
     }
     /// Counts the 1 bits in a string, or in a range of the string.
-    fn bitcount "BITCOUNT key range=[start end [BYTE | BIT]]" {
+    fn bitcount "BITCOUNT key range=[start end-unit-block=[end [BYTE | BIT]]]" {
         group: Bitmap, since: "2.6.0", cost: "O(N)", flags: "readonly", keys: "RO access", added: "7.0.0 unit",
         history: &[("7.0.0", "Added `BYTE` and `BIT`.")],
     }
@@ -1844,9 +1844,10 @@ macro_rules! full_table {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
     /// Starts saving an RDB snapshot in the background.
-    node Bgsave "BGSAVE [SCHEDULE]" => persistence::bgsave {
-        group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading", added: "3.2.2 SCHEDULE",
-        history: &[("3.2.2", "Added `SCHEDULE`.")],
+    node Bgsave "BGSAVE operation=[SCHEDULE | CANCEL]" => persistence::bgsave {
+        group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
+        added: "3.2.2 SCHEDULE; 8.1.0 CANCEL",
+        history: &[("3.2.2", "Added `SCHEDULE`."), ("8.1.0", "Added `CANCEL`.")],
     }
     /// Returns the Unix time at which the last RDB snapshot was saved.
     node Lastsave "LASTSAVE" => persistence::lastsave {

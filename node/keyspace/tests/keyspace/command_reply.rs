@@ -324,6 +324,16 @@ fn command_list_filters_by_category_and_pattern() {
 }
 
 #[test]
+fn command_docs_include_bgsave_cancel_and_optional_end_of_bitcount() {
+    assert!(text("COMMAND DOCS bgsave").contains("$5 token $6 CANCEL"));
+    let docs = text("COMMAND DOCS bitcount");
+    let (_, block) = docs.split_once("end-unit-block").expect(&docs);
+    let (attributes, arguments) = block.split_once("arguments").expect(block);
+    assert!(attributes.contains("+optional"), "{docs}");
+    assert!(arguments.contains("$4 name $3 end"), "{docs}");
+}
+
+#[test]
 fn command_docs_includes_arguments_flags_and_subcommands() {
     let get = "*2 $3 get *10 $7 summary $35 Returns the string stored at a key. $5 since $5 1.0.0 $5 group $6 string \
                $10 complexity $4 O(1) $9 arguments *1 *8 $4 name $3 key $4 type $3 key $12 display_text $3 key \
